@@ -11,8 +11,27 @@ permissions:
 
 jobs:
   all:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The parts of tools/suite/src/parts.ts. A test compares the two lists.
+        part:
+          - examples
+          - random
+          - worlds
+          - bugs
+          - load
+          - processes
+          - frameworks
+          - packages
+          - platforms
+          - engines
+          - services
+          - nemesis
+          - kubernetes
+          - containers
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
@@ -24,6 +43,6 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: docker pull postgres:17-alpine
       - run: npm ci
-      - run: npm run test:all
+      - run: npm run test:all -- ${{ matrix.part }}
         env:
           INSTALL: 1

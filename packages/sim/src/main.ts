@@ -16,7 +16,7 @@ import { addTotals, emptyTotals, formatProgress, formatTotals, type Totals } fro
 import type { Plan, Step } from './world/plan.js'
 import type { RunResult } from './world/result.js'
 import { formatSeconds } from './world/trace.js'
-import { flagOf, PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from './worlds.js'
+import { flagOf, PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, WORLD_KINDS, type WorldKind } from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
 
@@ -31,6 +31,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --plan FILE    replay a stored plan; with --seeds, under that many schedules, until one breaks a rule
   --save FILE    store the shrunken plan of the first failure
   --soak         go on until stopped
+  --regions      worlds of linked regions (the default)
   --clients      worlds with apps in them, whose clients call servers over the network
   --processes    worlds whose regions have several processes each, on one directory or database
   --moves        such worlds, whose regions get more shards or another location while they serve
@@ -51,6 +52,8 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
 Ends with 0 if no world broke a rule, with 1 if one did, with 2 if the arguments are wrong.
 `
 
+type KindFlags = Record<WorldKind | UnplannedWorldKind, { type: 'boolean' }>
+
 const OPTIONS = {
   seeds: { type: 'string' },
   from: { type: 'string' },
@@ -58,16 +61,7 @@ const OPTIONS = {
   plan: { type: 'string' },
   save: { type: 'string' },
   soak: { type: 'boolean' },
-  clients: { type: 'boolean' },
-  processes: { type: 'boolean' },
-  moves: { type: 'boolean' },
-  events: { type: 'boolean' },
-  links: { type: 'boolean' },
-  peers: { type: 'boolean' },
-  returns: { type: 'boolean' },
-  directories: { type: 'boolean' },
-  logins: { type: 'boolean' },
-  logouts: { type: 'boolean' },
+  ...(Object.fromEntries(WORLD_KINDS.map((kind) => [kind, { type: 'boolean' }])) as KindFlags),
   jobs: { type: 'string' },
   'keep-going': { type: 'boolean' },
   'no-shrink': { type: 'boolean' },
@@ -110,7 +104,7 @@ const main = async (): Promise<number> => {
     return values.seed === undefined
       ? runUnplannedWorlds(unplannedKind, firstSeed, parseCount(values.seeds, 'seeds', 1_000))
       : replayUnplannedWorld(unplannedKind, parseCount(values.seed, 'seed', 1))
-  const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((flag) => values[flag]) ?? 'regions'
+  const kind: WorldKind = (Object.keys(PLANS) as WorldKind[]).find((flag) => values[flag]) ?? 'regions'
   const drawPlan = PLANS[kind]
   if (values.seed !== undefined) return printResult(await runPlan(drawPlan(parseCount(values.seed, 'seed', 1))))
   const seedCount = values.soak ? Number.POSITIVE_INFINITY : parseCount(values.seeds, 'seeds', 1_000)

@@ -52,6 +52,9 @@ export const UNPLANNED_WORLDS = {
 
 export type UnplannedWorldKind = keyof typeof UNPLANNED_WORLDS
 
+/** Every kind of world. Each is a flag of `npm run sim`, and gets new seeds in `npm run test:all`. */
+export const WORLD_KINDS = Object.keys({ ...PLANS, ...UNPLANNED_WORLDS }) as (WorldKind | UnplannedWorldKind)[]
+
 /** Returns the flag of `npm run sim` that selects this plan's kind of world. */
 export const flagOf = ({ clients, processes }: Plan): string =>
   clients ? '--clients ' : processes?.rollouts ? '--moves ' : processes ? '--processes ' : ''

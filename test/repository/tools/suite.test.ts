@@ -1,6 +1,7 @@
 /** The runner of the whole test suite: its summary, and its coverage of all test folders. */
 import { describe, expect, it } from 'vitest'
-import { testFiles } from '#support/sources.js'
+import { parse } from 'yaml'
+import { readSource, testFiles } from '#support/sources.js'
 import { PARTS } from '../../../tools/suite/src/parts.js'
 import { type FileReport, showReports } from '../../../tools/suite/src/reports.js'
 
@@ -38,6 +39,11 @@ step           result   seconds
 install kafka  SKIPPED        3
 
 2 passed, 2 failed, 3 skipped`)
+  })
+
+  it('the nightly workflow has a job for each part', () => {
+    const { jobs } = parse(readSource('.github/workflows/nightly.yml').text)
+    expect(jobs.all.strategy.matrix.part).toEqual(Object.keys(PARTS))
   })
 
   it('`npm run test:all` runs every test file', () => {

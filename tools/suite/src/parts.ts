@@ -1,4 +1,5 @@
 /** The parts of `npm run test:all`. Together they run every test file. */
+import { WORLD_KINDS } from '@sojourn/sim'
 
 export interface Part {
   readonly about: string
@@ -16,18 +17,16 @@ const VITEST = 'vitest run --mode built'
 const SIM = 'nice node packages/sim/dist/main.js --from $SOJOURN_SEED'
 const NEMESIS = 'node test/nemesis/dist'
 
-/** The number of new worlds, by the flag of their kind. */
-const WORLDS = {
-  '': 300,
-  ' --clients': 100,
-  ' --processes': 60,
-  ' --moves': 60,
-  ' --logins': 200,
-  ' --events': 60,
-  ' --links': 60,
-  ' --peers': 100,
-  ' --returns': 100,
-  ' --directories': 30,
+const USUAL_SEEDS = 100
+/** The number of new worlds, for the kinds that are faster or slower than usual. */
+const SEEDS: { readonly [kind in (typeof WORLD_KINDS)[number]]?: number } = {
+  regions: 300,
+  logins: 200,
+  processes: 60,
+  moves: 60,
+  events: 60,
+  links: 60,
+  directories: 30,
 }
 
 export const PARTS: { readonly [name: string]: Part } = {
@@ -42,7 +41,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   worlds: {
     about: 'new simulated worlds of each kind',
     isBeside: true,
-    commands: Object.entries(WORLDS).map(([kind, seeds]) => `${SIM} --seeds ${seeds}${kind}`),
+    commands: WORLD_KINDS.map((kind) => `${SIM} --seeds ${SEEDS[kind] ?? USUAL_SEEDS} --${kind}`),
   },
   bugs: {
     about: 'every seeded bug, and the worlds that found a real one',

@@ -8,11 +8,12 @@ import { runPlan } from '../run.js'
 import type { Violation } from '../world/history.js'
 import { BASIC_PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from '../worlds.js'
 import { aimedAt } from './aims.js'
+import { readLastSeeds } from './last-seeds.js'
 import type { Detection } from './mutants.js'
 import { bugNamed } from './mutations.js'
 
-const { name, folder: kind, breaks, within, likelySeed } = bugNamed(process.env.SOJOURN_SIM_MUTATION!)
-const seeds = new Set([likelySeed ?? 1, ...Array.from({ length: within }, (_, index) => index + 1)])
+const { name, folder: kind, breaks, within } = bugNamed(process.env.SOJOURN_SIM_MUTATION!)
+const seeds = new Set([readLastSeeds()[name] ?? 1, ...Array.from({ length: within }, (_, index) => index + 1)])
 const runSeed = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
   UNPLANNED_WORLDS[kind as UnplannedWorldKind]?.(seed) ?? runPlan(aimedAt(name, BASIC_PLANS[kind as WorldKind](seed)))
 const report = (detection: Detection | undefined): never => {

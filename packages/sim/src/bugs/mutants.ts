@@ -5,6 +5,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { recordLastSeed } from './last-seeds.js'
 import { ALL_MUTATIONS, type SeededBug } from './mutations.js'
 
 /** A violation that a seeded bug caused, and the seed of that run. `what` is the violation's message. */
@@ -22,15 +23,17 @@ export const MUTATION_LOADER = compiledUrlOf('mutation-loader.js').href
 
 /**
  * Runs the product with one bug. Returns the first violation of the bug's rule, otherwise the first of another rule,
- * and undefined if none occurs within the bug's seeds.
+ * and undefined if none occurs within the bug's seeds. With UPDATE_SEEDS=1, it records the seed that caught the bug.
  */
-export const tryMutation = async ({ name }: SeededBug): Promise<Detection | undefined> => {
+export const tryMutation = async (bug: SeededBug): Promise<Detection | undefined> => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
     ['--import', MUTATION_LOADER, fileURLToPath(compiledUrlOf('mutant.js'))],
-    { env: { ...process.env, SOJOURN_SIM_MUTATION: name }, maxBuffer: 64 * 1024 * 1024 },
+    { env: { ...process.env, SOJOURN_SIM_MUTATION: bug.name }, maxBuffer: 64 * 1024 * 1024 },
   )
-  return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Detection | null) ?? undefined
+  const detection = (JSON.parse(stdout.trim().split('\n').at(-1)!) as Detection | null) ?? undefined
+  if (process.env.UPDATE_SEEDS && isCaught(bug, detection)) recordLastSeed(bug.name, detection!.seed)
+  return detection
 }
 
 /** Only the bug's own rule counts: a patch that uses a variable which has been renamed fails, too, but with a crash. */

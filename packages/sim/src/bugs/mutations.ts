@@ -26,8 +26,6 @@ export interface SeededBug {
   readonly breaks: string | undefined
   /** Random worlds must show the bug with one of the seeds from 1 to this number. */
   readonly within: number
-  /** The seed that last exposed a rare bug. It is tried first, so an outdated one only costs time. */
-  readonly likelySeed: number | undefined
   readonly files: readonly FilePatch[]
 }
 
@@ -60,7 +58,6 @@ const readBug = (folder: string, file: string): SeededBug => {
     what: header.split('\n\n', 1)[0]!.replaceAll('\n', ' '),
     breaks: field('Breaks'),
     within: Number(field('Seeds') ?? 0),
-    likelySeed: Number(field('Likely seed')) || undefined,
     files: parseDiff(text),
   }
 }
