@@ -17,7 +17,7 @@ import {
   type FromClient,
   type FromServer,
   type Join,
-  MAX_GREETING_BYTES,
+  MAX_HANDSHAKE_BYTES,
   needsCapability,
   negotiate,
   type PushedRevision,
@@ -119,7 +119,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const { clock, limits, totals } = this.#host
     this.lastActiveAt = clock.monotonic()
     totals.bytesIn += frame.length
-    const maxBytes = this.#principal ? limits.maxFrameBytes : MAX_GREETING_BYTES
+    const maxBytes = this.#principal ? limits.maxFrameBytes : MAX_HANDSHAKE_BYTES
     this.#frameReader.addFrame(readFromClient(frame, maxBytes), frame.length)
   }
 

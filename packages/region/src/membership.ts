@@ -23,7 +23,7 @@ import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
-import type { Greeting } from './routing/greeting.js'
+import type { Handshake } from './routing/handshake.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
@@ -150,23 +150,23 @@ export class Membership {
   }
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
-    const { linkPort, lists } = Object(request) as Partial<PortRequest & Greeting>
+    const { linkPort, lists } = Object(request) as Partial<PortRequest & Handshake>
     this.#context.phase.notice()
     if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
-    else if (lists !== undefined) yield encodeJson(await this.#answerGreeting(request as Greeting))
+    else if (lists !== undefined) yield encodeJson(await this.#answerHandshake(request as Handshake))
     else yield* this.#context.answer(request)
   }
 
-  async #answerGreeting(greeting: Greeting): Promise<unknown> {
+  async #answerHandshake(handshake: Handshake): Promise<unknown> {
     const { shards, processes, candidacy } = this
-    const isIn = ({ members }: Roster) => members.some(({ id }) => id === greeting.lists)
+    const isIn = ({ members }: Roster) => members.some(({ id }) => id === handshake.lists)
     const wasListed = isIn(shards.roster)
     // An error would look like the answer of an earlier version.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
-    if (isListed && (!wasListed || greeting.hasFreeShard)) shards.requestStep()
-    processes.silences.onCalledBy(greeting.lists)
-    const answer = candidacy.contacts.answer(greeting, isListed)
-    return greeting.greets ? answer : isListed
+    if (isListed && (!wasListed || handshake.hasFreeShard)) shards.requestStep()
+    processes.silences.onCalledBy(handshake.lists)
+    const answer = candidacy.contacts.answer(handshake, isListed)
+    return handshake.greets ? answer : isListed
   }
 
   #makeCandidacy(id: string, { leaseMs }: SharedStorage): Candidacy {
@@ -181,7 +181,7 @@ export class Membership {
       ownShards: () => this.shards.all,
       isDraining,
       hasWrongKey: () => this.shards.keyError !== undefined,
-      greet: (...request) => this.processes.greet(...request),
+      sendHandshake: (...request) => this.processes.sendHandshake(...request),
       onChange: () => {
         this.shards.requestStep()
         this.shards.notify()
@@ -199,7 +199,7 @@ export class Membership {
       grants: this.#grants,
       isMoving,
       rolesIn: (roster) => this.candidacy.rolesIn(roster),
-      prompt: (id) => this.candidacy.contacts.get(id)?.greet({ hasFreeShard: true }),
+      prompt: (id) => this.candidacy.contacts.get(id)?.sendHandshake({ hasFreeShard: true }),
       nameOf: (id) => this.nonOwners.nameOf(id),
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
       onOpened: (ownShard) => {
@@ -278,7 +278,7 @@ export class Membership {
     const refuseAt = clock.monotonic() + crashExpiryMs
     await shards.waitUntilServed(deadline)
     // A conflicting or silent process may have crashed, so wait until the roster would have dropped it.
-    while ((nonOwners.refusal || this.candidacy.isGreeting) && clock.monotonic() < refuseAt) {
+    while ((nonOwners.refusal || this.candidacy.hasPendingHandshakes) && clock.monotonic() < refuseAt) {
       // An idle loop may pause for a third of a long lease.
       if (!nonOwners.refusal) shards.requestStep()
       await shards.nextChange()

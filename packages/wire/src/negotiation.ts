@@ -11,7 +11,7 @@ const MAX_CAPABILITIES = 64
 const capabilities = list(text(32), MAX_CAPABILITIES)
 
 /**
- * The fields of a greeting, whose form is the same in all versions: the oldest and the newest version that a side
+ * The fields of a handshake, whose form is the same in all versions: the oldest and the newest version that a side
  * supports, and the names of its capabilities beyond the oldest.
  */
 export const protocolOffer = { min: uint, max: uint, capabilities }
@@ -25,7 +25,7 @@ export interface Agreement extends Struct<typeof agreement> {}
 export interface Dialect<C extends string> {
   readonly oldest: number
   readonly newest: number
-  /** The last version whose capabilities a greeting names. Later ones follow from the agreed version. Default: all. */
+  /** The last version whose capabilities a handshake names. Later ones follow from the agreed version. Default: all. */
   readonly lastNamed?: number
   readonly capabilities: { readonly [name in C]: number }
 }

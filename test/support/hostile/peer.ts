@@ -75,7 +75,7 @@ export const connect = async (replica: Replica): Promise<Remote> => {
   return remote
 }
 
-export const greeting = (region: string, nonce = hex(32)): Message & { type: 'greet' } => ({
+export const greetOf = (region: string, nonce = hex(32)): Message & { type: 'greet' } => ({
   type: 'greet',
   magic: LINK_MAGIC,
   ...protocolOfferOf(LINK_DIALECT),
@@ -110,7 +110,7 @@ export const authenticate = async (
   protocolOffer: Partial<ProtocolOffer> = {},
 ): Promise<Remote> => {
   const remote = await connect(replica)
-  const greet = { ...greeting(region), ...protocolOffer }
+  const greet = { ...greetOf(region), ...protocolOffer }
   remote.send(greet)
   const transcript = { dialer: greet, listener: await remote.next('prove') }
   remote.send({ type: 'accept', proof: computeProof(secret, 'dialer', transcript) })

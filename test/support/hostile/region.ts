@@ -20,7 +20,7 @@ import type { Message } from '@sojourn/wire'
 import { afterEach, beforeEach, expect } from 'vitest'
 import { contents, SECRET } from '../regions/region.js'
 import { until } from '../until.js'
-import { greeting, helloOf, hex, linkAs, type Peer, type Remote } from './peer.js'
+import { greetOf, helloOf, hex, linkAs, type Peer, type Remote } from './peer.js'
 
 export const MAX_FRAME_BYTES = 256 * 1024
 export const ID = 'a session that is there all the time'
@@ -106,7 +106,7 @@ export const segmentOf = (items: readonly Uint8Array[]): Segment => {
 
 /** One message of each type. */
 export const MESSAGES: readonly Message[] = [
-  greeting('b'),
+  greetOf('b'),
   { type: 'prove', version: 2, capabilities: [], region: 'b', nonce: hex(32), proof: hex(32) },
   { type: 'accept', proof: hex(32) },
   helloOf(hex(16)),

@@ -70,11 +70,11 @@ describe('invalid frames on a client connection', () => {
     ['many capabilities', frame(join({ capabilities: Array(65).fill('x') })), 'FRAME_INVALID'],
     ['a token that is too long', frame(join({ token: 'x'.repeat(1_025) })), 'FRAME_INVALID'],
     [
-      'a greeting that is too long',
+      'a handshake that is too long',
       frame(join(), { ...create, data: Buffer.alloc(3_000) } as FromClient),
       'FRAME_TOO_LARGE',
     ],
-    ['half a greeting', frame(join()).subarray(0, 10), 'FRAME_INVALID'],
+    ['half a handshake', frame(join()).subarray(0, 10), 'FRAME_INVALID'],
     ...HOSTILE_VALUES.filter(({ bytes }) => bytes.length < 2_000).map(({ what, bytes }): (typeof BEFORE)[number] => [
       `${what} for a version`,
       array(1, CLIENT_MAGIC, 1, bytes, array(), 0, bin(...Buffer.alloc(16))),
@@ -85,7 +85,7 @@ describe('invalid frames on a client connection', () => {
     ['a text', 'hello', 'FRAME_INVALID'],
     ['noise', Uint8Array.of(200, 1, 2), 'FRAME_INVALID'],
     ['no message', Uint8Array.of(0xc0), 'FRAME_INVALID'],
-    ['a second greeting', frame(join()), 'FRAME_UNEXPECTED'],
+    ['a second handshake', frame(join()), 'FRAME_UNEXPECTED'],
     ['half a request', whole.subarray(0, whole.length - 3), 'FRAME_INVALID'],
     ['a request and a rest', Buffer.concat([whole, Uint8Array.of(0)]), 'FRAME_INVALID'],
     ['a message with a field more', array(4, 1, 1, false, array(), 0, bin(97)), 'FRAME_INVALID'],

@@ -139,12 +139,12 @@ describe('[KEYS-7] access control', () => {
       )
       const [cert, key, ca] = await Promise.all(Object.values(paths).map((path) => readFile(path)))
       const to = { host: '127.0.0.1', port: await portOf(server, name), ca }
-      const greet = (client: RawClient) =>
+      const authenticate = (client: RawClient) =>
         name === 'redis' ? client.call('AUTH', TOKENS.write) : client.say(`get token=${TOKENS.write}@k`)
       for (const stranger of [to.port, connect(to)].map((each) => new RawClient(each)))
-        await expect(greet(stranger)).rejects.toThrow(/closed/)
+        await expect(authenticate(stranger)).rejects.toThrow(/closed/)
       const client = new RawClient(connect({ ...to, cert, key }))
-      expect(await greet(client)).toMatch(/^(\+OK|END)$/)
+      expect(await authenticate(client)).toMatch(/^(\+OK|END)$/)
       await writeFile(tokensFile, `app:write:${TOKENS.admin}`)
       server.reload()
       await client.closed

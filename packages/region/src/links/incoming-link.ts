@@ -55,8 +55,8 @@ export class IncomingLink implements ConnectionHandler {
   readonly #shard: number
   readonly #timeout: Timer
   /** The link's first frame. It is kept, so that it can be offered to one owner after another. */
-  #greeting: Uint8Array | undefined
-  /** Receives the other region's frames, once an owner has answered its greeting. */
+  #firstFrame: Uint8Array | undefined
+  /** Receives the other region's frames, once an owner has answered its first frame. */
   #receiver: Pick<ConnectionHandler, 'received' | 'drained'> | undefined
   /** Closes the relay's connection to the owner. */
   #closeOwnerSide: ConnectionHandler['closed'] | undefined
@@ -76,9 +76,9 @@ export class IncomingLink implements ConnectionHandler {
   received(frame: Uint8Array): void {
     if (this.#isClosed) return
     if (this.#receiver) this.#receiver.received(frame)
-    else if (this.#greeting) this.#close('FRAME_UNEXPECTED: a second frame before the answer to the first')
+    else if (this.#firstFrame) this.#close('FRAME_UNEXPECTED: a second frame before the answer to the first')
     else {
-      this.#greeting = frame
+      this.#firstFrame = frame
       void this.#connectToOwner(frame)
     }
   }
@@ -104,8 +104,10 @@ export class IncomingLink implements ConnectionHandler {
     this.#peerConnection.close(reason)
   }
 
-  /** Offers the greeting to each owner of the shard in turn, until one answers. This process may become the owner. */
-  async #connectToOwner(greeting: Uint8Array): Promise<void> {
+  /**
+   * Offers the first frame to each owner of the shard in turn, until one answers. This process may become the owner.
+   */
+  async #connectToOwner(firstFrame: Uint8Array): Promise<void> {
     while (!this.#isClosed) {
       const rosterChange = this.#host.nextRosterChange()
       const localHandler = this.#host.accept(this.#shard, this.#peerConnection)
@@ -113,24 +115,24 @@ export class IncomingLink implements ConnectionHandler {
         this.#timeout.cancel()
         this.#receiver = localHandler
         this.#closeOwnerSide = (...reason) => localHandler.closed(...reason)
-        localHandler.received(greeting)
+        localHandler.received(firstFrame)
         return
       }
-      if (await this.#relay(greeting)) return
+      if (await this.#relay(firstFrame)) return
       await rosterChange
     }
   }
 
   /** Relays to another process. Resolves to true when it has answered, or to false if the connection closed first. */
-  #relay(greeting: Uint8Array): Promise<boolean> {
+  #relay(firstFrame: Uint8Array): Promise<boolean> {
     const host = this.#host
     const peer = this.#peerConnection
     return new Promise((resolve) => {
       const owner = host.dial(this.#shard, {
         opened: () => {
-          const refusal = peer.refusalOf?.(regionIn(greeting))
+          const refusal = peer.refusalOf?.(regionIn(firstFrame))
           owner!.send(encodeHeader({ token: host.token, shard: this.#shard, refusal }))
-          owner!.send(greeting)
+          owner!.send(firstFrame)
         },
         received: (frame) => {
           // An empty frame is the owner's signal that it has authenticated the other region.
@@ -174,10 +176,10 @@ export class IncomingLink implements ConnectionHandler {
   }
 }
 
-/** Returns the region that a greeting names. Empty for an invalid greeting, which the shard's owner refuses. */
-const regionIn = (greeting: Uint8Array): string => {
+/** Returns the region that a link's first frame names. Empty for an invalid frame, which the shard's owner refuses. */
+const regionIn = (firstFrame: Uint8Array): string => {
   try {
-    const message = decodeMessage(greeting, greeting.length)
+    const message = decodeMessage(firstFrame, firstFrame.length)
     return message.type === 'greet' ? message.region : ''
   } catch {
     return ''

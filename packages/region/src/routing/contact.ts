@@ -1,5 +1,5 @@
 /**
- * Our knowledge of one other process, and the greetings that provide it. A greeting is repeated until calls work in
+ * Our knowledge of one other process, and the handshakes that provide it. A handshake is repeated until calls work in
  * both directions and the process knows our handicap. After that, a contact has no timer. Times are on the clock for
  * blame, so our own overload never counts against the other process.
  */
@@ -7,7 +7,13 @@ import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn
 import { HANDICAPS, type Handicap } from '../shards/ranking.js'
 import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
-import { answerIn, type Greeting, type GreetingAnswer, type GreetingWishes, type HandicapNotice } from './greeting.js'
+import {
+  answerIn,
+  type HandicapNotice,
+  type Handshake,
+  type HandshakeAnswer,
+  type HandshakeHints,
+} from './handshake.js'
 
 export interface ContactOptions {
   /** The id of this process. */
@@ -20,16 +26,16 @@ export interface ContactOptions {
   readonly isCaller: (id: string) => boolean
   /** The current state of this process. */
   readonly own: { readonly notice: HandicapNotice; readonly isReady: boolean; readonly stalls: Stalls }
-  readonly greet: (member: Member, greeting: Greeting, signal: AbortSignal) => Promise<unknown>
+  readonly sendHandshake: (member: Member, handshake: Handshake, signal: AbortSignal) => Promise<unknown>
   /** Called when there is news that may change the ranking. */
   readonly onChange: () => void
 }
 
-/** The bounds of the backoff between repeated greetings. */
+/** The bounds of the backoff between repeated handshakes. */
 const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
-/** A greeting in each direction usually succeeds within this time. */
-const GREETING_MS = 1_000
+/** A handshake in each direction usually succeeds within this time. */
+const HANDSHAKE_MS = 1_000
 /** For how many lease periods a process counts as an owner after losing its last shard. */
 export const OWNER_LEASES = 2
 
@@ -37,12 +43,12 @@ export class Contact implements OtherProcess {
   readonly member: Member
   readonly isYounger: boolean
   readonly isCaller: boolean
-  /** Our first greeting, or any to a caller, until it is answered or has failed. */
-  firstGreeting: Promise<void> | undefined
+  /** Our first handshake, or any to a caller, until it is answered or has failed. */
+  firstHandshake: Promise<void> | undefined
   /** Its latest answer. */
-  answer: GreetingAnswer | undefined
-  /** When our latest greeting began, in real time. */
-  greetedAt = Number.NEGATIVE_INFINITY
+  answer: HandshakeAnswer | undefined
+  /** When our latest handshake began, in real time. */
+  handshakeAt = Number.NEGATIVE_INFINITY
   hasShards = false
   /** True if, at its latest answer, this process kept stalling and that one did not. */
   isCalmer = false
@@ -55,20 +61,20 @@ export class Contact implements OtherProcess {
   #notice: HandicapNotice | undefined
   /** The revision of our handicap that it has confirmed. */
   #knownRevision = 0
-  /** The revision in our latest greeting. */
+  /** The revision in our latest handshake. */
   #sentRevision = 0
-  /** Set while a further greeting is due after the current one. */
-  #wishes: GreetingWishes | undefined
+  /** Set while a further handshake is due after the current one. */
+  #hints: HandshakeHints | undefined
   #answeredAt = 0
   /** Since when our calls to it have failed. In a database, a new contact counts as failing until its first answer. */
   #failedSince: number | undefined
   /** Since when its calls to us had failed, at its latest answer. */
   #missesUsSince: number | undefined
-  /** When it first greeted us while we could not reach it. */
+  /** When its first handshake arrived while we could not reach it. */
   #calledUsAt: number | undefined
 
   /** @param answer its last answer, if it has been in the roster before */
-  constructor(member: Member, isYounger: boolean, answer: GreetingAnswer | undefined, options: ContactOptions) {
+  constructor(member: Member, isYounger: boolean, answer: HandshakeAnswer | undefined, options: ContactOptions) {
     this.member = member
     this.isYounger = isYounger
     this.isCaller = options.isCaller(member.id)
@@ -95,9 +101,9 @@ export class Contact implements OtherProcess {
     return this.#leasesSince(this.#listedAt)
   }
 
-  /** True while the first greetings may still be under way. */
+  /** True while the first handshakes may still be under way. */
   get isNew(): boolean {
-    return this.#now - this.#listedAt < GREETING_MS
+    return this.#now - this.#listedAt < HANDSHAKE_MS
   }
 
   /** Its handicap by its own account. */
@@ -130,7 +136,7 @@ export class Contact implements OtherProcess {
   }
 
   get mayBeReady(): boolean {
-    const isUnknown = this.firstGreeting !== undefined || this.greetedAt === Number.NEGATIVE_INFINITY
+    const isUnknown = this.firstHandshake !== undefined || this.handshakeAt === Number.NEGATIVE_INFINITY
     return isUnknown ? this.isNew : this.isReached && this.ownHandicap === undefined
   }
 
@@ -143,9 +149,9 @@ export class Contact implements OtherProcess {
     return this.#leasesSince(this.#failedSince) > CUT_OFF_LEASES
   }
 
-  /** True if it runs, and yet cannot be called: it has stayed listed for longer than any lease, or has greeted us. */
+  /** True if it runs, and yet cannot be called: it has stayed listed for longer than any lease, or has called us. */
   get isOutOfReach(): boolean {
-    return this.#isCutOff || (this.#calledUsAt !== undefined && this.#now - this.#calledUsAt > GREETING_MS)
+    return this.#isCutOff || (this.#calledUsAt !== undefined && this.#now - this.#calledUsAt > HANDSHAKE_MS)
   }
 
   get isCallable(): boolean {
@@ -169,7 +175,7 @@ export class Contact implements OtherProcess {
   }
 
   /** The part of our answer that says whether our calls reach it. */
-  get reach(): Pick<GreetingAnswer, 'reaches' | 'failingMs' | 'isCutOff'> {
+  get reach(): Pick<HandshakeAnswer, 'reaches' | 'failingMs' | 'isCutOff'> {
     if (this.#options.isLocal || this.isCaller) return { reaches: true }
     const failingMs = this.#failedSince === undefined ? undefined : this.#now - this.#failedSince
     return { reaches: this.answer !== undefined && !this.#isCutOff, failingMs, isCutOff: this.#isCutOff }
@@ -190,8 +196,8 @@ export class Contact implements OtherProcess {
     if (hasShards) this.#ownedAt = this.#now
   }
 
-  /** Records a greeting from the process. */
-  onGreeting({ notice, isDraining, wantsCall }: Greeting): void {
+  /** Records a handshake from the process. */
+  onHandshake({ notice, isDraining, wantsCall }: Handshake): void {
     const before = this.#summary
     this.#recordNotice(notice ?? (isDraining === true ? { handicap: 'draining', revision: 0 } : undefined))
     if (!this.isReached) this.#calledUsAt ??= this.#now
@@ -199,11 +205,11 @@ export class Contact implements OtherProcess {
     if (before !== this.#summary) this.#options.onChange()
   }
 
-  /** Records that a call has failed, and greets the process to find out if that lasts. */
+  /** Records that a call has failed, and sends a handshake to find out if that lasts. */
   doubt(): void {
     if (!this.isReached) return
     this.#failedSince = this.#now
-    this.greet()
+    this.sendHandshake()
   }
 
   /** Records that a connection to the process has opened. */
@@ -216,48 +222,51 @@ export class Contact implements OtherProcess {
   compareClocksAgain(): void {
     if (this.clockAheadMs === undefined) return
     this.clockAheadMs = undefined
-    this.greet()
+    this.sendHandshake()
   }
 
-  /** Greets the process if it does not know our handicap, unless a greeting is under way or planned. */
+  /** Sends a handshake if the process does not know our handicap, unless one is under way or planned. */
   inform(): void {
     const isDue = this.isCaller ? this.#sentRevision !== this.#options.own.notice.revision : !this.isInformed
-    if (isDue && !this.#task.isBusy && !this.#task.timer) this.greet()
+    if (isDue && !this.#task.isBusy && !this.#task.timer) this.sendHandshake()
   }
 
-  /** Greets the process, unless that was done within a lease period. */
-  check(wishes?: GreetingWishes): void {
+  /** Sends a handshake, unless that was done within a lease period. */
+  check(hints?: HandshakeHints): void {
     const { clock, leaseMs } = this.#options
-    if (!this.#task.isBusy && clock.monotonic() - this.greetedAt >= leaseMs) this.greet(wishes)
+    if (!this.#task.isBusy && clock.monotonic() - this.handshakeAt >= leaseMs) this.sendHandshake(hints)
   }
 
-  /** Greets the process now, or after the greeting that is under way. */
-  greet(wishes?: GreetingWishes): void {
-    this.#wishes = { ...this.#wishes, ...wishes }
+  /** Sends a handshake now, or after the one that is under way. */
+  sendHandshake(hints?: HandshakeHints): void {
+    this.#hints = { ...this.#hints, ...hints }
     if (this.#task.isBusy || this.#task.isClosed) return
-    const isFirst = this.isCaller || this.greetedAt === Number.NEGATIVE_INFINITY
-    const greeting = this.#send(1)
-    if (isFirst) this.firstGreeting = greeting
+    const isFirst = this.isCaller || this.handshakeAt === Number.NEGATIVE_INFINITY
+    const handshake = this.#send(1)
+    if (isFirst) this.firstHandshake = handshake
   }
 
   async #send(attempt: number): Promise<void> {
-    const { id, leaseMs, own, clock, isCaller, greet, onChange } = this.#options
+    const { id, leaseMs, own, clock, isCaller, sendHandshake, onChange } = this.#options
     const { notice } = own
     const task = this.#task
-    const greeting = { lists: id, greets: true, notice, isDraining: notice.handicap === 'draining', ...this.#wishes }
-    this.#wishes = undefined
+    const handshake = { lists: id, greets: true, notice, isDraining: notice.handicap === 'draining', ...this.#hints }
+    this.#hints = undefined
     this.#sentRevision = notice.revision
-    this.greetedAt = clock.monotonic()
+    this.handshakeAt = clock.monotonic()
     const sentAt = this.#now
     task.cancel()
     task.enter()
-    const answer = answerIn(this.id, await greet(this.member, greeting, task.signal).catch((error: unknown) => error))
+    const answer = answerIn(
+      this.id,
+      await sendHandshake(this.member, handshake, task.signal).catch((error: unknown) => error),
+    )
     task.leave()
     if (task.isClosed) return
     const before = this.#summary
-    this.firstGreeting = undefined
-    const tookMs = clock.monotonic() - this.greetedAt
-    const wasBlocked = tookMs - (this.#now - sentAt) >= GREETING_MS
+    this.firstHandshake = undefined
+    const tookMs = clock.monotonic() - this.handshakeAt
+    const wasBlocked = tookMs - (this.#now - sentAt) >= HANDSHAKE_MS
     // A process that has listed us before uses our database. It misses us only because our lease was late.
     const isConclusive = answer !== undefined && (answer.isListed || !this.answer?.isListed)
     if (isConclusive) this.#recordAnswer(answer, notice.revision, tookMs)
@@ -266,12 +275,12 @@ export class Contact implements OtherProcess {
     else if (!wasBlocked && !isCaller(id)) this.#failedSince ??= this.#now
     if (this.isCaller) return
     const pauseMs = this.apartLeases > CUT_OFF_LEASES ? leaseMs : backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS)
-    if (this.#wishes || !this.#isSettled) task.after(pauseMs, () => this.#send(attempt + 1))
+    if (this.#hints || !this.#isSettled) task.after(pauseMs, () => this.#send(attempt + 1))
     else if (!this.sendsNews && !this.#options.isLocal) task.after(leaseMs, () => this.#send(1))
     if (before !== this.#summary) onChange()
   }
 
-  /** True if a further greeting would tell neither side anything new. */
+  /** True if a further handshake would tell neither side anything new. */
   get #isSettled(): boolean {
     const isWorking = this.isMutual && this.#missesUsSince === undefined
     return isWorking && this.isInformed && (this.sendsNews || this.answer!.isReady)
@@ -279,11 +288,11 @@ export class Contact implements OtherProcess {
 
   /** The facts whose change is worth a new ranking. */
   get #summary(): string {
-    const { ownHandicap, isReached, isMutual, isInformed, isCalmer, answer, firstGreeting } = this
-    return [ownHandicap, isReached, isMutual, isInformed, isCalmer, answer?.isListed, !firstGreeting].join()
+    const { ownHandicap, isReached, isMutual, isInformed, isCalmer, answer, firstHandshake } = this
+    return [ownHandicap, isReached, isMutual, isInformed, isCalmer, answer?.isListed, !firstHandshake].join()
   }
 
-  #recordAnswer(answer: GreetingAnswer, sentRevision: number, tookMs: number): void {
+  #recordAnswer(answer: HandshakeAnswer, sentRevision: number, tookMs: number): void {
     const { leaseMs, clock, own } = this.#options
     const { failingMs, isCutOff, stalledMs, time } = answer
     const now = this.#now
@@ -296,7 +305,8 @@ export class Contact implements OtherProcess {
     else this.#missesUsSince = isCutOff ? (this.#missesUsSince ?? now - CUT_OFF_LEASES * leaseMs) : undefined
     this.isCalmer = typeof stalledMs === 'number' && own.stalls.isCalmer(stalledMs)
     if (typeof time !== 'number') return
-    // It has read its clock at some time during the greeting. A slow greeting must not look like a change of the clock.
+    // It has read its clock at some time during the handshake. A slow handshake must not look like a change of the
+    // clock.
     const leastMs = time - clock.now()
     this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + tookMs)
   }

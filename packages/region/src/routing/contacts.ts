@@ -1,34 +1,34 @@
 /**
- * Keeps a `Contact` for each other process of the region, and decides when to *greet* it (ADR 71).
+ * Keeps a `Contact` for each other process of the region, and decides when to send it a handshake (ADR 71).
  *
  * The *roster* (the storage's list of processes and of the shards' owners) shows only that a process reaches the
- * storage. Greetings show whether it can be called, and carry its handicap (`shards/ranking.ts`). They also keep a
+ * storage. Handshakes show whether it can be called, and carry its handicap (`shards/ranking.ts`). They also keep a
  * process on a copy of the database from calling the processes of the original, which the copy still lists.
  *
- * Regular greetings between all pairs would keep a large fleet busy. So a process greets another one when they meet,
- * when a call has failed, and when it has news. Besides, it greets just one in each lease period, in turns, because only
- * an answer can tell it that nobody can call it. In a directory, it greets only with news or a question.
+ * Regular handshakes between all pairs would keep a large fleet busy. So a process sends one to another when they meet,
+ * when a call has failed, and when it has news. Besides, it sends just one in each lease period, round-robin, because
+ * only an answer can tell it that nobody can call it. In a directory, it sends one only with news or a question.
  *
- * Nobody needs to call a process with `runsShards: false`, so it has no say, and a failed greeting to it is not
- * repeated. Greetings only tell it early that an owner which it cannot call is alive, or has given up its shards.
+ * Nobody needs to call a process with `runsShards: false`, so it has no say, and a failed handshake to it is not
+ * repeated. Handshakes only tell it early that an owner which it cannot call is alive, or has given up its shards.
  */
 import { type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { Contact, type ContactOptions } from './contact.js'
-import type { Greeting, GreetingAnswer } from './greeting.js'
+import type { Handshake, HandshakeAnswer } from './handshake.js'
 
 const MAX_FORMER_ANSWERS = 64
 
 export class Contacts {
-  /** True once another process has greeted this one. */
+  /** True once another process's handshake has arrived. */
   wasCalled = false
   readonly #options: ContactOptions
   readonly #contacts = new Map<string, Contact>()
   /** The answers of processes that have left the roster, oldest first. A slow one may be back in a moment. */
-  readonly #formerAnswers = new Map<string, GreetingAnswer | undefined>()
+  readonly #formerAnswers = new Map<string, HandshakeAnswer | undefined>()
   /** The processes of our first roster. */
   #elderIds: ReadonlySet<string> | undefined
-  /** The monotonic time of the next greeting in turn. */
-  #nextTurnAt = Number.NEGATIVE_INFINITY
+  /** The monotonic time of the next periodic handshake. */
+  #nextPeriodicAt = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(options: ContactOptions) {
@@ -44,7 +44,7 @@ export class Contacts {
     return this.#contacts.get(id)
   }
 
-  /** Brings the contacts in line with a new roster. Call {@link greet} next. */
+  /** Brings the contacts in line with a new roster. Call {@link sendHandshakes} next. */
   update({ members, owners }: Roster): void {
     const listed = new Map<string, Member>()
     for (const member of [...members, ...owners]) if (member) listed.set(member.id, member)
@@ -68,31 +68,31 @@ export class Contacts {
   }
 
   /**
-   * Sends the greetings that are due.
-   * @param needsTurns true to greet in turns even in a directory
+   * Sends the handshakes that are due.
+   * @param needsRoundRobin true to send the periodic handshakes even in a directory
    */
-  greet(needsTurns: boolean): void {
+  sendHandshakes(needsRoundRobin: boolean): void {
     const { isLocal, clock, leaseMs } = this.#options
     const all = [...this.#contacts.values()]
     for (const contact of all) contact.inform()
-    if ((isLocal && !needsTurns) || all.length === 0 || clock.monotonic() < this.#nextTurnAt) return
-    this.#nextTurnAt = clock.monotonic() + leaseMs
-    all.reduce((oldest, contact) => (contact.greetedAt < oldest.greetedAt ? contact : oldest)).check()
+    if ((isLocal && !needsRoundRobin) || all.length === 0 || clock.monotonic() < this.#nextPeriodicAt) return
+    this.#nextPeriodicAt = clock.monotonic() + leaseMs
+    all.reduce((oldest, contact) => (contact.handshakeAt < oldest.handshakeAt ? contact : oldest)).check()
   }
 
   /**
-   * Records the greeting of another process, and answers it.
+   * Records the handshake of another process, and answers it.
    * @param isListed true if this process's roster lists the sender
    */
-  answer(greeting: Greeting, isListed: boolean): GreetingAnswer {
+  answer(handshake: Handshake, isListed: boolean): HandshakeAnswer {
     const { id, clock, own } = this.#options
     const { notice, isReady } = own
     const stalledMs = own.stalls.totalMs
-    const contact = this.get(greeting.lists)
-    this.wasCalled ||= isListed && greeting.lists !== id
-    contact?.onGreeting(greeting)
+    const contact = this.get(handshake.lists)
+    this.wasCalled ||= isListed && handshake.lists !== id
+    contact?.onHandshake(handshake)
     // A process whose lease was late has no contact until our next roster.
-    const reaches = this.#formerAnswers.get(greeting.lists) !== undefined
+    const reaches = this.#formerAnswers.get(handshake.lists) !== undefined
     return { id, isListed, reaches, ...contact?.reach, notice, isReady, stalledMs, time: clock.now() }
   }
 
@@ -112,13 +112,13 @@ export class Contacts {
   }
 
   /**
-   * Waits for the first greeting.
+   * Waits for the first handshake.
    * @throws CONNECTION_LOST unless this process may then call the other one
    */
   async checkCallable({ id, address }: Member): Promise<void> {
     const contact = this.get(id)
-    if (contact?.isCaller && !this.mayCall(id)) contact.greet()
-    await contact?.firstGreeting
+    if (contact?.isCaller && !this.mayCall(id)) contact.sendHandshake()
+    await contact?.firstHandshake
     if (!this.mayCall(id))
       throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region`)
   }

@@ -37,7 +37,7 @@ export class Patience {
     return this.#expectsOwner(shard) ? this.maxMs : this.minMs
   }
 
-  /** Greets the owner of a shard for which a call has waited long, to learn whether it can still be reached. */
+  /** Probes the owner of a shard for which a call has waited long, to learn whether it can still be reached. */
   checkOwner(shard: number): void {
     const owner = this.#shards.otherOwner(shard)
     if (owner) this.#processes.contacts?.get(owner.id)?.check()

@@ -1,5 +1,5 @@
 /**
- * The protocol for requests between a region's processes that are not session calls: greetings, the steps of a move,
+ * The protocol for requests between a region's processes that are not session calls: handshakes, the steps of a move,
  * and the questions of operators.
  *
  * Each request opens its own connection to the port for session calls. Its first frame is JSON, by which the port tells

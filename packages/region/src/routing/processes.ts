@@ -140,9 +140,9 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /** Sends a greeting (`contacts.ts`), and returns its answer. */
-  async greet(member: Member, greeting: unknown, signal: AbortSignal): Promise<unknown> {
-    return firstValue(this.#ask(member, greeting, signal))
+  /** Sends a handshake (`contacts.ts`), and returns its answer. */
+  async sendHandshake(member: Member, handshake: unknown, signal: AbortSignal): Promise<unknown> {
+    return firstValue(this.#ask(member, handshake, signal))
   }
 
   /**
@@ -226,7 +226,7 @@ export class Processes {
   }
 
   /**
-   * Sends a request without checking that the process may be called. Greetings need that, because they are the check.
+   * Sends a request without checking that the process may be called. Handshakes need that, because they are the check.
    */
   #ask({ address }: Member, request: unknown, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options

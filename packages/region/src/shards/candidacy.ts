@@ -6,7 +6,7 @@
 import { backoffMs, blameClockOf, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { type Contact, type ContactOptions, OWNER_LEASES } from '../routing/contact.js'
 import { Contacts } from '../routing/contacts.js'
-import type { HandicapNotice } from '../routing/greeting.js'
+import type { HandicapNotice } from '../routing/handshake.js'
 import type { NonOwners } from './non-owners.js'
 import type { OwnShard } from './own-shard.js'
 import { HANDICAPS, type Handicap, rank } from './ranking.js'
@@ -100,7 +100,7 @@ export class Candidacy {
     const separation = this.#separation
     if (!this.#isCaller) this.#judgeSelf(rivals, separation)
     const { handicap } = this.notice
-    contacts.greet(handicap === 'wrong-clock')
+    contacts.sendHandshakes(handicap === 'wrong-clock')
     const candidates = isNonOwner ? rivals : [{ id, handicap }, ...rivals]
     const { takerIds, wants } = rank(id, candidates)
     this.#candidateIds = new Set(candidates.map((candidate) => candidate.id))
@@ -243,7 +243,7 @@ export class Candidacy {
 
   /**
    * The reason why this process should get no users, for its health check. Undefined if there is none, or if the first
-   * greetings may still remove it.
+   * handshakes may still remove it.
    */
   get obstacle(): string | undefined {
     const { apart, mustYield } = this.#separation
@@ -261,9 +261,9 @@ export class Candidacy {
    * True while the start of this process should wait for an owner. That owner has not answered yet, does not list this
    * process, or may still call back.
    */
-  get isGreeting(): boolean {
+  get hasPendingHandshakes(): boolean {
     return this.#separation.apart.some(
-      ({ firstGreeting, answer, isNew }) => firstGreeting !== undefined || answer?.isListed === false || isNew,
+      ({ firstHandshake, answer, isNew }) => firstHandshake !== undefined || answer?.isListed === false || isNew,
     )
   }
 

@@ -202,7 +202,7 @@ describe('[RANK-5] eight processes', () => {
     return { ...region, fleet }
   }
 
-  it('each greet only once in a lease period while they are idle', async () => {
+  it('each send only one handshake in a lease period while they are idle', async () => {
     const { world } = await startFleet()
     const dial = vi.spyOn(world.network, 'dial')
     await world.after(9_000)

@@ -5,7 +5,7 @@ import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
 import { decodeHeader, IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
 
-const GREETING = encodeMessage({
+const FIRST_FRAME = encodeMessage({
   type: 'greet',
   magic: LINK_MAGIC,
   min: 1,
@@ -62,7 +62,7 @@ describe('a relayed link', () => {
   it('a relayed link begins with a header that has the token, the shard and any reason for refusal', () => {
     const { owners, link } = relay((region) => `the certificate is not for ${region}`)
     expect(owners).toEqual([])
-    link.received(GREETING)
+    link.received(FIRST_FRAME)
     const [owner] = owners
     owner!.handler.opened()
     expect(decodeHeader(owner!.sent[0]!)).toEqual({
@@ -70,13 +70,13 @@ describe('a relayed link', () => {
       shard: 3,
       refusal: 'the certificate is not for us',
     })
-    expect(owner!.sent.slice(1)).toEqual([GREETING])
+    expect(owner!.sent.slice(1)).toEqual([FIRST_FRAME])
     link.closed('over')
   })
 
   it('a relayed link applies backpressure in both directions', () => {
     const { peer, owners, link } = relay()
-    link.received(GREETING)
+    link.received(FIRST_FRAME)
     const { handler, connection, sent } = owners[0]!
     handler.opened()
     handler.received(frame(10))
@@ -107,7 +107,7 @@ describe('a relayed link', () => {
 
   it('a relayed link counts as authenticated when the owner of its shard says so', () => {
     const { peer, owners, link } = relay()
-    link.received(GREETING)
+    link.received(FIRST_FRAME)
     const { handler } = owners[0]!
     handler.opened()
     handler.received(frame(10))
@@ -120,7 +120,7 @@ describe('a relayed link', () => {
 
   it('a relayed link waits for the next owner of a shard that is being handed over', async () => {
     const { peer, owners, link, change } = relay()
-    link.received(GREETING)
+    link.received(FIRST_FRAME)
     owners[0]!.handler.closed('connect ENOENT', undefined, 'other')
     await vi.waitFor(() => {
       change()
@@ -133,7 +133,7 @@ describe('a relayed link', () => {
       expect(owners).toHaveLength(3)
     })
     owners[2]!.handler.opened()
-    expect(owners[2]!.sent[1]).toEqual(GREETING)
+    expect(owners[2]!.sent[1]).toEqual(FIRST_FRAME)
     expect(peer.connection.close).not.toHaveBeenCalled()
     owners[2]!.handler.closed('LINK_SECRET: the region "us" does not know the secret')
     expect(peer.connection.close).toHaveBeenCalledWith('LINK_SECRET: the region "us" does not know the secret')
@@ -142,7 +142,7 @@ describe('a relayed link', () => {
   it('a relayed link closes when either side closes', () => {
     for (const end of ['peer', 'owner']) {
       const { peer, owners, link } = relay()
-      link.received(GREETING)
+      link.received(FIRST_FRAME)
       const { handler, connection } = owners[0]!
       handler.opened()
       handler.received(frame(10))
@@ -157,8 +157,8 @@ describe('a relayed link', () => {
 
   it('a relayed link accepts only one frame before the owner has answered', () => {
     const { peer, link, owners } = relay()
-    link.received(GREETING)
-    link.received(GREETING)
+    link.received(FIRST_FRAME)
+    link.received(FIRST_FRAME)
     expect(peer.connection.close.mock.calls[0]![0]).toMatch(/^FRAME_UNEXPECTED/)
     expect(owners[0]!.connection.close).toHaveBeenCalledOnce()
   })

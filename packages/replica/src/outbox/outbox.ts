@@ -179,7 +179,7 @@ export class Outbox {
   }
 
   /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
-  greet(link: PeerLink): void {
+  onLinked(link: PeerLink): void {
     const { region, feed } = link.peer
     // A peer of an earlier version never reports, so treat it as one without sinks, whose events we must deliver.
     if (!link.can('events')) this.#reports.received(region, { type: 'delivered', feed, lineage: [], sinks: [] })

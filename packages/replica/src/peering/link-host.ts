@@ -23,7 +23,7 @@ export interface LinkContext extends ReplicaContext {
   readonly intake: Intake
   readonly reads: QuorumReads
   readonly digests: Digests
-  readonly outbox: Pick<Outbox, 'greet' | 'received'>
+  readonly outbox: Pick<Outbox, 'onLinked' | 'received'>
 }
 
 /** The state that all links share, and their notifications to each other. `Links` implements it. */

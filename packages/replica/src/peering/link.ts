@@ -248,7 +248,7 @@ export class Link {
     })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
-    this.#sideMessages.greet(this.#peerResumeSequence)
+    this.#sideMessages.onLinked(this.#peerResumeSequence)
     this.pump()
     this.#heartbeatTick()
   }

@@ -5,7 +5,7 @@ import type { LinkChange } from '@sojourn/replica'
 import { computeProof, encodeMessage, LINK_DIALECT, LINK_MAGIC, type Message, type Transcript } from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { WebSocketServer } from 'ws'
-import { attend, authenticate, connect, greeting, helloOf, hex, linkAs, type Remote } from '#support/hostile/peer.js'
+import { attend, authenticate, connect, greetOf, helloOf, hex, linkAs, type Remote } from '#support/hostile/peer.js'
 import {
   a,
   c,
@@ -48,22 +48,22 @@ describe('unauthenticated callers', () => {
   say('an empty frame', 'LINK_VERSION', () => [new Uint8Array(0)])
   say('a text frame', 'FRAME_INVALID', () => ['hello'])
   say('many text frames', 'FRAME_INVALID', () => Array.from({ length: 100 }, () => 'hello'))
-  say('a truncated greeting', 'LINK_VERSION', () => [encodeMessage(greeting('b')).subarray(0, 30)])
-  say('a greeting with bytes after it', 'LINK_VERSION', () => [
-    Buffer.concat([encodeMessage(greeting('b')), Buffer.of(0)]),
+  say('a truncated `greet`', 'LINK_VERSION', () => [encodeMessage(greetOf('b')).subarray(0, 30)])
+  say('a `greet` with bytes after it', 'LINK_VERSION', () => [
+    Buffer.concat([encodeMessage(greetOf('b')), Buffer.of(0)]),
   ])
-  say('a frame longer than a greeting', 'FRAME_TOO_LARGE', () => [randomBytes(2_000)])
+  say('a frame longer than a `greet`', 'FRAME_TOO_LARGE', () => [randomBytes(2_000)])
   say('a frame beyond maxFrameBytes', 'FRAME_TOO_LARGE', () => [randomBytes(MAX_FRAME_BYTES + 1)])
   say('another version', 'LINK_VERSION', () => [
-    encodeMessage({ ...greeting('b'), min: LINK_DIALECT.newest + 1, max: LINK_DIALECT.newest + 7 }),
+    encodeMessage({ ...greetOf('b'), min: LINK_DIALECT.newest + 1, max: LINK_DIALECT.newest + 7 }),
   ])
-  say('versions that are none', 'LINK_VERSION', () => [encodeMessage({ ...greeting('b'), min: 2, max: 1 })])
+  say('versions that are none', 'LINK_VERSION', () => [encodeMessage({ ...greetOf('b'), min: 2, max: 1 })])
   say('many capabilities', 'LINK_VERSION', () => [
-    encodeMessage({ ...greeting('b'), capabilities: Array(65).fill('x') }),
+    encodeMessage({ ...greetOf('b'), capabilities: Array(65).fill('x') }),
   ])
-  say('another protocol', 'LINK_VERSION', () => [encodeMessage({ ...greeting('b'), magic: LINK_MAGIC + 1 })])
-  say('the region itself', 'LINK_REGION', () => [encodeMessage(greeting('a'))])
-  say('no member', 'LINK_REGION', () => [encodeMessage(greeting('x'))])
+  say('another protocol', 'LINK_VERSION', () => [encodeMessage({ ...greetOf('b'), magic: LINK_MAGIC + 1 })])
+  say('the region itself', 'LINK_REGION', () => [encodeMessage(greetOf('a'))])
+  say('no member', 'LINK_REGION', () => [encodeMessage(greetOf('x'))])
   for (const message of MESSAGES.filter(({ type }) => type !== 'greet'))
     say(`a ${message.type} frame first`, 'FRAME_UNEXPECTED', () => [encodeMessage(message)])
 
@@ -81,7 +81,7 @@ describe('unauthenticated callers', () => {
   test('[HOST-2] a region refuses a caller with a wrong secret', async () => {
     const before = await snapshot()
     const remote = await connect(a)
-    const greet = greeting('b')
+    const greet = greetOf('b')
     await expectRefusal(
       remote,
       'LINK_SECRET',
@@ -103,11 +103,11 @@ describe('unauthenticated callers', () => {
     ['the capabilities', (greet) => ({ ...greet, capabilities: [] })],
   ]
   test.each(changed)(
-    '[HOST-17] a region refuses a caller if the greeting had %s changed in transit',
+    '[HOST-17] a region refuses a caller if the `greet` had %s changed in transit',
     async (_what, change) => {
       const remote = await connect(a)
       await expectRefusal(remote, 'LINK_SECRET', async () => {
-        const said = greeting('b')
+        const said = greetOf('b')
         remote.send(change(said))
         const listener = await remote.next('prove')
         const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
@@ -124,7 +124,7 @@ describe('unauthenticated callers', () => {
     async (_what, change) => {
       const remote = await connect(a)
       await expectRefusal(remote, 'LINK_SECRET', async () => {
-        const said = greeting('b')
+        const said = greetOf('b')
         remote.send(said)
         const listener = { ...(await remote.next('prove')), ...change }
         remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
@@ -134,21 +134,21 @@ describe('unauthenticated callers', () => {
 
   test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 8, max: 9 }))
+    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 8, max: 9 }))
     expect(remote.ended?.reason).toContain('the other side speaks versions 8 to 9, this side versions 1 to 7')
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
-      remote.send(greeting('b'))
+      remote.send(greetOf('b'))
       const { proof } = await remote.next('prove')
       remote.send({ type: 'accept', proof })
     })
   })
 
   test('[HOST-2] a region refuses a replay of a recorded handshake', async () => {
-    const greet = greeting('b')
+    const greet = greetOf('b')
     const honest = await connect(a)
     honest.send(greet)
     const transcript = { dialer: greet, listener: await honest.next('prove') }
@@ -170,7 +170,7 @@ describe('unauthenticated callers', () => {
     async (_type, message) => {
       const remote = await connect(a)
       await expectRefusal(remote, 'FRAME_UNEXPECTED', async () => {
-        remote.send(greeting('b'))
+        remote.send(greetOf('b'))
         await remote.next('prove')
         remote.send(message)
       })
@@ -238,9 +238,9 @@ describe('slow callers', () => {
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] a region disconnects a caller that is silent after the greeting', async () => {
+  test('[HOST-4] a region disconnects a caller that is silent after the `greet`', async () => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_TIMEOUT', () => remote.send(greeting('b')))
+    await expectRefusal(remote, 'LINK_TIMEOUT', () => remote.send(greetOf('b')))
   })
 
   test('[HOST-4] a region disconnects a caller that is silent after the proof', async () => {
@@ -286,7 +286,7 @@ describe('hostile listeners', () => {
       remote.send({ type: 'prove', ...listener, proof: computeProof(SECRET, side, { dialer: greet, listener }) })
     }
   }
-  /** Simulates an honest listener that received a different greeting than was sent. */
+  /** Simulates an honest listener that received a different `greet` than was sent. */
   const provingTo = (heard: Partial<Transcript['dialer']>, more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) =>
       proving('b', 'listener', more)(remote, { ...greet, ...heard })
@@ -294,7 +294,7 @@ describe('hostile listeners', () => {
   const answers: [string, string, (remote: Remote, greet: Message & { type: 'greet' }) => void][] = [
     ['random bytes', 'FRAME_INVALID', (remote) => remote.sendBytes(seeded(1).bytes(40))],
     ['text', 'FRAME_INVALID', (remote) => remote.sendBytes('hello')],
-    ['its own greeting', 'FRAME_UNEXPECTED', (remote, greet) => remote.send(greet)],
+    ['its own `greet`', 'FRAME_UNEXPECTED', (remote, greet) => remote.send(greet)],
     ['a hello', 'FRAME_UNEXPECTED', (remote) => remote.send(helloOf(hex(16)))],
     [
       'a made-up proof',
@@ -303,11 +303,11 @@ describe('hostile listeners', () => {
         remote.send({ type: 'prove', version: 2, capabilities: [], region: 'b', nonce: hex(32), proof: hex(32) }),
     ],
     [
-      'an older version, to a greeting that was changed on the way',
+      'an older version, to a `greet` that was changed on the way',
       'LINK_SECRET',
       provingTo({ max: 1, capabilities: [] }, { version: 1 }),
     ],
-    ['no capabilities, to a greeting that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
+    ['no capabilities, to a `greet` that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
     ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 9 })],
     ['a capability that it did not name', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['flight'] })],
     ['a capability twice', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['digest', 'digest'] })],

@@ -28,7 +28,7 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
     pass: (ms: number) => {
       now += ms
     },
-    greeted: (
+    helloFrom: (
       region: string,
       vector: readonly VectorEntry[],
       feed = region === 'us' ? US : AP,
@@ -45,10 +45,10 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
 
 describe('[UNIQ-1] detecting that a store was rolled back', () => {
   test("a store trusts its previous run once every peer has that run's writes and has had time to persist the new run", () => {
-    const { succession, greeted, pass, settled } = open(['us', 'ap'])
-    greeted('us', held(LAST))
+    const { succession, helloFrom, pass, settled } = open(['us', 'ap'])
+    helloFrom('us', held(LAST))
     expect(settled('us')).toBe(false)
-    greeted('ap', held(LAST))
+    helloFrom('ap', held(LAST))
     pass(NOTED_MS)
     expect(succession.isConfirmed).toBe(false)
     succession.recordResponse('ap')
@@ -64,54 +64,54 @@ describe('[UNIQ-1] detecting that a store was rolled back', () => {
     ['reports an unknown feed', held(LAST, LOST)],
     ['reports a later feed instead', held(LOST)],
   ])('a store does not trust its previous run if a peer %s', (_what, vector) => {
-    const { greeted, settled } = open(['us'])
-    greeted('us', vector)
+    const { helloFrom, settled } = open(['us'])
+    helloFrom('us', vector)
     expect(settled('us')).toBe(false)
   })
 
   test('a store never trusts its previous run once a peer has contradicted it, whatever that peer reports later', () => {
-    const { greeted, settled } = open(['us'])
-    greeted('us', held(LOST))
-    greeted('us', held(LAST))
+    const { helloFrom, settled } = open(['us'])
+    helloFrom('us', held(LOST))
+    helloFrom('us', held(LAST))
     expect(settled('us')).toBe(false)
   })
 
   test('a store judges its previous run by the progress that a peer reported before it met the current run', () => {
     const [met, unmet] = [open(['us']), open(['us'])]
-    met.greeted('us', held(LAST))
-    met.greeted('us', held(OWN))
+    met.helloFrom('us', held(LAST))
+    met.helloFrom('us', held(OWN))
     expect(met.settled('us')).toBe(true)
-    unmet.greeted('us', held(OWN))
+    unmet.helloFrom('us', held(OWN))
     expect(unmet.settled('us')).toBe(false)
-    // The greeting of the other connection was written first, and arrived last.
-    unmet.greeted('us', held(LAST))
+    // The `hello` of the other connection was written first, and arrived last.
+    unmet.helloFrom('us', held(LAST))
     expect(unmet.settled('us')).toBe(true)
   })
 
   test('a store needs a new confirmation of its previous run after a peer restarts', () => {
-    const { succession, greeted, settled } = open(['us'])
-    greeted('us', held(LAST))
+    const { succession, helloFrom, settled } = open(['us'])
+    helloFrom('us', held(LAST))
     expect(settled('us')).toBe(true)
-    greeted('us', held(LAST))
+    helloFrom('us', held(LAST))
     expect(succession.isConfirmed).toBe(true)
-    greeted('us', held(LAST), 'b1'.repeat(16))
+    helloFrom('us', held(LAST), 'b1'.repeat(16))
     expect(succession.isConfirmed).toBe(false)
     expect(settled('us')).toBe(true)
   })
 
   test('a store trusts its previous run once unknown write streams turn out to belong to other regions', () => {
-    const { greeted, settled } = open(['us', 'ap'], held('d0'.repeat(16)))
-    greeted('us', held(LAST, 'd0'.repeat(16), 'c1'.repeat(16)))
-    greeted('ap', held(LAST), 'c2'.repeat(16))
+    const { helloFrom, settled } = open(['us', 'ap'], held('d0'.repeat(16)))
+    helloFrom('us', held(LAST, 'd0'.repeat(16), 'c1'.repeat(16)))
+    helloFrom('ap', held(LAST), 'c2'.repeat(16))
     settled('us')
     expect(settled('ap')).toBe(false)
-    greeted('ap', held(OWN), 'c2'.repeat(16), held('c1'.repeat(16)))
+    helloFrom('ap', held(OWN), 'c2'.repeat(16), held('c1'.repeat(16)))
     expect(settled('ap')).toBe(true)
   })
 
   test('a store stops trusting its previous run as soon as a region is added', () => {
-    const { succession, peers, greeted, settled } = open(['us'])
-    greeted('us', held(LAST))
+    const { succession, peers, helloFrom, settled } = open(['us'])
+    helloFrom('us', held(LAST))
     expect(settled('us')).toBe(true)
     peers.set('ap', null)
     expect(succession.isConfirmed).toBe(false)

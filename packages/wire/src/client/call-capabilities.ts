@@ -24,7 +24,7 @@ const capabilitiesIn = (fields: CallFields): (Capability | undefined)[] =>
   ])
 
 const calls = Object.values(CALLS)
-/** Those of whole calls come first, because a greeting names the capabilities of one version in this order. */
+/** Those of whole calls come first, because a handshake names the capabilities of one version in this order. */
 const declared = [...calls.map(({ since }) => since), ...calls.flatMap(({ fields }) => capabilitiesIn(fields))]
 
 export const CALL_CAPABILITIES = [...new Set(declared)].filter(

@@ -129,7 +129,7 @@ export const CLIENT_PROTOCOL = 'sojourn-client'
 export const CLIENT_MAGIC = 0x736f6a63
 
 /** The limit for frames of unauthenticated clients. */
-export const MAX_GREETING_BYTES = 2_048
+export const MAX_HANDSHAKE_BYTES = 2_048
 
 /** Senders truncate longer error messages. */
 export const MAX_MESSAGE_BYTES = 64 * 1_024

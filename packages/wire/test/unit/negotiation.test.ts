@@ -7,7 +7,7 @@ import {
   withRegionCapabilities,
 } from '../../src/index.js'
 
-describe('a greeting', () => {
+describe('a handshake', () => {
   it('[WIRE-4] names at most the 16 capabilities that 0.2.0 accepts', () => {
     expect(withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), true).capabilities.length).toBeLessThanOrEqual(16)
   })

@@ -22,7 +22,7 @@ export class Outbox
   implements Omit<RealOutbox, 'start' | 'status' | 'purgeGate' | 'read' | 'replay' | 'flush' | 'whenDelivered'>
 {
   wake(): void {}
-  greet(): void {}
+  onLinked(): void {}
   received(): void {}
   recordExpiry(): undefined {}
   rememberOvertaken(): void {}

@@ -22,7 +22,7 @@ import {
 import type { ReplicaSettings } from '../../options.js'
 
 /** The size limit of frames before authentication. */
-const MAX_GREETING_BYTES = 1_024
+const MAX_HANDSHAKE_BYTES = 1_024
 
 export interface HandshakeOptions {
   readonly connection: Connection
@@ -106,11 +106,11 @@ export class Handshake {
   #decode(frame: Uint8Array): Message {
     const isAuthenticated = this.#expectedStep === 'hello'
     try {
-      return decodeMessage(frame, isAuthenticated ? this.#options.settings.limits.maxFrameBytes : MAX_GREETING_BYTES)
+      return decodeMessage(frame, isAuthenticated ? this.#options.settings.limits.maxFrameBytes : MAX_HANDSHAKE_BYTES)
     } catch (error) {
       // The first frame of another version or program may have any form.
       if (this.#expectedStep === 'greet' && isSojournError(error, 'FRAME_INVALID'))
-        throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol', { cause: error })
+        throw new SojournError('LINK_VERSION', 'the first frame is not a handshake of this protocol', { cause: error })
       throw error
     }
   }
@@ -119,7 +119,7 @@ export class Handshake {
     const { settings, protocolOffer } = this.#options
     const { region, secret } = settings
     if (message.magic !== LINK_MAGIC)
-      throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
+      throw new SojournError('LINK_VERSION', 'the first frame is not a handshake of this protocol')
     // Record the name before negotiating, so that a failure appears in the status of the right link.
     this.#peerRegion = message.region
     const agreement = negotiate(protocolOffer, message)

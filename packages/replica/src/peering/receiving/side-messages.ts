@@ -64,11 +64,11 @@ export class SideMessages {
    * Sends the notices with which every link begins.
    * @param peerHasThrough the sequence through which the peer has our feed
    */
-  greet(peerHasThrough: number): void {
+  onLinked(peerHasThrough: number): void {
     const { settings, outbox } = this.#context
     const { link, host } = this.#options
     if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
-    outbox.greet(link)
+    outbox.onLinked(link)
     host.split.sendState(link)
     if (link.can('keys')) this.#backlogKeys = this.#sendBacklogKeys(peerHasThrough)
   }

@@ -1,27 +1,29 @@
-/** The messages with which the processes of a region *greet* each other, and their forms in earlier versions. */
+/** The messages of the handshake between two processes of a region, and their forms in earlier versions. */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Handicap } from '../shards/ranking.js'
 
 /** The handicap of a process, by its own account. */
 export interface HandicapNotice {
   readonly handicap?: Handicap | undefined
-  /** Counts the changes of the handicap, because a greeting can overtake an earlier answer. */
+  /** Counts the changes of the handicap, because a handshake can overtake an earlier answer. */
   readonly revision: number
 }
 
-/** The favors that a greeting can ask of its receiver. Earlier versions ignore them. */
-export interface GreetingWishes {
+/** The actions that a handshake can ask of its receiver. Earlier versions ignore them. */
+export interface HandshakeHints {
   /** Read the roster now, because a shard is free for you. */
   readonly hasFreeShard?: boolean
-  /** Greet the sender, which suspects that it cannot be called. */
+  /** Send a handshake back to the sender, which suspects that it cannot be called. */
   readonly wantsCall?: boolean
 }
 
 /** A request that asks another process whether its roster lists the sender. */
-export interface Greeting extends GreetingWishes {
+export interface Handshake extends HandshakeHints {
   /** The id of the sender. The name asks: does your roster list this id? */
   readonly lists: string
-  /** Asks for a full {@link GreetingAnswer}. Earlier versions omit it, and answer only whether they list the sender. */
+  /**
+   * Asks for a full {@link HandshakeAnswer}. Earlier versions omit it, and answer only whether they list the sender.
+   */
   readonly greets?: boolean
   readonly notice?: HandicapNotice
   /** Stands in for `notice` in earlier versions. */
@@ -29,7 +31,7 @@ export interface Greeting extends GreetingWishes {
 }
 
 /** The view that the answering process has of itself and of the sender. Earlier versions omit the optional fields. */
-export interface GreetingAnswer {
+export interface HandshakeAnswer {
   readonly id: string
   /** True if its roster lists the sender. */
   readonly isListed: boolean
@@ -50,12 +52,12 @@ export interface GreetingAnswer {
   readonly isRefusal?: boolean
 }
 
-/** Interprets the reply to a greeting, or its error. Returns undefined if the process was not reached. */
-export const answerIn = (id: string, reply: unknown): GreetingAnswer | undefined => {
+/** Interprets the reply to a handshake, or its error. Returns undefined if the process was not reached. */
+export const answerIn = (id: string, reply: unknown): HandshakeAnswer | undefined => {
   const ofEarlierVersion = (isListed: boolean) => ({ id, isListed, reaches: true, isReady: true })
   if (typeof reply === 'boolean') return ofEarlierVersion(reply)
   // Check the id, because another process may listen at that address by now.
-  if (!(reply instanceof Error)) return Object(reply).id === id ? (reply as GreetingAnswer) : undefined
+  if (!(reply instanceof Error)) return Object(reply).id === id ? (reply as HandshakeAnswer) : undefined
   if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
   // The process has another secret. Let our calls through: it refuses them with an error that names the cause.
   if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false, isRefusal: true }
