@@ -211,7 +211,7 @@ export class Region<D extends object = AnyData>
   }
 
   override get answersWithinMs(): number {
-    return this.membership.router.patience.maxMs
+    return this.membership.router.timeoutPolicy.maxMs
   }
 
   get region(): string {

@@ -58,8 +58,8 @@ const pm2In = async (directory: string) => {
 const start = async (directory: string, app: string) => {
   const { pm2, url } = await pm2In(directory)
   // The machine may be busy for longer than PM2 waits by default.
-  const patience = ['--kill-timeout', '60000', '--listen-timeout', '60000']
-  await pm2('start', app, '--name', 'app', '-i', '4', ...patience, '--node-args', `--import ${HOOKS}`)
+  const timeouts = ['--kill-timeout', '60000', '--listen-timeout', '60000']
+  await pm2('start', app, '--name', 'app', '-i', '4', ...timeouts, '--node-args', `--import ${HOOKS}`)
   const pids = new Set<number>()
   const visitor = new Visitor()
   await until(async () => {

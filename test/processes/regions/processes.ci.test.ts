@@ -17,10 +17,10 @@ afterEach(async () => {
 })
 
 /** Calls wait for as long as a busy machine needs. */
-const PATIENT: Partial<RegionOptions> = { processes: { timeout: '60s' } }
+const LONG_TIMEOUTS: Partial<RegionOptions> = { processes: { timeout: '60s' } }
 
 const enter = async (location: string, options: object = {}, command: readonly string[] = []): Promise<MemberProcess> =>
-  opened.add(await startMember({ region: 'eu', location, ...PATIENT, ...options }, command))
+  opened.add(await startMember({ region: 'eu', location, ...LONG_TIMEOUTS, ...options }, command))
 
 /** Increments a session of its own at each member, one call after another. */
 const count = async (members: readonly MemberProcess[]) => {

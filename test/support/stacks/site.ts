@@ -19,7 +19,7 @@ import type { Context, Host, Middleware, Parts } from './hosts.js'
 const require = createRequire(import.meta.url)
 
 /** Ends a history that hangs. */
-const PATIENCE_MS = Number(process.env.SOJOURN_PATIENCE_MS ?? 60_000)
+const TIMEOUT_MS = Number(process.env.SOJOURN_PATIENCE_MS ?? 60_000)
 const UPLOAD = '--x\r\nContent-Disposition: form-data; name="file"; filename="scan.pdf"\r\n\r\n%PDF\r\n--x--\r\n'
 /** More than any call of the store takes. */
 const UPLOAD_TURNS = 10
@@ -165,7 +165,7 @@ class Site {
     }
     let timer: NodeJS.Timeout | undefined
     const hung = new Promise((_, reject) => {
-      timer = setTimeout(() => reject(new Error(`hangs after ${JSON.stringify(this.#work)}`)), PATIENCE_MS)
+      timer = setTimeout(() => reject(new Error(`hangs after ${JSON.stringify(this.#work)}`)), TIMEOUT_MS)
     })
     await Promise.race([browse(), hung]).finally(() => {
       clearTimeout(timer)

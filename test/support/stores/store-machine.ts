@@ -11,7 +11,7 @@ import { ReplicaProcess } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
 
 /** The limit for each operation, in simulated time. */
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 
 export interface StoreMachineOptions {
   readonly seed: number
@@ -85,7 +85,7 @@ export class StoreMachine {
         outcome = { error }
       },
     )
-    await this.time.advance(PATIENCE_MS, () => outcome !== undefined || !this.isAlive)
+    await this.time.advance(TIMEOUT_MS, () => outcome !== undefined || !this.isAlive)
     if (outcome === undefined && this.isAlive) throw new Error('something did not come to an end')
     if (outcome && 'error' in outcome) throw outcome.error
     return outcome?.value

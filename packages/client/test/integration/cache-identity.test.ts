@@ -11,9 +11,9 @@ afterEach(() => opened.close())
 
 const subjectKey = 'a key for subjects, of the tests'
 /** A cache whose entries outlast a pause of the test. */
-const PATIENT_CACHE = { maxStale: '5m' } as const
+const LONG_LIVED_CACHE = { maxStale: '5m' } as const
 
-const cached = async (region: Partial<ReplicaOptions> = {}, connection = {}, nearCache: object = PATIENT_CACHE) => {
+const cached = async (region: Partial<ReplicaOptions> = {}, connection = {}, nearCache: object = LONG_LIVED_CACHE) => {
   const clock = steppedClock()
   const served = await opened.serve({ region: { subjectKey, ports: { clock }, ...region }, clock })
   const client = await opened.connect({ url: served.url, nearCache, ports: { clock }, connection })
@@ -129,7 +129,7 @@ describe('sessions that are ended by subject or in another region', () => {
   it('[NET-15] an end in another region invalidates the cached session', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { url } = await opened.serve({ on: regions.eu })
-    const client = await opened.connect({ url, nearCache: PATIENT_CACHE })
+    const client = await opened.connect({ url, nearCache: LONG_LIVED_CACHE })
     const { id } = await client.create({}, { subject: 'ada' })
     await regions.settled()
     await client.get(id)

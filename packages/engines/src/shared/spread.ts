@@ -80,9 +80,9 @@ class SpreadStorage implements SharedStorage {
   async renew(leaseMs?: number): Promise<Roster> {
     const renewals = this.#servers.map(async (server) => server.connectedStorage.renew(leaseMs))
     await Promise.any(renewals).catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
-    const patience = pause(this.#clock, STRAGGLER_SHARE * (leaseMs ?? this.leaseMs!))
-    const rosters = await Promise.all(renewals.map((renewal) => Promise.race([renewal.catch(() => {}), patience.over])))
-    patience.end()
+    const timeout = pause(this.#clock, STRAGGLER_SHARE * (leaseMs ?? this.leaseMs!))
+    const rosters = await Promise.all(renewals.map((renewal) => Promise.race([renewal.catch(() => {}), timeout.over])))
+    timeout.end()
     const members = new Map<string, Member>()
     for (const roster of rosters) for (const member of roster?.members ?? []) members.set(member.id, member)
     return {

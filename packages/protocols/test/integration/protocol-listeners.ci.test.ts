@@ -293,8 +293,8 @@ describe('[KEYS-8] limits', () => {
 })
 
 it('[KEYS-4] a write that waits for a quorum does not block other keys, and is answered before the server stops', async () => {
-  const patient = { 'consistency.timeout': '1m', 'links.timeout': '5m', shutdownTimeout: '5m' }
-  const { eu, links } = await serveRegions({ 'consistency.write': 'all', ...patient })
+  const longTimeouts = { 'consistency.timeout': '1m', 'links.timeout': '5m', shutdownTimeout: '5m' }
+  const { eu, links } = await serveRegions({ 'consistency.write': 'all', ...longTimeouts })
   const [client, idle] = [await redisOf(eu), await redisOf(eu)]
   for (const link of links) link.stall()
   const replies = Promise.all([client.call('SET', 'a', 1), client.call('SET', 'b', 1)])

@@ -10,7 +10,7 @@
  * 1. Wait for earlier calls about the same session (`shard-order.ts`), and send the call to the current owner.
  * 2. If that process is gone or has lost the shard, wait until the *roster* (the list of owners) changes, and retry. A
  *    write is retried under the same id (`open-writes.ts`), so it is applied only once.
- * 3. Give up when `patience.ts` says so.
+ * 3. Give up when `timeout-policy.ts` says so.
  */
 import { type Client, sessionQueueError } from '@sojourn/client'
 import {
@@ -29,10 +29,10 @@ import type { RegionSettings } from '../options.js'
 import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
-import { Patience } from './patience.js'
 import type { Processes } from './processes.js'
 import { chooseRetry } from './retry-choice.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
+import { TimeoutPolicy } from './timeout-policy.js'
 
 /** Performs a call in the region's new location, after a move. `shard` is the shard's number in the old location. */
 type Forwarder = (shard: number, call: Call) => unknown
@@ -64,7 +64,7 @@ const OUTAGE_POLL_MS = 100
 export class Router {
   /** Counts the unanswered calls, so that `close` can wait for them. A call with several steps counts as a whole. */
   readonly calls = new WorkCounter()
-  readonly patience: Patience
+  readonly timeoutPolicy: TimeoutPolicy
   /** Measures how long a call has waited. It leaves out the time in which this process was blocked. */
   readonly clock: Clock
   readonly #settings: RegionSettings
@@ -89,7 +89,7 @@ export class Router {
     this.#settings = settings
     this.#shards = shards
     this.#processes = processes
-    this.patience = new Patience(settings, shards, processes)
+    this.timeoutPolicy = new TimeoutPolicy(settings, shards, processes)
     this.clock = blameClockOf(settings.clock)
     this.#watchdog = new Task(settings.clock)
     this.#orderByShard = Array.from(
@@ -231,18 +231,18 @@ export class Router {
    * a browser does not wait for the answer to a logout.
    */
   #abandonStuckCalls(): void {
-    const { patience } = this
+    const { timeoutPolicy } = this
     const now = this.clock.monotonic()
     for (const [routed, { startedAt, reject }] of this.#watched) {
       const { shard, call } = routed
-      if (this.#forwarder || now - startedAt < patience.minMs) break
-      patience.checkOwner(shard)
+      if (this.#forwarder || now - startedAt < timeoutPolicy.minMs) break
+      timeoutPolicy.checkOwner(shard)
       const isAborted = call.isAborted?.() === true
-      const limitMs = isAborted ? patience.minMs : patience.msFor(shard)
+      const limitMs = isAborted ? timeoutPolicy.minMs : timeoutPolicy.msFor(shard)
       if (now - startedAt < limitMs) continue
-      const isHopeless = patience.isStuck(shard, limitMs) || (isAborted && !routed.isSent)
+      const isHopeless = timeoutPolicy.isStuck(shard, limitMs) || (isAborted && !routed.isSent)
       if (!isHopeless) continue
-      const error = patience.errorFor(shard, limitMs)
+      const error = timeoutPolicy.errorFor(shard, limitMs)
       reject(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
       routed.isAbandoned = true
       routed.position?.wake?.()
@@ -291,7 +291,7 @@ export class Router {
         if (position) position.mustRetry = position.call.declaration.changes
         order.expectRetries()
         this.#enterWaiting(routed)
-        await this.waitForNextOwner(shard, changeCount, startedAt, this.patience.msFor(shard))
+        await this.waitForNextOwner(shard, changeCount, startedAt, this.timeoutPolicy.msFor(shard))
       }
       return undefined
     } catch (error) {
@@ -313,10 +313,10 @@ export class Router {
   async #waitForEarlierCalls(routed: RoutedCall, position: CallPosition, startedAt: number): Promise<void> {
     const { clock, timeoutMs } = this.#settings
     const order = this.#orderByShard[routed.shard]!
-    const limitMs = this.patience.msFor(routed.shard)
+    const limitMs = this.timeoutPolicy.msFor(routed.shard)
     const remainingMs = startedAt + limitMs - this.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
-      throw this.patience.errorFor(routed.shard, limitMs)
+      throw this.timeoutPolicy.errorFor(routed.shard, limitMs)
     this.#enterWaiting(routed, order.queuedWith(position))
     const { over, end } = pause(clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
@@ -399,10 +399,10 @@ export class Router {
   waitForNextOwner(shard: number, changes: number, startedAt: number, limitMs: number): Promise<void> | undefined {
     if (this.#forwarder) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (this.clock.monotonic() - startedAt >= limitMs) throw this.patience.errorFor(shard, limitMs)
+    if (this.clock.monotonic() - startedAt >= limitMs) throw this.timeoutPolicy.errorFor(shard, limitMs)
     // Have the roster read again now. That is useless if the owner is blocked and the region is in a directory: it
     // keeps its shards, and its connection tells us when it answers again or dies.
-    const mayHaveMoved = this.#shards.hasExpiringLeases || !this.patience.isStuck(shard, 0)
+    const mayHaveMoved = this.#shards.hasExpiringLeases || !this.timeoutPolicy.isStuck(shard, 0)
     if (mayHaveMoved && !this.#shards.isOpening(shard)) this.#shards.requestStep()
     return this.#shards.nextChange(changes)
   }

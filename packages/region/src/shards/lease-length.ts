@@ -25,7 +25,7 @@ export class LeaseLength {
     )
   }
 
-  /** The time by which the leases, and the patience of calls, exceed their options. */
+  /** The time by which the leases, and the timeouts of calls, exceed their options. */
   get extraMs(): number {
     return this.ms - this.#baseMs
   }

@@ -30,10 +30,10 @@ const start = async (data: string, flags: Flags = {}, env: NodeJS.ProcessEnv = {
 }
 
 /** Timeouts that do not fire on a busy machine. */
-const PATIENT = { timeout: '60s', connectTimeout: '60s', connection: { timeout: '10m' } } as const
+const LONG_TIMEOUTS = { timeout: '60s', connectTimeout: '60s', connection: { timeout: '10m' } } as const
 
 const clientOf = async (server: Server) => {
-  const client = await connect({ url: server.url('clients'), token: TOKENS.write, ...PATIENT })
+  const client = await connect({ url: server.url('clients'), token: TOKENS.write, ...LONG_TIMEOUTS })
   onTestFinished(() => client.close())
   return client
 }

@@ -18,7 +18,7 @@ const ROTATION: readonly Secrets[] = [
   { secret: NEW, subjectKey: OLD },
 ]
 /** How long the operator waits for regions to agree. */
-const PATIENCE_SECONDS = 12
+const AGREEMENT_TIMEOUT_SECONDS = 12
 
 export class KeyOperator {
   readonly #world: RegionWorld
@@ -45,7 +45,7 @@ export class KeyOperator {
   /** Heals the network. Returns false if the regions still do not agree. */
   async settle(): Promise<boolean> {
     this.#world.network.unblockAll()
-    return (await this.#world.waitForAgreement(PATIENCE_SECONDS, 2)) !== undefined
+    return (await this.#world.waitForAgreement(AGREEMENT_TIMEOUT_SECONDS, 2)) !== undefined
   }
 
   /** Takes the next step of the rotation, one region at a time. */

@@ -20,7 +20,7 @@ const MAX_SKEW_MS = 5_000
 const NOTICE_MS = 14_000
 const REQUEST_INTERVAL_MS = 100
 /** A deploy gives up on a process that is not healthy after this time. */
-const PATIENCE_MS = 20_000
+const TIMEOUT_MS = 20_000
 /** The two runs differ by chance: in the rounds of their leases, and by the handshakes of a peer that does link. */
 const CHANCE_MS = 700
 /** The longest call, and the longest start, in a rolling deploy. The wait for a first link alone takes two seconds. */
@@ -126,7 +126,7 @@ class PeerWorld {
     const { time } = this.#world
     const running = await this.#open('eu')
     const openedAt = time.now
-    await time.until(() => running.region.health().isHealthy, PATIENCE_MS)
+    await time.until(() => running.region.health().isHealthy, TIMEOUT_MS)
     this.#outcome.slowestStartMs = Math.max(this.#outcome.slowestStartMs, time.now - openedAt)
     this.#report(`${running.name} gets users after ${Math.round(time.now - openedAt)} ms`)
     this.#balanced.add(running)

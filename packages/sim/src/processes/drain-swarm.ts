@@ -1,6 +1,6 @@
 /**
  * Extends a random plan whose regions have several processes. It adds processes that drain while they serve, pauses that
- * outlast the patience of calls, and processes that run no shard.
+ * outlast the timeouts of calls, and processes that run no shard.
  */
 import { Prng } from '../machine/prng.js'
 import type { Plan } from '../world/plan.js'

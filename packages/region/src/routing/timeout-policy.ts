@@ -11,7 +11,7 @@ import { NO_CANDIDATE_TEXT } from '../shards/non-owners.js'
 import type { Shards } from '../shards/shards.js'
 import type { Processes } from './processes.js'
 
-export class Patience {
+export class TimeoutPolicy {
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
