@@ -315,7 +315,7 @@ export class Membership {
       ({ member: { id }, fingerprints }) =>
         id !== this.shards.member.id &&
         fingerprints?.role === 'app' &&
-        this.candidacy.contacts.get(id)?.ownHandicap !== 'draining',
+        this.candidacy.contacts.get(id)?.ownTaint !== 'draining',
     )
   }
 

@@ -1,4 +1,4 @@
-/** A region whose processes are partly of a build that announces neither handicaps nor free shards. */
+/** A region whose processes are partly of a build that announces neither taints nor free shards. */
 import { openRegion } from '@sojourn/region'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { BUILDING_MS, buildOf, loadEarlier } from '#support/processes/earlier-build.js'

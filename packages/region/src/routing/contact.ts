@@ -1,19 +1,13 @@
 /**
  * Our knowledge of one other process, and the handshakes that provide it. A handshake is repeated until calls work in
- * both directions and the process knows our handicap. After that, a contact has no timer. Times are on the clock for
+ * both directions and the process knows our taint. After that, a contact has no timer. Times are on the clock for
  * blame, so our own overload never counts against the other process.
  */
 import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn/core/internal'
-import { HANDICAPS, type Handicap } from '../shards/ranking.js'
+import { TAINTS, type Taint } from '../shards/ranking.js'
 import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
-import {
-  answerIn,
-  type HandicapNotice,
-  type Handshake,
-  type HandshakeAnswer,
-  type HandshakeHints,
-} from './handshake.js'
+import { answerIn, type Handshake, type HandshakeAnswer, type HandshakeHints, type TaintNotice } from './handshake.js'
 
 export interface ContactOptions {
   /** The id of this process. */
@@ -25,7 +19,7 @@ export interface ContactOptions {
   /** Returns true for a process with `runsShards: false`. */
   readonly isCaller: (id: string) => boolean
   /** The current state of this process. */
-  readonly own: { readonly notice: HandicapNotice; readonly isReady: boolean; readonly stalls: Stalls }
+  readonly own: { readonly notice: TaintNotice; readonly isReady: boolean; readonly stalls: Stalls }
   readonly sendHandshake: (member: Member, handshake: Handshake, signal: AbortSignal) => Promise<unknown>
   /** Called when there is news that may change the ranking. */
   readonly onChange: () => void
@@ -58,8 +52,8 @@ export class Contact implements OtherProcess {
   readonly #task: Task
   readonly #listedAt: number
   #ownedAt = Number.NEGATIVE_INFINITY
-  #notice: HandicapNotice | undefined
-  /** The revision of our handicap that it has confirmed. */
+  #notice: TaintNotice | undefined
+  /** The revision of our taint that it has confirmed. */
   #knownRevision = 0
   /** The revision in our latest handshake. */
   #sentRevision = 0
@@ -106,14 +100,14 @@ export class Contact implements OtherProcess {
     return this.#now - this.#listedAt < HANDSHAKE_MS
   }
 
-  /** Its handicap by its own account. */
-  get ownHandicap(): Handicap | undefined {
+  /** Its taint by its own account. */
+  get ownTaint(): Taint | undefined {
     return this.#notice ? this.#notice.handicap : this.answer?.isReady === false ? 'new' : undefined
   }
 
-  /** Its handicap in our ranking. */
-  get handicap(): Handicap | undefined {
-    return this.#options.isLocal || (this.isReached && this.isMutual) ? this.ownHandicap : 'unreachable'
+  /** Its taint in our ranking. */
+  get taint(): Taint | undefined {
+    return this.#options.isLocal || (this.isReached && this.isMutual) ? this.ownTaint : 'unreachable'
   }
 
   /** See `RankedProcess`. The answer that made this process `stalling` counts, because another one would take long. */
@@ -121,23 +115,23 @@ export class Contact implements OtherProcess {
     return this.isInformed || this.isCalmer
   }
 
-  /** True if it has confirmed that it knows our handicap. */
+  /** True if it has confirmed that it knows our taint. */
   get isInformed(): boolean {
     return this.isReached && this.#knownRevision === this.#options.own.notice.revision
   }
 
-  /** True if it has answered as a version that announces changes of its handicap, and free shards. */
+  /** True if it has answered as a version that announces changes of its taint, and free shards. */
   get sendsNews(): boolean {
     return this.answer?.notice !== undefined
   }
 
   get isOwner(): boolean {
-    return this.hasShards || (this.#leasesSince(this.#ownedAt) < OWNER_LEASES && this.ownHandicap !== 'unreachable')
+    return this.hasShards || (this.#leasesSince(this.#ownedAt) < OWNER_LEASES && this.ownTaint !== 'unreachable')
   }
 
   get mayBeReady(): boolean {
     const isUnknown = this.firstHandshake !== undefined || this.handshakeAt === Number.NEGATIVE_INFINITY
-    return isUnknown ? this.isNew : this.isReached && this.ownHandicap === undefined
+    return isUnknown ? this.isNew : this.isReached && this.ownTaint === undefined
   }
 
   /** True if nothing has failed since its last answer. */
@@ -225,7 +219,7 @@ export class Contact implements OtherProcess {
     this.sendHandshake()
   }
 
-  /** Sends a handshake if the process does not know our handicap, unless one is under way or planned. */
+  /** Sends a handshake if the process does not know our taint, unless one is under way or planned. */
   inform(): void {
     const isDue = this.isCaller ? this.#sentRevision !== this.#options.own.notice.revision : !this.isInformed
     if (isDue && !this.#task.isBusy && !this.#task.timer) this.sendHandshake()
@@ -288,8 +282,8 @@ export class Contact implements OtherProcess {
 
   /** The facts whose change is worth a new ranking. */
   get #summary(): string {
-    const { ownHandicap, isReached, isMutual, isInformed, isCalmer, answer, firstHandshake } = this
-    return [ownHandicap, isReached, isMutual, isInformed, isCalmer, answer?.isListed, !firstHandshake].join()
+    const { ownTaint, isReached, isMutual, isInformed, isCalmer, answer, firstHandshake } = this
+    return [ownTaint, isReached, isMutual, isInformed, isCalmer, answer?.isListed, !firstHandshake].join()
   }
 
   #recordAnswer(answer: HandshakeAnswer, sentRevision: number, tookMs: number): void {
@@ -311,11 +305,11 @@ export class Contact implements OtherProcess {
     this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + tookMs)
   }
 
-  #recordNotice(notice: HandicapNotice | undefined): void {
+  #recordNotice(notice: TaintNotice | undefined): void {
     if (!notice || notice.revision < (this.#notice?.revision ?? 0)) return
-    // A later version may have further handicaps. As with a new process, nobody then frees a shard for it.
-    const handicap = notice.handicap && (HANDICAPS.includes(notice.handicap) ? notice.handicap : 'new')
-    this.#notice = { handicap, revision: notice.revision }
+    // A later version may have further taints. As with a new process, nobody then frees a shard for it.
+    const taint = notice.handicap && (TAINTS.includes(notice.handicap) ? notice.handicap : 'new')
+    this.#notice = { handicap: taint, revision: notice.revision }
   }
 
   close(): void {

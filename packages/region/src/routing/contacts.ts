@@ -2,7 +2,7 @@
  * Keeps a `Contact` for each other process of the region, and decides when to send it a handshake (ADR 71).
  *
  * The *roster* (the storage's list of processes and of the shards' owners) shows only that a process reaches the
- * storage. Handshakes show whether it can be called, and carry its handicap (`shards/ranking.ts`). They also keep a
+ * storage. Handshakes show whether it can be called, and carry its taint (`shards/ranking.ts`). They also keep a
  * process on a copy of the database from calling the processes of the original, which the copy still lists.
  *
  * Regular handshakes between all pairs would keep a large fleet busy. So a process sends one to another when they meet,

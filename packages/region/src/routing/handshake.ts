@@ -1,11 +1,12 @@
 /** The messages of the handshake between two processes of a region, and their forms in earlier versions. */
 import { isSojournError } from '@sojourn/core/internal'
-import type { Handicap } from '../shards/ranking.js'
+import type { Taint } from '../shards/ranking.js'
 
-/** The handicap of a process, by its own account. */
-export interface HandicapNotice {
-  readonly handicap?: Handicap | undefined
-  /** Counts the changes of the handicap, because a handshake can overtake an earlier answer. */
+/** The taint of a process, by its own account. */
+export interface TaintNotice {
+  /** The taint. All versions send it under this name. */
+  readonly handicap?: Taint | undefined
+  /** Counts the changes of the taint, because a handshake can overtake an earlier answer. */
   readonly revision: number
 }
 
@@ -25,7 +26,7 @@ export interface Handshake extends HandshakeHints {
    * Asks for a full {@link HandshakeAnswer}. Earlier versions omit it, and answer only whether they list the sender.
    */
   readonly greets?: boolean
-  readonly notice?: HandicapNotice
+  readonly notice?: TaintNotice
   /** Stands in for `notice` in earlier versions. */
   readonly isDraining?: boolean
 }
@@ -41,7 +42,7 @@ export interface HandshakeAnswer {
   readonly failingMs?: number | undefined
   /** Stands in for `failingMs` in earlier versions: true if that exceeds `CUT_OFF_LEASES`. */
   readonly isCutOff?: boolean
-  readonly notice?: HandicapNotice
+  readonly notice?: TaintNotice
   /** Stands in for `notice` in earlier versions: true if it may be given shards. */
   readonly isReady: boolean
   /** The length of its recent stalls (`shards/stalls.ts`). */

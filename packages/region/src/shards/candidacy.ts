@@ -1,15 +1,15 @@
 /**
- * Turns each *roster* (the list of processes and shard owners) into this process's role: it finds its own handicap,
+ * Turns each *roster* (the list of processes and shard owners) into this process's role: it finds its own taint,
  * tells the others, and ranks all whose options let them run shards (ADR 102). The decisions are pure functions in
  * `separation.ts`, `wrong-clock.ts`, `stalls.ts` and `ranking.ts`. This class keeps their evidence. Times are monotonic.
  */
 import { backoffMs, blameClockOf, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { type Contact, type ContactOptions, OWNER_LEASES } from '../routing/contact.js'
 import { Contacts } from '../routing/contacts.js'
-import type { HandicapNotice } from '../routing/handshake.js'
+import type { TaintNotice } from '../routing/handshake.js'
 import type { NonOwners } from './non-owners.js'
 import type { OwnShard } from './own-shard.js'
-import { HANDICAPS, type Handicap, rank } from './ranking.js'
+import { rank, TAINTS, type Taint } from './ranking.js'
 import {
   DEADLOCK_LEASES,
   isDeadlocked,
@@ -22,8 +22,8 @@ import type { Roles } from './shards.js'
 import { Stalls } from './stalls.js'
 import { isClockWrong, MIN_DIFFERENCE_MS } from './wrong-clock.js'
 
-/** The reason why a process is given no shards: a handicap, or its options. */
-export type PassedOverReason = Handicap | 'caller' | 'command' | 'other-options'
+/** The reason why a process is given no shards: a taint, or its options. */
+export type PassedOverReason = Taint | 'caller' | 'command' | 'other-options'
 
 export interface CandidacyOptions extends Omit<ContactOptions, 'own' | 'isCaller'> {
   readonly nonOwners: NonOwners
@@ -37,7 +37,7 @@ export interface CandidacyOptions extends Omit<ContactOptions, 'own' | 'isCaller
 /** In a database, a process is `new` for this many lease periods, so that a short script does not make shards move. */
 const WARM_UP_LEASES = 2
 const MAX_WARM_UP_MS = 6_000
-/** How long the handicap `stalling` outlasts its evidence. It doubles with each relapse, so that shards come to rest. */
+/** How long the taint `stalling` outlasts its evidence. It doubles with each relapse, so that shards come to rest. */
 const MIN_PROBATION_MS = 60_000
 const MAX_PROBATION_MS = 3_600_000
 
@@ -49,8 +49,8 @@ const WRONG_CLOCK_TEXT =
 export class Candidacy {
   readonly contacts: Contacts
   readonly stalls: Stalls
-  /** The handicap that the others are told. */
-  notice: HandicapNotice
+  /** The taint that the others are told. */
+  notice: TaintNotice
   readonly #options: CandidacyOptions
   readonly #warmAt: number
   #candidateIds: ReadonlySet<string> = new Set()
@@ -66,7 +66,7 @@ export class Candidacy {
   #clockVerdict: { readonly offByMs: number; readonly isCertain: boolean } | undefined
   /** The offset of the wall clock from the monotonic one, at the last roster. */
   #clockOffset: number | undefined
-  #reportedHandicap: Handicap | undefined
+  #reportedTaint: Taint | undefined
 
   constructor(options: CandidacyOptions) {
     const { clock, leaseMs, isLocal } = options
@@ -77,15 +77,15 @@ export class Candidacy {
     this.contacts = new Contacts({ ...options, own: this, isCaller: (id) => options.nonOwners.roleOf(id) === 'caller' })
   }
 
-  /** True with `runsShards: false`. Such a process needs no handicap, because nobody ranks it. */
+  /** True with `runsShards: false`. Such a process needs no taint, because nobody ranks it. */
   get #isCaller(): boolean {
     return this.#options.nonOwners.fingerprints.role === 'caller'
   }
 
   /** True if this process may be given shards. */
   get isReady(): boolean {
-    const { handicap } = this.notice
-    return handicap === undefined || (handicap !== 'new' && this.#takerIds.has(this.#options.id))
+    const taint = this.notice.handicap
+    return taint === undefined || (taint !== 'new' && this.#takerIds.has(this.#options.id))
   }
 
   /** @param storedRoster the roster as stored, with fingerprints */
@@ -99,9 +99,9 @@ export class Candidacy {
     const rivals = contacts.all.filter((contact) => eligibleIds.has(contact.id))
     const separation = this.#separation
     if (!this.#isCaller) this.#judgeSelf(rivals, separation)
-    const { handicap } = this.notice
-    contacts.sendHandshakes(handicap === 'wrong-clock')
-    const candidates = isNonOwner ? rivals : [{ id, handicap }, ...rivals]
+    const taint = this.notice.handicap
+    contacts.sendHandshakes(taint === 'wrong-clock')
+    const candidates = isNonOwner ? rivals : [{ id, taint }, ...rivals]
     const { takerIds, wants } = rank(id, candidates)
     this.#candidateIds = new Set(candidates.map((candidate) => candidate.id))
     this.#takerIds = takerIds
@@ -115,7 +115,7 @@ export class Candidacy {
       takers: { members: roster.members.filter(isTaker), owners },
       wants,
       hasCandidate,
-      isStalling: handicap === 'stalling',
+      isStalling: taint === 'stalling',
       isToldOfFreeShards,
     }
   }
@@ -125,7 +125,7 @@ export class Candidacy {
     if (id === this.#options.id) return this.#options.isDraining()
     const contact = this.contacts.get(id)
     if (contact === undefined) return false
-    return contact.ownHandicap === 'draining' || (!this.#options.isLocal && contact.isOutOfReach && !contact.isOwner)
+    return contact.ownTaint === 'draining' || (!this.#options.isLocal && contact.isOutOfReach && !contact.isOwner)
   }
 
   #recordOwners({ owners }: Roster): void {
@@ -159,7 +159,7 @@ export class Candidacy {
   #judgeSelf(rivals: readonly Contact[], { mustYield }: Separation<Contact>): void {
     const { clock, isDraining, hasWrongKey } = this.#options
     if (rivals.length > 0) this.stalls.watch()
-    const applies: Record<Handicap, boolean> = {
+    const applies: Record<Taint, boolean> = {
       new: !this.#hasShards && clock.monotonic() < this.#warmAt,
       stalling: this.#judgeStalls(rivals),
       'wrong-clock': this.#judgeClock(rivals),
@@ -167,8 +167,8 @@ export class Candidacy {
       'wrong-key': hasWrongKey(),
       unreachable: mustYield,
     }
-    const handicap = HANDICAPS.findLast((name) => applies[name])
-    if (handicap !== this.notice.handicap) this.notice = { handicap, revision: this.notice.revision + 1 }
+    const taint = TAINTS.findLast((name) => applies[name])
+    if (taint !== this.notice.handicap) this.notice = { handicap: taint, revision: this.notice.revision + 1 }
   }
 
   /** Returns true if this process keeps stalling while at least half of all are calmer, or is on probation for that. */
@@ -206,7 +206,7 @@ export class Candidacy {
     return isWrong
   }
 
-  /** An owner that suspects a handicap needs the current view of all others, and cannot wait for their turns. */
+  /** An owner that suspects a taint needs the current view of all others, and cannot wait for their turns. */
   #askIfInDoubt(): void {
     if (!this.#hasShards) return
     const { all } = this.contacts
@@ -223,22 +223,22 @@ export class Candidacy {
     // Report only a separation that lasts. A process that has just died is out of reach, too, but soon leaves the roster.
     const lasting = apart.find(({ listedLeases }) => listedLeases > OWNER_LEASES + 1)
     const reason = this.passedOverReason(id)
-    const handicap = lasting ? 'unreachable' : reason === 'stalling' || reason === 'wrong-clock' ? reason : undefined
-    if (handicap === this.#reportedHandicap) return
-    this.#reportedHandicap = handicap
+    const taint = lasting ? 'unreachable' : reason === 'stalling' || reason === 'wrong-clock' ? reason : undefined
+    if (taint === this.#reportedTaint) return
+    this.#reportedTaint = taint
     if (lasting) onError(new SojournError('UNAVAILABLE', lasting.obstacle))
-    if (handicap === 'stalling') onError(new SojournError('OVERLOADED', STALLING_TEXT))
-    if (handicap === 'wrong-clock') onError(new SojournError('CLOCK_UNTRUSTED', WRONG_CLOCK_TEXT))
+    if (taint === 'stalling') onError(new SojournError('OVERLOADED', STALLING_TEXT))
+    if (taint === 'wrong-clock') onError(new SojournError('CLOCK_UNTRUSTED', WRONG_CLOCK_TEXT))
   }
 
   /** Returns the reason why a process is given no shards, or undefined if it gets its share. */
   passedOverReason(id: string): PassedOverReason | undefined {
     if (this.#takerIds.has(id)) return undefined
-    const handicap = id === this.#options.id ? this.notice.handicap : this.contacts.get(id)?.handicap
-    if (this.#candidateIds.has(id)) return handicap
+    const taint = id === this.#options.id ? this.notice.handicap : this.contacts.get(id)?.taint
+    if (this.#candidateIds.has(id)) return taint
     const role = this.#options.nonOwners.roleOf(id)
     if (role === 'caller' || role === 'command') return role
-    return this.#isLeaving(id) ? handicap : 'other-options'
+    return this.#isLeaving(id) ? taint : 'other-options'
   }
 
   /**

@@ -1,20 +1,20 @@
 /**
  * Ranks the processes of a region, so that shards run where they are served well (ADR 102).
  *
- * A *handicap* is a reason why a process would serve shards badly. Each process finds its own (`candidacy.ts`), and
+ * A *taint* is a reason why a process would serve shards badly. Each process finds its own (`candidacy.ts`), and
  * tells the others. The processes with the mildest one, usually none, are the *takers*: they divide the shards between
- * them. So a handicap moves shards only while a better process exists.
+ * them. So a taint moves shards only while a better process exists.
  */
 
-/** The handicaps, from the mildest to the worst. */
-export const HANDICAPS = ['new', 'stalling', 'wrong-clock', 'draining', 'wrong-key', 'unreachable'] as const
-export type Handicap = (typeof HANDICAPS)[number]
+/** The taints, from the mildest to the worst. */
+export const TAINTS = ['new', 'stalling', 'wrong-clock', 'draining', 'wrong-key', 'unreachable'] as const
+export type Taint = (typeof TAINTS)[number]
 
 /** A process whose options let it run shards. */
 export interface RankedProcess {
   readonly id: string
-  readonly handicap: Handicap | undefined
-  /** True if it has answered since our handicap began, which shows that it is not blocked. */
+  readonly taint: Taint | undefined
+  /** True if it has answered since our taint began, which shows that it is not blocked. */
   readonly hasAnswered?: boolean
 }
 
@@ -34,12 +34,12 @@ export interface Ranking {
 
 /** Ranks the candidates for the process `ownId`, which is one of them unless its options forbid it to run shards. */
 export const rank = (ownId: string, candidates: readonly RankedProcess[]): Ranking => {
-  const countOf = (wanted: Handicap | undefined) => candidates.filter(({ handicap }) => handicap === wanted).length
+  const countOf = (wanted: Taint | undefined) => candidates.filter(({ taint }) => taint === wanted).length
   // If most processes stall, the whole app is overloaded. Their shards would only overload the calm ones, too.
   const isOverload = countOf('stalling') > countOf(undefined)
-  const placeOf = ({ handicap }: RankedProcess) =>
-    handicap === undefined || (handicap === 'stalling' && isOverload) ? -1 : HANDICAPS.indexOf(handicap)
-  const reachable = candidates.filter(({ handicap }) => handicap !== 'unreachable')
+  const placeOf = ({ taint }: RankedProcess) =>
+    taint === undefined || (taint === 'stalling' && isOverload) ? -1 : TAINTS.indexOf(taint)
+  const reachable = candidates.filter(({ taint }) => taint !== 'unreachable')
   const bestPlace = Math.min(...reachable.map(placeOf))
   const takers = reachable.filter((candidate) => placeOf(candidate) === bestPlace)
   const own = reachable.find(({ id }) => id === ownId)
@@ -47,8 +47,8 @@ export const rank = (ownId: string, candidates: readonly RankedProcess[]): Ranki
 }
 
 const wantsOf = (own: RankedProcess, takers: readonly RankedProcess[]): WantedShards => {
-  if (own.handicap === 'new') return 'keep'
-  if (takers.includes(own)) return own.handicap === 'draining' ? 'keep' : 'share'
+  if (own.taint === 'new') return 'keep'
+  if (takers.includes(own)) return own.taint === 'draining' ? 'keep' : 'share'
   // A new process may be a script that exits in a moment. It takes free shards, but nobody frees one for it.
-  return takers.some(({ handicap, hasAnswered }) => hasAnswered && handicap !== 'new') ? 'fewer' : 'keep'
+  return takers.some(({ taint, hasAnswered }) => hasAnswered && taint !== 'new') ? 'fewer' : 'keep'
 }

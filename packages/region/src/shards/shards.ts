@@ -53,7 +53,7 @@ export interface Roles {
   readonly hasCandidate: boolean
   /** True if every owner is known to say when it has freed a shard. Otherwise, a taker must watch the roster. */
   readonly isToldOfFreeShards?: boolean
-  /** True if this process has the handicap `stalling`. */
+  /** True if this process has the taint `stalling`. */
   readonly isStalling?: boolean
 }
 

@@ -12,7 +12,7 @@ export const ROSTER_MS = 1_000
 export const RETRY_MS = 25
 /** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
-/** How long a shard must stay free before a process with a handicap takes it. The takers have had every chance by then. */
+/** How long a shard must stay free before a process with a taint takes it. The takers have had every chance by then. */
 const UNWANTED_MS = 3_000
 /** A shard that has opened within this time is the last to be given away, because its calls would wait twice in a row. */
 const REST_MS = 1_000

@@ -1,16 +1,16 @@
 /** The decisions about which processes run shards. */
 import { describe, expect, it } from 'vitest'
-import { HANDICAPS, type Handicap, rank } from '../../src/shards/ranking.js'
+import { rank, TAINTS, type Taint } from '../../src/shards/ranking.js'
 import { type OtherProcess, type SeparationView, separationOf } from '../../src/shards/separation.js'
 import { isClockWrong } from '../../src/shards/wrong-clock.js'
 
-const processesOf = (handicaps: string, hasAnswered = true) =>
-  handicaps
+const processesOf = (taints: string, hasAnswered = true) =>
+  taints
     .split(' ')
-    .map((name, at) => ({ id: `${at}`, handicap: name === 'fit' ? undefined : (name as Handicap), hasAnswered }))
+    .map((name, at) => ({ id: `${at}`, taint: name === 'fit' ? undefined : (name as Taint), hasAnswered }))
 
-const wantsOf = (handicaps: string, hasAnswered?: boolean) => {
-  const processes = processesOf(handicaps, hasAnswered)
+const wantsOf = (taints: string, hasAnswered?: boolean) => {
+  const processes = processesOf(taints, hasAnswered)
   return processes.map(({ id }) => rank(id, processes).wants).join(' ')
 }
 
@@ -25,8 +25,8 @@ describe('[RANK-1] the ranking', () => {
     ['draining draining', 'keep keep'],
     ['stalling stalling fit fit', 'fewer fewer share share'],
     ['stalling stalling fit', 'share share share'],
-  ])('of "%s" is "%s"', (handicaps, wants) => {
-    expect(wantsOf(handicaps)).toBe(wants)
+  ])('of "%s" is "%s"', (taints, wants) => {
+    expect(wantsOf(taints)).toBe(wants)
   })
 
   it('frees no shard for a process that has not answered', () => {
@@ -38,13 +38,13 @@ describe('[RANK-1] the ranking', () => {
   })
 
   it('has a taker that keeps its shards, in every region of three with a reachable process', () => {
-    const names = ['fit', ...HANDICAPS]
+    const names = ['fit', ...TAINTS]
     const pairs = names.flatMap((a) => names.map((b) => `${a} ${b}`))
-    for (const handicaps of pairs.flatMap((a) => names.map((b) => `${a} ${b}`)).slice(0, -1)) {
-      const processes = processesOf(handicaps)
+    for (const taints of pairs.flatMap((a) => names.map((b) => `${a} ${b}`)).slice(0, -1)) {
+      const processes = processesOf(taints)
       const { takerIds } = rank('0', processes)
-      expect(takerIds.size, handicaps).toBeGreaterThan(0)
-      for (const id of takerIds) expect(rank(id, processes.toReversed()).wants, handicaps).toMatch(/share|keep/)
+      expect(takerIds.size, taints).toBeGreaterThan(0)
+      for (const id of takerIds) expect(rank(id, processes.toReversed()).wants, taints).toMatch(/share|keep/)
     }
   })
 })

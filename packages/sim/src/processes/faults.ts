@@ -160,8 +160,8 @@ export class ProcessFaults {
         return this.#toggleFor(ms, (isOn) => (process.isUnreachable = isOn))
       case 'newcomer-unreachable':
       case 'keys-hang': {
-        const handicap = fault === 'keys-hang' ? 'hasHangingKeys' : 'isUnreachable'
-        process.restart(() => this.#toggleFor(ms, (isOn) => (process[handicap] = isOn)))
+        const flag = fault === 'keys-hang' ? 'hasHangingKeys' : 'isUnreachable'
+        process.restart(() => this.#toggleFor(ms, (isOn) => (process[flag] = isOn)))
         return true
       }
       case 'storage-hang':
