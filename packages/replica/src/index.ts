@@ -107,7 +107,7 @@ export { SendWindows } from './peering/sending/send-window.js'
 /** @internal */
 export { UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 /** @internal */
-export type { ShardStart } from './peering/standing/briefing.js'
+export type { ShardStart } from './peering/standing/handoff-state.js'
 export { longestPast } from './peering/standing/phase.js'
 /** @internal */
 export { warnOfRelativeLocation } from './relative-location.js'

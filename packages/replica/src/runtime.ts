@@ -24,7 +24,7 @@ import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
 import { hasUnsentLogouts, UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
-import { encodeBriefing, FILLED_WITH_NOTHING, firstBriefing } from './peering/standing/briefing.js'
+import { encodeHandoffState, FILLED_WITH_NOTHING, initialHandoffState } from './peering/standing/handoff-state.js'
 import { ReplicationProgress } from './peering/standing/replication-progress.js'
 import { Reaper } from './reaper.js'
 import { endAutomatically } from './subjects/automatic-ends.js'
@@ -68,8 +68,8 @@ export class Runtime implements ReplicaContext {
   /** The peers whose link was refused because of clock skew. */
   readonly #skewedPeers = new Set<string>()
   #isClosing = false
-  /** The briefing for the shard's next owner. It is made before the links close. */
-  briefing: string | undefined
+  /** The handoff state for the shard's next owner. It is made before the links close. */
+  handoffState: string | undefined
   /** Set by {@link close}: true if no peer has confirmed some logouts. */
   hasUnsentLogouts = false
   /** False for a shard, whose region prints one warning for all, and for a replica that failed to open. */
@@ -102,9 +102,9 @@ export class Runtime implements ReplicaContext {
     this.subjects = new Subjects(this, (key) => endAutomatically(this, key, 'displaced'))
     this.logins = new Logins(this)
     this.foreignLogins = new ForeignLogins(this, this.logins.keys)
-    const briefing = firstBriefing(store, [...settings.peers.keys()], clock.wall(), settings.start)
-    clock.continueRun(briefing.verifiedTime, store.expiredThrough)
-    this.links = new Links(this, briefing, (change) => this.#onLinkChange(change))
+    const handoffState = initialHandoffState(store, [...settings.peers.keys()], clock.wall(), settings.start)
+    clock.continueRun(handoffState.verifiedTime, store.expiredThrough)
+    this.links = new Links(this, handoffState, (change) => this.#onLinkChange(change))
     const { certificates } = settings
     this.#certificateWatch = new CertificateWatch({ certificates, clock, onError: this.reportFault })
     clock.watch(() => this.#onClockChange())
@@ -139,7 +139,7 @@ export class Runtime implements ReplicaContext {
       loadCutoffs: (key, record) => runtime?.subjects.cutoffs.load(key, record),
       vector: () => runtime?.storedVector ?? [],
       handover: () => runtime?.actors.encodeHandover(),
-      briefing: () => runtime?.briefing,
+      handoffState: () => runtime?.handoffState,
     })
     runtime = new Runtime(settings, store)
     try {
@@ -299,7 +299,7 @@ export class Runtime implements ReplicaContext {
     await this.links.flush()
     await this.outbox.close()
     const { start, peers } = this.settings
-    if (start && peers.size > 0) this.briefing = encodeBriefing(this.links.standings.briefing)
+    if (start && peers.size > 0) this.handoffState = encodeHandoffState(this.links.standings.handoffState)
     await this.links.close()
     this.#checkLogouts()
     this.writes.close()

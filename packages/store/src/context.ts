@@ -57,7 +57,7 @@ export interface RecordStoreOptions {
   /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
   /** Returns a text for the next process, which receives it even if the store may be a copy. */
-  readonly briefing?: () => string | undefined
+  readonly handoffState?: () => string | undefined
   /** While it returns false, no recent commits are kept for links. Default: true. */
   readonly hasPeers?: () => boolean
   /**

@@ -65,7 +65,7 @@ export class RecordStore {
   readonly recovered: RecoveryResult
   /** The data that the previous process handed over when it closed the store. */
   readonly inherited: Uint8Array | undefined
-  readonly briefing: string | undefined
+  readonly handoffState: string | undefined
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
   /** The earlier commits that peers may still need. */
@@ -94,7 +94,7 @@ export class RecordStore {
     this.#index = index
     this.recovered = recovered
     this.inherited = parts.inherited.bytes
-    this.briefing = parts.inherited.briefing
+    this.handoffState = parts.inherited.handoffState
     this.notes = parts.writer.notes
     this.feedLog = parts.feedLog
     ;({ writeIds: this.writeIds, readers: this.readers } = parts)

@@ -20,7 +20,7 @@ import { settleAcknowledgements } from './receiving/inbound.js'
 import { linksToPause } from './receiving/sources.js'
 import { StallDetector } from './receiving/stalls.js'
 import { FrameCache } from './sending/segments.js'
-import type { Briefing } from './standing/briefing.js'
+import type { HandoffState } from './standing/handoff-state.js'
 import { relayOf } from './standing/relays.js'
 import { Standings } from './standing/standings.js'
 
@@ -72,11 +72,11 @@ export class Links implements LinkHost<Link> {
   #isIsolated = false
   #isClosed = false
 
-  constructor(context: LinksContext, briefing: Briefing, onChange: (change: LinkChange) => void) {
+  constructor(context: LinksContext, handoffState: HandoffState, onChange: (change: LinkChange) => void) {
     const { settings, clock } = context
     this.#context = context
     this.#onChange = onChange
-    this.standings = new Standings(context, this, briefing)
+    this.standings = new Standings(context, this, handoffState)
     this.format = new FormatGate(context, this.standings)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })

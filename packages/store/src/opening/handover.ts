@@ -3,8 +3,8 @@
  * unchanged and is not a copy. The replica passes on its *actors* (the author ids of its changes) this way: reusing
  * them keeps records small, but after a rollback or in a copy, two different changes would get the same id.
  *
- * A *briefing* needs no such proof, so every engine passes it on. It comes first in the row, after a zero byte, which
- * earlier versions take for a fingerprint that does not match.
+ * The replica's *handoff state* needs no such proof, so every engine passes it on. It comes first in the row, after a
+ * zero byte, which earlier versions take for a fingerprint that does not match.
  */
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
@@ -15,10 +15,10 @@ import type { RecoveryResult } from './recovery.js'
 export interface Handover {
   /** The data that needs an unchanged store. */
   readonly bytes?: Uint8Array | undefined
-  readonly briefing?: string | undefined
+  readonly handoffState?: string | undefined
 }
 
-const WITH_BRIEFING = 0
+const WITH_HANDOFF_STATE = 0
 
 /** Identifies a store's final state: its files (`place`), last feed, journal head, and the digest of its records. */
 const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
@@ -40,10 +40,10 @@ export const handoverWrites = (
   index: SessionIndex,
   feed: FeedId,
   head: number,
-  { bytes, briefing }: Handover,
+  { bytes, handoffState }: Handover,
 ): RowWrite[] => {
   const writer = new ByteWriter()
-  if (briefing !== undefined) writer.u8(WITH_BRIEFING).text(briefing)
+  if (handoffState !== undefined) writer.u8(WITH_HANDOFF_STATE).text(handoffState)
   if (storage.place !== undefined && bytes) writer.bytes(fingerprintOf(storage, index, feed, head)).raw(bytes)
   const body = writer.finish()
   return body.length > 0 ? [checkedWrite(HANDOVER_KEY, body)] : []
@@ -64,10 +64,10 @@ export const consumeHandover = async (
   const body = verifyChecksum(HANDOVER_KEY, row)
   if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0) return {}
   const reader = new ByteReader(body, 'STORE_CORRUPT')
-  const hasBriefing = body[0] === WITH_BRIEFING
-  if (hasBriefing) reader.skip(1)
-  const briefing = hasBriefing ? reader.text(reader.left) : undefined
+  const hasHandoffState = body[0] === WITH_HANDOFF_STATE
+  if (hasHandoffState) reader.skip(1)
+  const handoffState = hasHandoffState ? reader.text(reader.left) : undefined
   const fingerprint = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
   const isUnchanged = reader.left > 0 && Buffer.compare(reader.bytes(reader.left), fingerprint) === 0
-  return { briefing, bytes: isUnchanged ? reader.raw(reader.left) : undefined }
+  return { handoffState, bytes: isUnchanged ? reader.raw(reader.left) : undefined }
 }

@@ -120,7 +120,7 @@ export const closeParts = async (parts: StoreParts): Promise<void> => {
     await checkpoint.close()
     await unverified.save()
     const state = { ...stateAt(writer.head), feedLog: parts.feedLog.toStored(writer.head), isClosed: true }
-    const left = { bytes: handover?.(), briefing: parts.briefing?.() }
+    const left = { bytes: handover?.(), handoffState: parts.handoffState?.() }
     const handoverRows = handoverWrites(storage, index, incarnation.actor, writer.head, left)
     await storage.rows.write(
       [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...handoverRows],

@@ -6,7 +6,7 @@
  * does not end it. Times are monotonic.
  */
 import type { ReplicaContext } from '../../context.js'
-import type { WaitedTimes } from './briefing.js'
+import type { WaitedTimes } from './handoff-state.js'
 
 export class ReturnWait {
   readonly #context: ReplicaContext

@@ -14,7 +14,7 @@ import type { LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
 import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
-import type { Briefing } from './briefing.js'
+import type { HandoffState } from './handoff-state.js'
 import { type AwaitedPeer, LINK_WAIT_MS, LinkWaits } from './link-waits.js'
 import { awaitedIn, isCompleteFor, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
 import { ReturnWait } from './return-wait.js'
@@ -51,7 +51,7 @@ export class Standings {
   readonly #task: Task
   #phase: Phase
   #past: ShardPast
-  /** See {@link Briefing} for both. */
+  /** See {@link HandoffState} for both. */
   readonly #seenRunning: Set<string>
   readonly #levelWith: Set<string>
   /**
@@ -67,24 +67,24 @@ export class Standings {
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
-  constructor(context: ReplicaContext, links: StandingLinks, briefing: Briefing) {
+  constructor(context: ReplicaContext, links: StandingLinks, handoffState: HandoffState) {
     const { settings, clock } = context
     const now = clock.monotonic()
     this.#context = context
     this.#links = links
     this.#task = new Task(clock)
-    this.#phase = briefing.phase
-    this.#past = briefing.past
-    this.#seenRunning = new Set(briefing.seenRunning)
-    this.#levelWith = new Set(briefing.levelWith)
+    this.#phase = handoffState.phase
+    this.#past = handoffState.past
+    this.#seenRunning = new Set(handoffState.seenRunning)
+    this.#levelWith = new Set(handoffState.levelWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
-    this.#returnWait = new ReturnWait(context, briefing.waitedMs)
+    this.#returnWait = new ReturnWait(context, handoffState.waitedMs)
     this.waits = new LinkWaits(context, {
       peers: () => (links.isIsolated ? [] : this.#peers.values()),
       noticePause: () => this.noticePause(),
     })
-    const standings = new Map(briefing.standings)
+    const standings = new Map(handoffState.standings)
     for (const region of settings.peers.keys()) {
       const peer = this.#addState(region, standings.get(region))
       // Calls wait only for the rest of the time, if the previous owner had lost the link already.
@@ -449,7 +449,7 @@ export class Standings {
   }
 
   /** The facts for the shard's next owner, as if the links closed now. */
-  get briefing(): Briefing {
+  get handoffState(): HandoffState {
     const { clock, settings } = this.#context
     const now = this.#now
     const unlinked = (standing: Standing) => nextStanding(shifted(standing, -now), { name: 'lost' }, 0, this.#timeoutMs)

@@ -2,8 +2,8 @@
  * The facts that pass on with a shard, so that a handover is no start (ADR 94). Without them, each deploy would wait
  * again for a dead peer, doubt a verified clock, and take a serving region out of its balancer.
  *
- * The owner leaves a *briefing* in the store when it closes the shard. After a crash there is none, and the new owner
- * takes these facts from its region and its other shards.
+ * The owner leaves its *handoff state* in the store when it closes the shard. After a crash there is none, and the new
+ * owner takes these facts from its region and its other shards.
  */
 
 import type { RecordStore } from '@sojourn/store'
@@ -11,15 +11,15 @@ import type { ShardPast } from '@sojourn/wire'
 import { firstPhase, nextPhase, type Phase } from './phase.js'
 import { absentFrom, type Standing } from './standing.js'
 
-/** Raise it when a briefing changes its form. Other versions then ignore it, as after a crash. */
+/** Raise it when the handoff state changes its form. Other versions then ignore it, as after a crash. */
 const VERSION = 1
 
 /** @internal For how long a shard has waited for each peer without progress. */
 export type WaitedTimes = readonly (readonly [peer: string, ms: number])[]
 
 /** @internal */
-export interface Briefing {
-  /** The wall clock when the briefing was made, if peers had confirmed that clock. */
+export interface HandoffState {
+  /** The wall clock when this state was saved, if peers had confirmed that clock. */
   readonly verifiedTime: number | undefined
   /** The same time, confirmed or not. Version 0.5 leaves neither this field nor the next. */
   readonly madeAt?: number | undefined
@@ -30,7 +30,7 @@ export interface Briefing {
   readonly seenRunning: readonly string[]
   /** The peers with which the shard has been level since then. */
   readonly levelWith: readonly string[]
-  /** The standings once the links have closed. Their times count from the briefing. */
+  /** The standings once the links have closed. Their times count from the handoff. */
   readonly standings: readonly (readonly [peer: string, standing: Standing])[]
 }
 
@@ -43,8 +43,8 @@ export interface ShardStart {
   readonly awayMs?: number | undefined
   /** True if this process has seen the shard run. Otherwise, the region may have been off for any time. */
   readonly isHandover: boolean
-  /** The briefings of the other shards in this process. */
-  readonly siblings: readonly Briefing[]
+  /** The handoff states of the other shards in this process. */
+  readonly siblings: readonly HandoffState[]
 }
 
 /**
@@ -55,22 +55,22 @@ export const FILLED_WITH_NOTHING = [{ feed: '0'.repeat(32), through: 0 }]
 
 const COLD_START: ShardStart = { phase: 'starting', past: 'empty', isHandover: false, siblings: [] }
 
-export const encodeBriefing = (briefing: Briefing): string => JSON.stringify([VERSION, briefing])
+export const encodeHandoffState = (handoffState: HandoffState): string => JSON.stringify([VERSION, handoffState])
 
-const decodeBriefing = (text: string | undefined): Briefing | undefined => {
-  const [version, briefing] = text === undefined ? [] : JSON.parse(text)
-  return version === VERSION ? briefing : undefined
+const decodeHandoffState = (text: string | undefined): HandoffState | undefined => {
+  const [version, handoffState] = text === undefined ? [] : JSON.parse(text)
+  return version === VERSION ? handoffState : undefined
 }
 
 /** Returns the facts with which a shard begins. A peer without a standing in them is expected, as at any start. */
-export const firstBriefing = (
+export const initialHandoffState = (
   store: RecordStore,
   peers: readonly string[],
   now: number,
   start = COLD_START,
-): Briefing => {
+): HandoffState => {
   const { phase, past, isHandover, siblings } = start
-  const stored = decodeBriefing(store.briefing)
+  const stored = decodeHandoffState(store.handoffState)
   const closedMs = Math.max(0, now - (stored?.madeAt ?? now))
   const predatesReturn = start.awayMs !== undefined && closedMs > start.awayMs / 2
   const left = isHandover && phase !== 'restored' && !predatesReturn ? stored : undefined
@@ -79,7 +79,7 @@ export const firstBriefing = (
     return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
   }
   const wasFilled = store.recovered.progress.vector.length > 0 || store.index.size > 0
-  const isAbsentIn = (peer: string, { standings }: Briefing) =>
+  const isAbsentIn = (peer: string, { standings }: HandoffState) =>
     standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
@@ -94,14 +94,14 @@ export const firstBriefing = (
 }
 
 /** Returns the waits for peers that never linked in the previous run. They run on, or restarts could prolong them for good. */
-const unfinishedWaitsIn = (previous: Briefing | undefined): WaitedTimes => {
+const unfinishedWaitsIn = (previous: HandoffState | undefined): WaitedTimes => {
   if (previous?.phase.name !== 'starting' || previous.madeAt === undefined) return []
   const { awaited, owed } = previous.phase
   return previous.waitedMs!.filter(([peer]) => awaited.includes(peer) && !owed.includes(peer))
 }
 
-/** Returns the phase of a briefing for this owner's peers. A deploy may have changed them. */
-const phaseWithPeers = ({ phase, standings }: Briefing, peers: readonly string[]): Phase => {
+/** Returns the phase of a handoff state for this owner's peers. A deploy may have changed them. */
+const phaseWithPeers = ({ phase, standings }: HandoffState, peers: readonly string[]): Phase => {
   const previous = standings.map(([peer]) => peer)
   const added = peers.filter((peer) => !previous.includes(peer)).map((peer) => ({ name: 'added', peer }) as const)
   const removed = previous
