@@ -1,5 +1,5 @@
 /**
- * Gathers the files that Docsify shows as the manual's site: the README, the guide, the reference and pictures.
+ * Gathers the files that Docsify shows as the manual's site: the README, docs/ and a few files that they link to.
  * The site has one folder, so this also changes the links between them (ADR 113).
  */
 import { createHash } from 'node:crypto'
@@ -8,7 +8,21 @@ import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const FOLDERS = ['docs/guide', 'docs/reference', 'docs/reference/frameworks', 'docs/pictures']
+const FOLDERS = ['docs/guide', 'docs/reference', 'docs/reference/frameworks', 'docs/internals', 'docs/pictures']
+
+/**
+ * The files outside docs/ that the site shows, with their names there. The search leaves them out, so that it leads to
+ * the manual. The Dockerfile must copy them.
+ */
+const APPENDICES = {
+  'ARCHITECTURE.md': 'architecture.md',
+  'SPEC.md': 'specification.md',
+  'CHANGELOG.md': 'changelog.md',
+  'bench/README.md': 'benchmarks.md',
+  'docker-compose.yml': 'docker-compose.md',
+  'docker-compose.scale.yml': 'docker-compose-scale.md',
+  'deploy/observability/alerts.yml': 'alerts.md',
+}
 
 /** Dark screenshots and those of phones are left out, because they would add a megabyte to the package. */
 const INCLUDED = /(\.md|\.svg|-light\.png)$/
@@ -18,17 +32,26 @@ const read = (path) => readFileSync(join(ROOT, path))
 
 const listFiles = () => [
   'README.md',
+  ...Object.keys(APPENDICES),
   ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter((path) =>
     INCLUDED.test(path),
   ),
 ]
 
 /** `docs/reference/frameworks/koa.md` becomes `frameworks-koa.md`. */
-const siteNameOf = (path) => path.replace(/^docs\/\w+\//, '').replace('/', '-')
+const siteNameOf = (path) => APPENDICES[path] ?? path.replace(/^docs\/\w+\//, '').replace('/', '-')
 
 const routeOf = (path) => `/${siteNameOf(path).replace(/(README)?\.md$/, '')}`
 
-/** Adapts the Markdown of the page at `path`. A link to a file outside the site becomes text with a tooltip. */
+const isPage = (path) => siteNameOf(path).endsWith('.md')
+
+/** A YAML file becomes a page with one block of code. */
+const markdownOf = (path) => (path.endsWith('.md') ? `${read(path)}` : `# ${path}\n\n\`\`\`yaml\n${read(path)}\`\`\`\n`)
+
+/** The repository has no public address, so a link to a file outside the site becomes text that names its path. */
+const mentionOf = (text, path) => (path.endsWith(text.replaceAll('`', '')) ? `\`${path}\`` : `${text} (\`${path}\`)`)
+
+/** Adapts the Markdown of the page at `path`. */
 const forSite = (markdown, path, files) => {
   const resolve = (file) => (file ? posix.join(posix.dirname(path), file) : path)
   return markdown
@@ -39,8 +62,8 @@ const forSite = (markdown, path, files) => {
     )
     .replace(LINK, (_, text, file, anchor) => {
       const target = resolve(file)
-      if (!files.includes(target)) return `<abbr title="${encodeURI(target)} in the repository">${text}</abbr>`
-      if (!target.endsWith('.md')) return `[${text}](${siteNameOf(target)})`
+      if (!files.includes(target)) return mentionOf(text, target)
+      if (!isPage(target)) return `[${text}](${siteNameOf(target)})`
       // Docsify puts an underscore before an anchor that begins with a digit.
       const query = anchor && `?id=${anchor.replace(/^\d/, '_$&')}`
       // HTML, because the search would find and show the address of a Markdown link.
@@ -69,15 +92,16 @@ export const manualSources = () => [
 /** The Vite plugin that adds these files to the site's bundle. */
 export const manualFiles = () => {
   const files = listFiles()
-  const pages = files.filter((path) => path.endsWith('.md'))
+  const pages = files.filter(isPage)
+  const searchedRoutes = pages.filter((path) => !(path in APPENDICES)).map(routeOf)
   const hash = createHash('sha256').update(pages.map(read).join()).digest('hex')
   return {
     name: 'manual-files',
-    config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), hash } } }),
+    config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), searchedRoutes, hash } } }),
     generateBundle() {
       this.emitFile({ type: 'asset', fileName: '_sidebar.md', source: sidebarOf(files) })
       for (const path of files) {
-        const source = pages.includes(path) ? forSite(read(path).toString(), path, files) : read(path)
+        const source = pages.includes(path) ? forSite(markdownOf(path), path, files) : read(path)
         this.emitFile({ type: 'asset', fileName: siteNameOf(path), source })
       }
     },

@@ -143,7 +143,7 @@ export type HttpAnswer = { readonly headers?: { readonly [name: string]: string 
   | { readonly stream: AsyncIterable<Uint8Array>; readonly type?: string }
 )
 
-/** Encodes bytes as `{ $bytes }`, as in a session's arrays (docs/reference/formats.md). Dates stay ISO strings. */
+/** Encodes bytes as `{ $bytes }`, as in a session's arrays (docs/internals/formats.md). Dates stay ISO strings. */
 const bytesReplacer = (_: string, value: unknown): unknown =>
   value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value
 

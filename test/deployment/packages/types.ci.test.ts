@@ -45,7 +45,7 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
   expect(await errorsOf({ ...others, 'session.mts': options }, '--experimentalDecorators')).toBe('')
 
   // The app that moves keeps express-session, and has its own type of user.
-  const moving = asFiles(apps.filter(({ page, code }) => page.endsWith('moving.md') || code.includes('SessionData')))
+  const moving = asFiles(apps.filter(({ code }) => /syncWith|SessionData/.test(code)))
   const user = 'declare global { namespace Express { interface User { id: string; username: string } } }'
   expect(await errorsOf({ ...moving, 'user.ts': user })).toBe('')
 })

@@ -1,22 +1,33 @@
 /** The pages that messages, help and alerts name can be found, also with the messages of a released version. */
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { pageAnswer } from '@sojourn/console'
 import { expect, it } from 'vitest'
 import { filesBelow, ROOT, readSource, sourceFiles } from '#support/sources.js'
 
-/** The pages that version 0.4.0 names, each with the section that it means. */
-const RELEASED = [
-  ['security', 'rotating-a-secret'],
-  ['logins', 'express-openid-connect'],
-  ['events', 'options'],
-  ['monitoring', 'alerts'],
+/** The pages that versions 0.2.0 to 0.4.0 name, each with the section that it means. pages.test.ts follows the links. */
+const MOVED = [
+  ['security', 'reference/security.md#rotating-a-secret'],
+  ['logins', 'reference/logins.md#express-openid-connect'],
+  ['events', 'reference/events.md#options'],
+  ['monitoring', 'reference/monitoring.md#alerts'],
+  ['operations', 'reference/monitoring.md#alerts'],
+  ['server', 'reference/server.md#memory'],
+  ['production', 'guide/production.md#the-app'],
 ]
 
-it.each(RELEASED)('[README-5] docs/%s.md leads to its new place, in the repository and on the site', (name, anchor) => {
-  expect(readSource(`docs/${name}.md`).text).toContain(`](reference/${name}.md#${anchor})`)
+/** The other pages that versions up to 0.5.0 name, by their path or by their address on the site. */
+const IN_PLACE = ['guide/fleet.md', 'guide/second-region.md', 'reference/demo.md']
+
+it.each(MOVED)('[README-5] docs/%s.md leads to its new place, in the repository and on the site', (name, section) => {
+  expect(readSource(`docs/${name}.md`).text).toContain(`](${section})`)
   expect(pageAnswer(`/demo/manual-${name}.html`)).toMatchObject({ headers: { location: `../manual/?page=${name}` } })
   expect(pageAnswer(`/manual/${name}.md`)).toBeDefined()
+})
+
+it.each(IN_PLACE)('[README-5] docs/%s is still in the repository and on the site', (page) => {
+  expect(existsSync(join(ROOT, 'docs', page))).toBe(true)
+  expect(pageAnswer(`/manual/${basename(page)}`)).toBeDefined()
 })
 
 it('[README-5] every page that a source or a deployment file names exists', () => {

@@ -46,16 +46,24 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
 
   it('[DEMO-5] every page fits a phone, shows its pictures, colours its code, and links to existing headings', async () => {
     const page = await open('/manual', { viewport: PHONE })
-    const routes = [...(await valuesOf(page, '.sidebar-nav a:not(.section-link)', 'href')), '#/']
-    expect(routes.length).toBeGreaterThan(40)
-    const targets = new Set(routes)
+    const routes = new Set([...(await valuesOf(page, '.sidebar-nav a:not(.section-link)', 'href')), '#/'])
+    expect(routes.size).toBeGreaterThan(40)
+    const targets = new Set<string>()
     const links: string[] = []
     for (const route of routes) {
       await goTo(page, route)
+      expect(await page.locator('article h1').textContent(), route).not.toBe('No such page')
+      targets.add(route)
       for (const id of await valuesOf(page, 'article [id]', 'id')) targets.add(`${route}?id=${id}`)
       links.push(...(await valuesOf(page, 'article a:not([href^=http])', 'href')))
+      // Some pages, such as the compose file, are not in the sidebar.
+      for (const link of links) routes.add(link.split('?')[0]!)
       await page.evaluate('Promise.all([...document.images].map((image) => image.decode()))')
       expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth'), route).toBeLessThanOrEqual(0)
+      const overflows = await page
+        .locator('article table')
+        .evaluateAll((all) => all.map((one) => one.scrollWidth - one.clientWidth))
+      expect(Math.max(0, ...overflows), `the tables of ${route}`).toBe(0)
       // A diagram, or a command without flags, has nothing to colour.
       const plain = await valuesOf(page, 'article pre:not(:has(.token))', 'data-lang')
       expect(
@@ -63,6 +71,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
         route,
       ).toEqual([])
     }
+    expect(links).toEqual(expect.arrayContaining(['#/docker-compose', '#/architecture']))
     expect(links.filter((link) => !targets.has(link))).toEqual([])
   })
 
@@ -105,6 +114,18 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
   it('[README-5] an address of an earlier version leads to its page and heading', async () => {
     await awaitHeading(await open('/demo/manual.html'), 'Your first app')
     await awaitInView(await open('/demo/manual-scaling.html#4-postgresql'), '4. PostgreSQL')
+    const page = await open('/manual/#/adopting?id=sojourn-import')
+    await awaitInView(page, 'sojourn import')
+    const moved = {
+      '#/operations?id=upgrading': 'Upgrading',
+      '#/events?id=nats': 'NATS',
+      '#/formats?id=switching-to-format-5': 'Switching to format 5',
+      '#/protocols': 'Protocols',
+    }
+    for (const [hash, heading] of Object.entries(moved)) {
+      await goTo(page, hash)
+      await awaitHeading(page, heading)
+    }
   })
 
   it('[DEMO-5] an address that names no page says so, and fetches nothing outside the manual', async () => {

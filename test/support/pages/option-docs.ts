@@ -27,7 +27,9 @@ const shortTextOf = (option: Option): string => {
 /** The default, with the alternatives. */
 const choiceOf = (option: Option): string => {
   const fallback = fallbackOf(option) ?? (option.isRequired ? 'required' : '–')
-  const others = [...(option.type ?? '').matchAll(/'([^']+)'/g)].map(([, name]) => `\`${name}\``)
+  // The strings in a function's parameters are no values of the option.
+  const type = (option.type ?? '').replace(/\(\w+: .*\)/, '')
+  const others = [...type.matchAll(/'([^']+)'/g)].map(([, name]) => `\`${name}\``)
   const rest = others.filter((name) => name !== fallback)
   return rest.length === 0 ? fallback : `${fallback} (or ${rest.join(', ')})`
 }

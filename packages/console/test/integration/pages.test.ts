@@ -41,9 +41,9 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
 it("[DEMO-5] the manual's sidebar, and so the README, lists every page once, and each is served", () => {
   const read = (name: string) => (pageAnswer(`/manual/${name}.md`, 'br') as { text: string }).text
   const listed = [...read('_sidebar').matchAll(/\]\(\/(.*)\)/g)].map(([, name]) => name!)
-  const pages = ['docs/guide', 'docs/reference'].flatMap((folder) =>
+  const pages = ['docs/guide', 'docs/reference', 'docs/internals'].flatMap((folder) =>
     filesBelow(folder, '.md').map((path) => path.slice(folder.length + 1, -'.md'.length).replace('/', '-')),
   )
-  expect(listed.sort()).toEqual(pages.sort())
+  expect(listed.sort()).toEqual([...pages, 'architecture', 'specification', 'changelog'].sort())
   for (const name of listed) expect(read(name)).toMatch(/^# /)
 })

@@ -1,7 +1,11 @@
 /** The settings of Docsify, which shows the manual's Markdown as a site. */
 
-/** The routes of all pages, and a hash of their content. The build sets it, in manual-files.mjs. */
-declare const MANUAL: { readonly routes: readonly string[]; readonly hash: string }
+/** The routes of all pages, those that the search covers, and a hash of their content. manual-files.mjs sets it. */
+declare const MANUAL: {
+  readonly routes: readonly string[]
+  readonly searchedRoutes: readonly string[]
+  readonly hash: string
+}
 
 const NOT_FOUND = '<h1>No such page</h1><p>Try the search, or begin at <a href="#/">the start</a>.</p>'
 
@@ -12,7 +16,23 @@ if (formerPage !== null) {
   history.replaceState(null, '', `./#/${formerPage}${anchor && `?id=${anchor}`}`)
 }
 
+/** The addresses of pages and sections that have moved since a release. A moved page keeps its anchors. */
+const MOVED = [
+  [/^#\/adopting\b/, '#/moving'],
+  [/^#\/operations\?id=upgrading$/, '#/upgrading'],
+  [/^#\/formats(?=\?id=switching-to-format-5$)/, '#/upgrading'],
+  [/^#\/events(?=\?id=(kafka|restore-from-kafka|nats|rabbitmq)$)/, '#/brokers'],
+] as const
+
+const followMove = (): void => {
+  for (const [former, current] of MOVED)
+    if (former.test(location.hash)) history.replaceState(null, '', location.hash.replace(former, current))
+}
+followMove()
+addEventListener('hashchange', followMove)
+
 interface DocsifyHooks {
+  doneEach(run: () => void): void
   mounted(run: () => void): void
   afterEach(change: (html: string) => string): void
 }
@@ -33,6 +53,15 @@ const accessibility = (hooks: DocsifyHooks): void => {
   })
 }
 
+/** A Docsify plugin that gives each cell the heading of its column, which manual.css shows on a phone. */
+const cellLabels = (hooks: DocsifyHooks): void =>
+  hooks.doneEach(() => {
+    for (const cell of document.querySelectorAll('td')) {
+      const label = cell.closest('table')!.tHead?.rows[0]?.cells[cell.cellIndex]?.textContent
+      if (label && cell.cellIndex > 0) cell.dataset.label = label
+    }
+  })
+
 Object.assign(window, {
   $docsify: {
     name: 'Sojourn',
@@ -47,12 +76,12 @@ Object.assign(window, {
     alias: { '[^]*/_sidebar.md': '/_sidebar.md' },
     // Browsers keep the index, so each version of the pages needs its own.
     search: {
-      paths: [...MANUAL.routes],
+      paths: [...MANUAL.searchedRoutes],
       namespace: MANUAL.hash,
       depth: 4,
       placeholder: 'Search',
       resultSource: 'page',
     },
-    plugins: [accessibility],
+    plugins: [accessibility, cellLabels],
   },
 })
