@@ -50,7 +50,7 @@ describe('the replies that a server remembers for retries', () => {
     id: 'a',
     path: '/n',
     by: 1,
-    choices: {},
+    options: {},
   })
 
   it("[BUDGET-1] a token that floods the server neither exceeds the limit on remembered replies nor evicts other tokens' replies", async () => {

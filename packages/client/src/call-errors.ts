@@ -54,7 +54,7 @@ export const unsendableError = (
 }
 
 const isRetriedWrite = (request: ClientRequest): boolean =>
-  'choices' in request && 'writeId' in request.choices && request.choices.writeId?.isRepeated === true
+  'options' in request && 'writeId' in request.options && request.options.writeId?.isRepeated === true
 
 /**
  * Rebuilds the error from a server's answer.

@@ -31,7 +31,7 @@ export const sessionKeyOf = (request: ClientRequest): SessionKey | typeof ALL_SE
   const { about, changes } = callOf(request)
   if (about === 'many') return changes ? ALL_SESSIONS : undefined
   if ('handle' in request) return request.handle
-  const id = request.type === 'create' ? request.choices.id : (request as { readonly id: string }).id
+  const id = request.type === 'create' ? request.options.id : (request as { readonly id: string }).id
   return id === undefined ? undefined : sessionKey(id)
 }
 

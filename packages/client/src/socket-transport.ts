@@ -15,11 +15,11 @@ import type {
 } from '@sojourn/core/internal'
 import { cacheWeight, deferred, editsAnArray, includesWrite, SojournError } from '@sojourn/core/internal'
 import {
-  CHOICES,
   type ClientRequest,
   callOf,
   editsRequestOf,
   GRANT_MS,
+  OPTION_CODECS,
   ROUTING,
   requestOf,
   UNNUMBERED,
@@ -192,7 +192,7 @@ export class SocketTransport implements CallTransport {
     const request = editsRequestOf(id, base?.written, change.edit, change.partRead, options)
     if (request.at === undefined || timing.deadline !== undefined || !editsAnArray(change.edit))
       return this.#write(request.withBase(), timing, base)
-    const deadline = this.deadline(request.choices.timeoutMs)
+    const deadline = this.deadline(request.options.timeoutMs)
     const sendWithBase = () => this.#write(request.withBase(), { deadline, step: 'next' }, base)
     return this.#write(request, { deadline, step: 'first' }, base, sendWithBase)
   }
@@ -227,7 +227,7 @@ export class SocketTransport implements CallTransport {
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
-    const wireOptions = CHOICES.get.encode(options)
+    const wireOptions = OPTION_CODECS.get.encode(options)
     const deadline = this.deadline(wireOptions.timeoutMs)
     return this.#read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
@@ -269,7 +269,7 @@ export class SocketTransport implements CallTransport {
     // The server does not report changes for a read with `after`, so its answer must not be cached.
     const targetCache = after === undefined ? cache : undefined
     const watch = targetCache !== undefined
-    const request = { type: 'get', number: UNNUMBERED, id, watch, choices: wireOptions } as const
+    const request = { type: 'get', number: UNNUMBERED, id, watch, options: wireOptions } as const
     const onAnswer: AnswerHandler<R> = (answer, channel) => {
       const snapshot = snapshotIn(answer)
       const isUpToDate = this.#isCurrent(channel) && changeCount === cache?.changeCountOf(key)

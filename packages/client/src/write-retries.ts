@@ -26,9 +26,9 @@ export interface RetriedCall {
   retriesUntil: number
 }
 
-/** Adds to the choices of a request. They are copied, because requests may share them. */
-const addChoices = (request: ClientRequest, added: WireOptions): void => {
-  ;(request as { choices: WireOptions }).choices = Object.assign(added, wireOptionsIn(request))
+/** Adds to the options of a request. They are copied, because requests may share them. */
+const addOptions = (request: ClientRequest, added: WireOptions): void => {
+  ;(request as { options: WireOptions }).options = Object.assign(added, wireOptionsIn(request))
 }
 
 export class WriteRetries {
@@ -50,9 +50,9 @@ export class WriteRetries {
     if (!needsId || wireOptionsIn(request).writeId || channel.can(ROUTING) || !channel.can('writeIds')) return
     this.#numbers ??= new WriteNumbers(Buffer.from(this.#random.bytes(CALLER_BYTES)).toString('hex'))
     // The client draws a new session's id, because no store keeps ids, so none could tell it after a lost answer.
-    const id = request.type === 'create' && request.choices.id === undefined ? this.#newSessionId() : undefined
+    const id = request.type === 'create' && request.options.id === undefined ? this.#newSessionId() : undefined
     const writeId = this.#numbers.next(id) as WireOptions['writeId']
-    addChoices(request, id === undefined ? { writeId } : { id, writeId })
+    addOptions(request, id === undefined ? { writeId } : { id, writeId })
     call.retriesUntil = this.#clock.monotonic() + RETRY_WITHIN_MS
   }
 
@@ -66,14 +66,14 @@ export class WriteRetries {
     const { request } = call
     const { repeat } = callOf(request)
     if (repeat === 'freely' || repeat === 'anywhere') return true
-    const choices = wireOptionsIn(request)
-    const { nextId, writeId } = choices
+    const options = wireOptionsIn(request)
+    const { nextId, writeId } = options
     if (writeId === undefined) return nextId !== undefined && lost.can('repeatedLogins') && next.can('repeatedLogins')
     const isRecognized = lost.welcome.region === next.welcome.region && lost.can('writeIds') && next.can('writeIds')
     if (!isRecognized || this.#clock.monotonic() > call.retriesUntil) return false
     // Without its base, an edit that was applied would get `needsBase`, and be sent again as a new write.
     const complete = request.type === 'edits' && !request.base ? (request as PendingEdits).withBase() : request
-    call.request = { ...complete, choices: { ...choices, writeId: { ...writeId, isRepeated: true } } } as ClientRequest
+    call.request = { ...complete, options: { ...options, writeId: { ...writeId, isRepeated: true } } } as ClientRequest
     return true
   }
 }

@@ -54,9 +54,9 @@ export class CallRunner {
   }
 
   /** Returns the session's data, if it is still the data that the client has edited. */
-  async #dataAt({ id, at, choices }: EditsRequest): Promise<object | undefined> {
-    const options = choices.batch === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch: choices.batch })
-    const session = await this.#sessions.get(id, options)
+  async #dataAt({ id, at, options }: EditsRequest): Promise<object | undefined> {
+    const readOptions = options.batch === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch: options.batch })
+    const session = await this.#sessions.get(id, readOptions)
     return at !== undefined && session?.written === at ? fieldsOf(session) : undefined
   }
 

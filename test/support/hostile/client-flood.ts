@@ -27,4 +27,4 @@ export const say = async (
   return caller.heard
 }
 
-export const watch = (number: number, id: string): FromClient => ({ type: 'get', number, id, watch: true, choices: {} })
+export const watch = (number: number, id: string): FromClient => ({ type: 'get', number, id, watch: true, options: {} })

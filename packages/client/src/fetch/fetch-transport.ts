@@ -114,9 +114,9 @@ export class FetchTransport implements CallTransport {
 
   edit(id: string, { edit, partRead }: DataChange, options: object | undefined, timing?: CallTiming): Promise<unknown> {
     const base = partRead()
-    const { next, choices } = toTwoCopies(base, edit)
-    const lists = this.#server?.hasLists ? choices.lists : undefined
-    const written = this.sendCall(CALLS.replace, [id, next], { ...options, ...choices, lists, base }, timing)
+    const { next, options: editOptions } = toTwoCopies(base, edit)
+    const lists = this.#server?.hasLists ? editOptions.lists : undefined
+    const written = this.sendCall(CALLS.replace, [id, next], { ...options, ...editOptions, lists, base }, timing)
     return written.catch((error: unknown) => {
       if (timing?.rerun && isSojournError(error, 'SESSION_CHANGED')) return timing.rerun(error.session as Session)
       throw error

@@ -169,7 +169,7 @@ describe('clients of an older version', () => {
     const { listener, replica } = await cached()
     const { id } = await replica.create({ n: 0 }, { subject: 'ada', device: 'phone' })
     const older = await joined(direct({ listener } as never), { max: 2, capabilities: ['objects'] })
-    older.say({ type: 'get', number: 1, id, watch: true, choices: {} }, { type: 'rotate', number: 2, id, choices: {} })
+    older.say({ type: 'get', number: 1, id, watch: true, options: {} }, { type: 'rotate', number: 2, id, options: {} })
     const found = await older.hears('found')
     expect(Object.keys(found).sort()).toEqual([
       'createdAt',

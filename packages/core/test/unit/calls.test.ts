@@ -66,7 +66,7 @@ describe('the table of session calls', () => {
 
   it('a call without options arrives at the server with empty options', () => {
     const request = requestOf(CALLS.rotate, ['an-id'])
-    expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', choices: {} })
+    expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', options: {} })
     expect(callFromRequest(request, undefined).args).toEqual(['an-id', {}])
   })
 })

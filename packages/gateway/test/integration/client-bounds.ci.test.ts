@@ -32,7 +32,7 @@ describe('the limits of client connections', () => {
     caller.say(
       ...Array.from(
         { length: 8 },
-        (_, n): FromClient => ({ type: 'create', number: n + 1, data: NOTHING, choices: {} }),
+        (_, n): FromClient => ({ type: 'create', number: n + 1, data: NOTHING, options: {} }),
       ),
     )
     await until(() => caller.heard.length === 4, 'three refusals')
@@ -76,7 +76,7 @@ describe('the limits of client connections', () => {
       type: 'create',
       number,
       data: encodeData({ text }),
-      choices: {},
+      options: {},
     })
     for (let number = 1; number <= 50; number++) caller.say(create(number))
     await until(() => caller.heard.length === 51, 'the answers')
@@ -97,7 +97,7 @@ describe('the limits of client connections', () => {
     const served = await opened.serve({ limits: { maxAwayClients: 4 } })
     for (let n = 0; n < 12; n++) {
       const caller = await joined(direct(served))
-      caller.say({ type: 'create', number: 1, data: NOTHING, choices: {} })
+      caller.say({ type: 'create', number: 1, data: NOTHING, options: {} })
       await caller.hears('madeWho')
       caller.socket.terminate()
       await until(() => served.listener.status().connections === 0, 'the end')
@@ -135,7 +135,7 @@ describe('the limits of client connections', () => {
       caller.socket.pause()
       const wanted = 3_000
       for (let number = 1; number <= wanted; number++) {
-        caller.say({ type: 'get', number, id: 'a', watch: false, choices: {} })
+        caller.say({ type: 'get', number, id: 'a', watch: false, options: {} })
         if (number % atOnce === 0) await other.get('unknown')
       }
       const sent = () => served.listener.status().totals.bytesOut

@@ -69,7 +69,7 @@ describe('the budget for requests in flight', () => {
     const served = await opened.serve({ tokens, around: gate.around })
     gate.shut()
     const caller = await joined(direct(served))
-    caller.say({ type: 'create', number: 1, data: NOTHING, choices: {} })
+    caller.say({ type: 'create', number: 1, data: NOTHING, options: {} })
     await until(() => gate.held === 1, 'the call to be under way')
     caller.socket.terminate()
     await until(() => status(served).connections === 0, 'the end of the connection')
@@ -117,7 +117,7 @@ describe('the budget for buffered frames', () => {
     for (const caller of slow) {
       caller.socket.pause()
       for (let number = 1; number <= 1_500; number++)
-        caller.say({ type: 'get', number, id: 'a', watch: false, choices: {} })
+        caller.say({ type: 'get', number, id: 'a', watch: false, options: {} })
     }
     let most = 0
     await until(async () => {

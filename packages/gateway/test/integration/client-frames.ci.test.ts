@@ -44,8 +44,8 @@ const WELCOME: FromServer = {
 }
 
 describe('invalid frames on a client connection', () => {
-  const get: FromClient = { type: 'get', number: 1, id: 'a', watch: false, choices: {} }
-  const create: FromClient = { type: 'create', number: 1, data: NOTHING, choices: {} }
+  const get: FromClient = { type: 'get', number: 1, id: 'a', watch: false, options: {} }
+  const create: FromClient = { type: 'create', number: 1, data: NOTHING, options: {} }
   const whole = frame({
     type: 'replace',
     number: 1,
@@ -53,11 +53,11 @@ describe('invalid frames on a client connection', () => {
     base: NOTHING,
     next: encodeData({ n: 1 }),
     counters: [],
-    choices: {},
+    options: {},
   })
 
-  const elevation = (choices: object): Uint8Array =>
-    frame({ type: 'elevate', number: 1, id: 'a', subject: 'ada', choices } as FromClient)
+  const elevation = (options: object): Uint8Array =>
+    frame({ type: 'elevate', number: 1, id: 'a', subject: 'ada', options } as FromClient)
 
   const BEFORE: readonly (readonly [what: string, bytes: Uint8Array | string, code: string])[] = [
     ['a text', 'hello', 'FRAME_INVALID'],
@@ -90,8 +90,8 @@ describe('invalid frames on a client connection', () => {
     ['a request and a rest', Buffer.concat([whole, Uint8Array.of(0)]), 'FRAME_INVALID'],
     ['a message with a field more', array(4, 1, 1, false, array(), 0, bin(97)), 'FRAME_INVALID'],
     ['a message with a field less', array(4, 1, 1, false, bin(97)), 'FRAME_INVALID'],
-    ['a choice that is none', array(4, 1, 1, false, array(0, 5, 1), bin(97)), 'FRAME_INVALID'],
-    ['a choice that is left out and mentioned', array(4, 1, 1, false, array(0, null), bin(97)), 'FRAME_INVALID'],
+    ['an unknown option', array(4, 1, 1, false, array(0, 5, 1), bin(97)), 'FRAME_INVALID'],
+    ['an option that is left out and mentioned', array(4, 1, 1, false, array(0, null), bin(97)), 'FRAME_INVALID'],
     ['a type that is none', array(99), 'FRAME_INVALID'],
     ['bytes that no field has', array(2, 1, bin(97)), 'FRAME_INVALID'],
     ['bytes that are empty', array(2, 1, bin()), 'FRAME_INVALID'],
@@ -106,7 +106,7 @@ describe('invalid frames on a client connection', () => {
     ],
     [
       'more atomic subtrees than are allowed',
-      frame({ ...create, choices: { atomic: Array(65).fill('/a') } } as FromClient),
+      frame({ ...create, options: { atomic: Array(65).fill('/a') } } as FromClient),
       'FRAME_INVALID',
     ],
     [
@@ -118,7 +118,7 @@ describe('invalid frames on a client connection', () => {
         base: undefined,
         next: NOTHING,
         counters: [],
-        choices: { assigned: Array(1_025).fill('/a') },
+        options: { assigned: Array(1_025).fill('/a') },
       }),
       'FRAME_INVALID',
     ],
@@ -135,10 +135,10 @@ describe('invalid frames on a client connection', () => {
     ['a method longer than any', elevation({ auth: { amr: ['x'.repeat(65)] } }), 'FRAME_INVALID'],
     ['more methods than there are', elevation({ auth: { amr: Array(17).fill('pwd') as string[] } }), 'FRAME_INVALID'],
     ['a time that is none', array(17, 1, 1, 1, array(0, null, null, array(-1)), bin(97, 98)), 'FRAME_INVALID'],
-    ['a write that is too long', frame({ ...get, choices: { after: 'x'.repeat(65) } } as FromClient), 'FRAME_INVALID'],
+    ['a write that is too long', frame({ ...get, options: { after: 'x'.repeat(65) } } as FromClient), 'FRAME_INVALID'],
     [
       'more handles than may live on',
-      frame({ type: 'endSubject', number: 1, subject: 'ada', choices: { except: Array(257).fill('0'.repeat(32)) } }),
+      frame({ type: 'endSubject', number: 1, subject: 'ada', options: { except: Array(257).fill('0'.repeat(32)) } }),
       'FRAME_INVALID',
     ],
     ['a reason that is none', array(19, 1, array(null, null, 9), bin(...Buffer.alloc(16))), 'FRAME_INVALID'],
@@ -203,8 +203,8 @@ describe('invalid frames on a client connection', () => {
     const caller = await joined(direct(served))
     const all = HOSTILE_DATA.map(({ bytes }) => bytes)
     for (const [index, data] of all.entries()) {
-      caller.say({ type: 'create', number: 2 * index + 1, data, choices: {} })
-      caller.say({ type: 'patch', number: 2 * index + 2, id: 'a', patch: data, choices: {} })
+      caller.say({ type: 'create', number: 2 * index + 1, data, options: {} })
+      caller.say({ type: 'patch', number: 2 * index + 2, id: 'a', patch: data, options: {} })
     }
     await until(() => caller.heard.length === 1 + 2 * all.length, 'the answers')
     for (const answer of caller.heard.slice(1)) {
@@ -219,25 +219,25 @@ describe('invalid frames on a client connection', () => {
     const served = await opened.serve()
     const caller = await joined(direct(served))
     const odd: FromClient[] = [
-      { type: 'get', number: 1, id: '', watch: true, choices: {} },
-      { type: 'get', number: 2, id: 'a', watch: false, choices: { read: 9 } },
-      { type: 'create', number: 3, data: NOTHING, choices: { idleTimeoutMs: 0 } },
-      { type: 'create', number: 4, data: NOTHING, choices: { maxLifetimeMs: Number.MAX_SAFE_INTEGER } },
-      { type: 'end', number: 5, id: 'x'.repeat(600), choices: {} },
-      { type: 'increment', number: 6, id: 'a', path: 'n', by: 1, choices: {} },
+      { type: 'get', number: 1, id: '', watch: true, options: {} },
+      { type: 'get', number: 2, id: 'a', watch: false, options: { read: 9 } },
+      { type: 'create', number: 3, data: NOTHING, options: { idleTimeoutMs: 0 } },
+      { type: 'create', number: 4, data: NOTHING, options: { maxLifetimeMs: Number.MAX_SAFE_INTEGER } },
+      { type: 'end', number: 5, id: 'x'.repeat(600), options: {} },
+      { type: 'increment', number: 6, id: 'a', path: 'n', by: 1, options: {} },
       { type: 'step', number: 7, scan: 1 },
-      { type: 'touch', number: 8, id: 'a', choices: { timeoutMs: Number.MAX_SAFE_INTEGER, write: 0 } },
-      { type: 'elevate', number: 9, id: 'a', subject: '', choices: {} },
-      { type: 'elevate', number: 10, id: '', subject: 'ada', choices: {} },
-      { type: 'endSubject', number: 11, subject: 'x'.repeat(300), choices: {} },
+      { type: 'touch', number: 8, id: 'a', options: { timeoutMs: Number.MAX_SAFE_INTEGER, write: 0 } },
+      { type: 'elevate', number: 9, id: 'a', subject: '', options: {} },
+      { type: 'elevate', number: 10, id: '', subject: 'ada', options: {} },
+      { type: 'endSubject', number: 11, subject: 'x'.repeat(300), options: {} },
       { type: 'sessionsOf', number: 12, subject: '' },
       { type: 'stepOf', number: 13, scan: 12 },
-      { type: 'endOthers', number: 14, id: 'x'.repeat(600), choices: {} },
-      { type: 'create', number: 15, data: NOTHING, choices: { subject: '', device: '', auth: { acr: '' } } },
-      { type: 'create', number: 16, data: NOTHING, choices: { auth: { time: Number.MAX_SAFE_INTEGER } } },
-      { type: 'rotate', number: 17, id: 'a', choices: { graceMs: Number.MAX_SAFE_INTEGER } },
-      { type: 'get', number: 18, id: 'a', watch: true, choices: { after: 'no token' } },
-      { type: 'get', number: 19, id: 'a', watch: true, choices: { after: `${'0'.repeat(32)}.zzzzzzzzzzz` } },
+      { type: 'endOthers', number: 14, id: 'x'.repeat(600), options: {} },
+      { type: 'create', number: 15, data: NOTHING, options: { subject: '', device: '', auth: { acr: '' } } },
+      { type: 'create', number: 16, data: NOTHING, options: { auth: { time: Number.MAX_SAFE_INTEGER } } },
+      { type: 'rotate', number: 17, id: 'a', options: { graceMs: Number.MAX_SAFE_INTEGER } },
+      { type: 'get', number: 18, id: 'a', watch: true, options: { after: 'no token' } },
+      { type: 'get', number: 19, id: 'a', watch: true, options: { after: `${'0'.repeat(32)}.zzzzzzzzzzz` } },
     ]
     caller.say(...odd)
     await until(() => caller.heard.length === 1 + odd.length || caller.ended, 'the answers')
@@ -254,9 +254,9 @@ describe('invalid frames on a client connection', () => {
       whole,
       frame(get),
       frame(create),
-      frame({ type: 'endAll', number: 9, choices: { write: 'all' } }),
+      frame({ type: 'endAll', number: 9, options: { write: 'all' } }),
       elevation({ device: 'phone', auth: { time: 5, amr: ['pwd'] } }),
-      frame({ type: 'endSubject', number: 9, subject: 'ada', choices: { except: ['0'.repeat(32)] } }),
+      frame({ type: 'endSubject', number: 9, subject: 'ada', options: { except: ['0'.repeat(32)] } }),
       frame({ type: 'sessionsOf', number: 9, subject: 'ada' }),
     ]
     for (let round = 0; round < 150; round++) {

@@ -96,11 +96,11 @@ describe('quorum calls while a region is down', () => {
     const gone = await joined(direct(served), { token: 'one' })
     await regions.cutOff('ap')
     regions.stall('eu', 'us')
-    const choices = { timeoutMs: 60_000 }
+    const options = { timeoutMs: 60_000 }
     gone.say(
-      { type: 'create', number: 1, data: NOTHING, choices: { ...choices, write: 'all' } },
-      { type: 'get', number: 2, id: 'x', watch: false, choices: { ...choices, read: 'majority' } },
-      { type: 'end', number: 3, id: 'y', choices },
+      { type: 'create', number: 1, data: NOTHING, options: { ...options, write: 'all' } },
+      { type: 'get', number: 2, id: 'x', watch: false, options: { ...options, read: 'majority' } },
+      { type: 'end', number: 3, id: 'y', options },
     )
     await until(() => pending(served).writes === 1 && pending(served).reads === 2, 'all to wait')
     gone.socket.terminate()

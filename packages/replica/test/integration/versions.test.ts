@@ -112,7 +112,7 @@ describe('clients', () => {
 
   it('[WIRE-4] a server refuses a client that uses an option that was not negotiated', async () => {
     const served = await opened.serve({ maxVersion: 1 })
-    const create = { type: 'create', number: 1, data: NOTHING, choices: { atomic: ['/user'] } } as const
+    const create = { type: 'create', number: 1, data: NOTHING, options: { atomic: ['/user'] } } as const
     const older = await joined(direct(served))
     expect(await older.hears('welcome')).toMatchObject({ version: 1, capabilities: [] })
     older.say(create)
@@ -159,17 +159,17 @@ describe('clients', () => {
   it('[WIRE-4] a server refuses a client that sends identity requests without having negotiated them', async () => {
     const served = await opened.serve({ region: { subjectKey: 'a key for subjects' } })
     const said: FromClient[] = [
-      { type: 'elevate', number: 1, id: 'a', subject: 'ada', choices: {} },
+      { type: 'elevate', number: 1, id: 'a', subject: 'ada', options: {} },
       { type: 'isLive', number: 1, handle: '0'.repeat(32) },
-      { type: 'endHandle', number: 1, handle: '0'.repeat(32), choices: {} },
-      { type: 'endOthers', number: 1, id: 'a', choices: {} },
-      { type: 'endSubject', number: 1, subject: 'ada', choices: {} },
+      { type: 'endHandle', number: 1, handle: '0'.repeat(32), options: {} },
+      { type: 'endOthers', number: 1, id: 'a', options: {} },
+      { type: 'endSubject', number: 1, subject: 'ada', options: {} },
       { type: 'sessionsOf', number: 1, subject: 'ada' },
       { type: 'stepOf', number: 1, scan: 1 },
-      { type: 'create', number: 1, data: NOTHING, choices: { subject: 'ada' } },
-      { type: 'rotate', number: 1, id: 'a', choices: { graceMs: 5 } },
-      { type: 'get', number: 1, id: 'a', watch: false, choices: { after: 'x' } },
-      { type: 'end', number: 1, id: 'a', choices: { reason: 'reused' } },
+      { type: 'create', number: 1, data: NOTHING, options: { subject: 'ada' } },
+      { type: 'rotate', number: 1, id: 'a', options: { graceMs: 5 } },
+      { type: 'get', number: 1, id: 'a', watch: false, options: { after: 'x' } },
+      { type: 'end', number: 1, id: 'a', options: { reason: 'reused' } },
     ]
     for (const request of said) {
       const older = await joined(direct(served), { max: 2, capabilities: ['objects'] })
@@ -188,12 +188,12 @@ describe('clients', () => {
       next: encodeData({}),
       counters: ['/n'],
     } as const
-    const choices = { write: 'all', timeoutMs: 5 } as const
+    const options = { write: 'all', timeoutMs: 5 } as const
     expect(
-      withoutCapability({ ...write, choices: { ...choices, atomic: ['/a'], assigned: ['/b'] } }, 'objects'),
+      withoutCapability({ ...write, options: { ...options, atomic: ['/a'], assigned: ['/b'] } }, 'objects'),
     ).toEqual({
       ...write,
-      choices,
+      options,
     })
   })
 })

@@ -1,6 +1,7 @@
 /**
  * Converts between calls of the session API and requests of the binary client protocol. Clients build requests, and
- * servers turn them back into calls. A call's options and context are in the request's field `choices` (choices.ts).
+ * servers turn them back into calls. A call's options and context are in the request's field `options`
+ * (wire-options.ts).
  */
 import {
   addLineage,
@@ -19,12 +20,12 @@ import {
   tokensOf,
 } from '@sojourn/core/internal'
 import { NO_FIELDS, refuse } from '../shape.js'
-import { CHOICES, type WireOptions } from './choices.js'
 import { decodeData, decodeEdit, encodeData, encodeEdit } from './data.js'
 import { checkCount, MAX_COUNTERS } from './field-forms.js'
 import { holdsData } from './json-calls.js'
 import type { ClientRequest, EditsRequest } from './message.js'
 import { fromTwoCopies } from './two-copies.js'
+import { OPTION_CODECS, type WireOptions } from './wire-options.js'
 
 type RequestType = ClientRequest['type']
 
@@ -50,11 +51,11 @@ export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaratio
 export const UNNUMBERED = 0
 
 export const wireOptionsIn = (request: ClientRequest): WireOptions =>
-  'choices' in request ? request.choices : NO_FIELDS
+  'options' in request ? request.options : NO_FIELDS
 
 /** True for the writes to which a client gives a write id. A login or rotation is recognized by its next id instead. */
 export const takesClientWriteId = (request: ClientRequest): boolean =>
-  request.type === 'create' ? request.choices.id !== undefined : callOf(request).returns === 'session'
+  request.type === 'create' ? request.options.id !== undefined : callOf(request).returns === 'session'
 
 const NO_POINTERS: readonly string[] = []
 
@@ -87,7 +88,7 @@ export const requestOf = (
     request.base = base === undefined || base === null ? undefined : encodeData(base)
     request.counters = checkCounters(counters)
   }
-  request.choices = CHOICES[name].encode(callOptions)
+  request.options = OPTION_CODECS[name].encode(callOptions)
   return request as ClientRequest
 }
 
@@ -109,7 +110,7 @@ export const editsRequestOf = (
 ): PendingEdits => {
   const counters = checkCounters(options?.counters)
   // The edit says which objects were assigned.
-  const choices = CHOICES.replace.encode(options?.assigned ? { ...options, assigned: undefined } : options)
+  const wireOptions = OPTION_CODECS.replace.encode(options?.assigned ? { ...options, assigned: undefined } : options)
   const edit = encodeEdit(dataEdit)
   const requestWith = (base: Uint8Array | undefined, objects: readonly string[]): PendingEdits => ({
     type: 'edits',
@@ -120,7 +121,7 @@ export const editsRequestOf = (
     base,
     objects,
     counters,
-    choices,
+    options: wireOptions,
     withBase,
   })
   const withBase = () => {
@@ -163,7 +164,7 @@ const replacementIn = (request: ReplaceRequest, options: Fields, dataRead: objec
   }
   if (request.type === 'edit') options.base = editedScalars(request, 'was')
   else if (request.base !== undefined) options.base = decodeData(request.base)
-  const lineage = fromTwoCopies(options.base, request.choices)
+  const lineage = fromTwoCopies(options.base, request.options)
   if (lineage) addLineage(options, lineage)
   return request.type === 'edit' ? editedScalars(request, 'is') : decodeData(request.next)
 }
@@ -179,8 +180,8 @@ type ReplaceRequest = Extract<ClientRequest, { type: 'replace' | 'edit' | 'edits
 export const callFromRequest = (request: ClientRequest, caller: object | undefined, dataRead?: object): Call => {
   const { name, parameters } = callOf(request)
   const fields = request as Fields
-  const choices = wireOptionsIn(request)
-  const options = CHOICES[name].decode(choices, caller)
+  const wireOptions = wireOptionsIn(request)
+  const options = OPTION_CODECS[name].decode(wireOptions, caller)
   if (name === 'replace')
     return new Call(name, [fields.id, replacementIn(request as ReplaceRequest, options, dataRead), options])
   const args: unknown[] = []
@@ -188,7 +189,7 @@ export const callFromRequest = (request: ClientRequest, caller: object | undefin
     args.push(holdsData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter])
   if (request.type === 'elevate') options.subject = request.subject
   // An empty subject means that the `sid` alone selects the sessions.
-  else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined
-  if ('choices' in request) args.push(options)
+  else if (request.type === 'endSubject' && request.subject === '' && wireOptions.sid !== undefined) args[0] = undefined
+  if ('options' in request) args.push(options)
   return new Call(name, args)
 }

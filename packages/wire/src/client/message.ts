@@ -2,7 +2,7 @@
  * The binary protocol between clients and servers, which the processes of a region also use among themselves. Each
  * message is declared once as `name: [tag, fields]`, with the shapes of shape.ts, which give its encoding, validation
  * and type. Some names are fixed by the protocol:
- * - `choices` are the options and the context of a call. They follow from its row (choices.ts).
+ * - `options` holds the options and the context of a call. They follow from its row (wire-options.ts).
  * - `who` is a session's login.
  * - `turn` is a step of the session lock.
  * - `written` is a write position, which identifies the session's last write.
@@ -44,9 +44,9 @@ import {
 } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
 import { CALL_CAPABILITIES, type CallCapabilityName } from './call-capabilities.js'
-import { choicesOf } from './choices.js'
 import { FORMS, MAX_COUNTERS, object, path } from './field-forms.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
+import { optionsOf } from './wire-options.js'
 
 /** The capabilities that no row of a call declares, with the version that introduced each. */
 const MESSAGE_CAPABILITIES = {
@@ -272,12 +272,12 @@ const fromClient = union({
   settled: [3, { below: uint }],
 
   /** `watch`: the client caches the answer, and wants to be notified of changes. */
-  get: [4, { number, id, watch: flag, choices: choicesOf('get') }],
+  get: [4, { number, id, watch: flag, options: optionsOf('get') }],
 
-  create: [5, { number, data, choices: choicesOf('create') }],
+  create: [5, { number, data, options: optionsOf('create') }],
 
   /** A JSON merge patch (RFC 7396). */
-  patch: [6, { number, id, patch: data, choices: choicesOf('update') }],
+  patch: [6, { number, id, patch: data, options: optionsOf('update') }],
 
   replace: [
     7,
@@ -288,21 +288,21 @@ const fromClient = union({
       base: optional(data),
       next: data,
       counters,
-      choices: choicesOf('replace'),
+      options: optionsOf('replace'),
     },
   ],
 
-  increment: [8, { number, id, path, by: int, choices: choicesOf('increment') }],
+  increment: [8, { number, id, path, by: int, options: optionsOf('increment') }],
 
-  touch: [9, { number, id, choices: choicesOf('touch') }],
+  touch: [9, { number, id, options: optionsOf('touch') }],
 
-  end: [10, { number, id, choices: choicesOf('end') }],
+  end: [10, { number, id, options: optionsOf('end') }],
 
-  rotate: [11, { number, id, choices: choicesOf('rotate') }],
+  rotate: [11, { number, id, options: optionsOf('rotate') }],
 
   count: [12, { number }],
 
-  endAll: [13, { number, choices: choicesOf('endAll') }],
+  endAll: [13, { number, options: optionsOf('endAll') }],
 
   /** Starts a scan of all sessions, and returns its first page. */
   scan: [14, { number }],
@@ -314,16 +314,16 @@ const fromClient = union({
   leave: [16, { scan: uint }],
 
   /** Logs a user in. */
-  elevate: [17, { number, id, subject, choices: choicesOf('elevate') }],
+  elevate: [17, { number, id, subject, options: optionsOf('elevate') }],
 
   isLive: [18, { number, handle: key }],
 
-  endHandle: [19, { number, handle: key, choices: choicesOf('endHandle') }],
+  endHandle: [19, { number, handle: key, options: optionsOf('endHandle') }],
 
-  endOthers: [20, { number, id, choices: choicesOf('endOthers') }],
+  endOthers: [20, { number, id, options: optionsOf('endOthers') }],
 
   /** `subject` is empty if `sid` alone selects the sessions. */
-  endSubject: [21, { number, subject, choices: choicesOf('endSubject') }],
+  endSubject: [21, { number, subject, options: optionsOf('endSubject') }],
 
   /** Starts a scan of a subject's sessions, and returns its first page. */
   sessionsOf: [22, { number, subject }],
@@ -335,13 +335,13 @@ const fromClient = union({
   dropped: [24, { changes: uint }],
 
   /** Takes, renews or releases the lock of a session. See `LockCalls` of @sojourn/core. */
-  turn: [25, { number, handle: key, choices: choicesOf('turn') }],
+  turn: [25, { number, handle: key, options: optionsOf('turn') }],
 
   /** From clients without `dataEdits`: a `replace` of a few scalars. */
-  edit: [26, { number, id, at: optional(written), edits: scalarEdits, counters, choices: choicesOf('replace') }],
+  edit: [26, { number, id, at: optional(written), edits: scalarEdits, counters, options: optionsOf('replace') }],
 
   /** Lists the sessions that have ended since the last poll. See `RecentEndsCall` of @sojourn/core. */
-  recentEnds: [27, { number, choices: choicesOf('recentEnds') }],
+  recentEnds: [27, { number, options: optionsOf('recentEnds') }],
 
   /** See `DeadIdCall` of @sojourn/core. */
   isDead: [29, { number, id }],
@@ -359,7 +359,7 @@ const fromClient = union({
       base: optional(data),
       objects: list(object),
       counters,
-      choices: choicesOf('replace'),
+      options: optionsOf('replace'),
     },
   ],
 })

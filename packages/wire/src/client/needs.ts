@@ -6,10 +6,10 @@ import { boundedId, type Capability, KEY_BYTES, TOKEN_BYTES } from '@sojourn/cor
 import { NO_FIELDS } from '../shape.js'
 import { CALL_CAPABILITIES } from './call-capabilities.js'
 import { baseIn, callOf, type PendingEdits } from './calls.js'
-import { CHOICES, type WireOptions } from './choices.js'
 import { decodeEdit, encodeData } from './data.js'
 import type { ClientCapability, ClientRequest } from './message.js'
 import { toTwoCopies } from './two-copies.js'
+import { OPTION_CODECS, type WireOptions } from './wire-options.js'
 
 type HasCapability = (capability: ClientCapability) => boolean
 
@@ -23,13 +23,13 @@ const CAPABILITY_BY_REQUEST: { readonly [type in ClientRequest['type']]?: Client
 export const needsCapability = (request: ClientRequest, capability: ClientCapability): boolean => {
   const { name, since } = callOf(request)
   if (since?.name === capability || CAPABILITY_BY_REQUEST[request.type] === capability) return true
-  return 'choices' in request && request.choices !== NO_FIELDS && CHOICES[name].needs(request.choices, capability)
+  return 'options' in request && request.options !== NO_FIELDS && OPTION_CODECS[name].needs(request.options, capability)
 }
 
 /** Removes the options that need a capability, for a server without it. */
 export const withoutCapability = (request: ClientRequest, capability: ClientCapability): ClientRequest =>
-  'choices' in request
-    ? { ...request, choices: CHOICES[callOf(request).name].without(request.choices, capability) }
+  'options' in request
+    ? { ...request, options: OPTION_CODECS[callOf(request).name].without(request.options, capability) }
     : request
 
 /** Rewrites `edits` as the equivalent `replace`, for a server without the capability `dataEdits`. */
@@ -37,8 +37,8 @@ const asReplace = (request: PendingEdits): ClientRequest => {
   const complete = request.base ? request : request.withBase()
   const { number, id, edit, counters } = request
   const copies = toTwoCopies(baseIn(complete), decodeEdit(edit))
-  const choices = { ...request.choices, ...copies.choices }
-  return { type: 'replace', number, id, base: complete.base, next: encodeData(copies.next), counters, choices }
+  const options = { ...request.options, ...copies.options }
+  return { type: 'replace', number, id, base: complete.base, next: encodeData(copies.next), counters, options }
 }
 
 /** The capabilities whose options are dropped for a server that lacks them. */
@@ -51,7 +51,7 @@ const REQUIRED = CALL_CAPABILITIES.filter(({ lacking }) => lacking !== undefined
 
 /** Adapts a request to the server, and shortens an overlong id, for which the server would refuse the whole frame. */
 export const adaptToServer = (request: ClientRequest, hasCapability: HasCapability): ClientRequest => {
-  if (!('choices' in request)) return request
+  if (!('options' in request)) return request
   let adapted: ClientRequest =
     request.type === 'edits' && !hasCapability('dataEdits') ? asReplace(request as PendingEdits) : request
   for (const capability of DROPPABLE)
@@ -71,9 +71,9 @@ export const missingCapability = (request: ClientRequest, hasCapability: HasCapa
 export const dataBytes = (request: ClientRequest): number => {
   switch (request.type) {
     case 'create':
-      return request.data.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
+      return request.data.length + textBytes(request.options.atomic) + textBytes(request.options.merge)
     case 'patch':
-      return request.patch.length + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
+      return request.patch.length + textBytes(request.options.atomic) + textBytes(request.options.merge)
     case 'replace':
       return (request.base?.length ?? 0) + request.next.length + replaceOptionBytes(request)
     case 'edits':
@@ -86,20 +86,20 @@ export const dataBytes = (request: ClientRequest): number => {
     case 'edit':
       return Buffer.byteLength(JSON.stringify(request.edits)) + replaceOptionBytes(request)
     case 'increment':
-      return Buffer.byteLength(request.path) + textBytes(request.choices.atomic) + textBytes(request.choices.merge)
+      return Buffer.byteLength(request.path) + textBytes(request.options.atomic) + textBytes(request.options.merge)
     case 'endSubject':
-      return Buffer.byteLength(request.subject) + KEY_BYTES * (request.choices.except?.length ?? 0)
+      return Buffer.byteLength(request.subject) + KEY_BYTES * (request.options.except?.length ?? 0)
     default:
       return 0
   }
 }
 
-const replaceOptionBytes = ({ counters, choices }: { counters: readonly string[]; choices: WireOptions }): number =>
+const replaceOptionBytes = ({ counters, options }: { counters: readonly string[]; options: WireOptions }): number =>
   textBytes(counters) +
-  textBytes(choices.atomic) +
-  textBytes(choices.assigned) +
-  textBytes(choices.merge) +
-  listBytes(choices.lists)
+  textBytes(options.atomic) +
+  textBytes(options.assigned) +
+  textBytes(options.merge) +
+  listBytes(options.lists)
 
 /** The packed sizes of an array's identity with its header, and of the largest index. */
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2

@@ -25,12 +25,12 @@ export const toTwoCopies = (base: object, edit: DataEdit) => {
   const tokens = arrayTokensOf(base)
   // Indexes are counted from 1 on the wire, where 0 is a new element.
   const indexes = [...origins].map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
-  const choices = {
+  const options = {
     assigned: assigned.length === 0 ? undefined : assigned.slice(0, MAX_ASSIGNED),
     within: within.length === 0 ? undefined : within.slice(0, MAX_ASSIGNED),
     lists: tokens.length === 0 ? undefined : { tokens, origins: indexes },
   }
-  return { next, choices }
+  return { next, options }
 }
 
 /** On the server: gives the objects and arrays of `base` their identities, and returns the lineage if it was sent. */

@@ -19,17 +19,17 @@ const number = fc.nat()
 const hex = fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: 32, maxLength: 32 })
 const maybe = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined })
 const level = fc.oneof(fc.constantFrom('local', 'majority', 'all'), fc.integer({ min: 1, max: 9 }))
-const choices = (more: object) =>
+const options = (more: object) =>
   fc
     .record({ write: maybe(level), timeoutMs: maybe(number), ...more })
     .map((all) => Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)))
 const names = fc.array(fc.string({ maxLength: 32 }), { maxLength: 16 })
 const pointers = fc.array(text, { maxLength: 3 })
 const update = { touch: maybe(fc.boolean()), idleTimeoutMs: maybe(number) }
-const updates = choices(update)
-const patches = choices({ ...update, atomic: maybe(pointers) })
+const updates = options(update)
+const patches = options({ ...update, atomic: maybe(pointers) })
 const object = fc.uint8Array({ minLength: 6, maxLength: 6 }).map((bytes) => Buffer.from(bytes).toString('hex'))
-const replacements = choices({
+const replacements = options({
   ...update,
   atomic: maybe(pointers),
   assigned: maybe(pointers),
@@ -51,7 +51,7 @@ const login = {
 }
 const amr = fc.array(fc.constantFrom('pwd', 'otp', 'žluť'), { maxLength: 16 })
 const subject = text.filter((name) => name.length <= 256)
-const ends = choices({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated', 'displaced', 'reused')) })
+const ends = options({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated', 'displaced', 'reused')) })
 
 const field = maybe(
   fc
@@ -79,7 +79,7 @@ const fromClient = fc.oneof(
     at: maybe(position),
     edits: fc.array(fc.record({ path, was: field, is: field })),
     counters: pointers,
-    choices: replacements,
+    options: replacements,
   }),
   message('edits', {
     number,
@@ -89,16 +89,16 @@ const fromClient = fc.oneof(
     base: maybe(bytes),
     objects: tokens,
     counters: pointers,
-    choices: replacements,
+    options: replacements,
   }),
   message('join', { magic: number, min: number, max: number, capabilities: names, client: hex, token: text }),
   message('ping', { number }),
   message('settled', { below: number }),
-  message('get', { number, id: text, watch: fc.boolean(), choices: fc.constant({}) }),
+  message('get', { number, id: text, watch: fc.boolean(), options: fc.constant({}) }),
   message('create', {
     number,
     data: bytes,
-    choices: choices({
+    options: options({
       id: maybe(text),
       maxLifetimeMs: maybe(number),
       atomic: maybe(pointers),
@@ -106,37 +106,37 @@ const fromClient = fc.oneof(
       ...login,
     }),
   }),
-  message('patch', { number, id: text, patch: bytes, choices: patches }),
+  message('patch', { number, id: text, patch: bytes, options: patches }),
   message('replace', {
     number,
     id: text,
     base: maybe(bytes),
     next: bytes,
     counters: fc.array(text),
-    choices: replacements,
+    options: replacements,
   }),
-  message('increment', { number, id: text, path: text, by: fc.maxSafeInteger(), choices: updates }),
-  message('touch', { number, id: text, choices: updates }),
+  message('increment', { number, id: text, path: text, by: fc.maxSafeInteger(), options: updates }),
+  message('touch', { number, id: text, options: updates }),
   message('end', {
     number,
     id: text,
-    choices: choices({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated')) }),
+    options: options({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated')) }),
   }),
-  message('rotate', { number, id: text, choices: choices({ graceMs: maybe(number) }) }),
-  message('elevate', { number, id: text, subject, choices: choices({ ...login, maxLifetimeMs: maybe(number) }) }),
-  message('recentEnds', { number, choices: fc.record({ since: fc.array(position, { maxLength: 3 }) }) }),
+  message('rotate', { number, id: text, options: options({ graceMs: maybe(number) }) }),
+  message('elevate', { number, id: text, subject, options: options({ ...login, maxLifetimeMs: maybe(number) }) }),
+  message('recentEnds', { number, options: fc.record({ since: fc.array(position, { maxLength: 3 }) }) }),
   message('isDead', { number, id: text }),
   message('isLive', { number, handle: hex }),
-  message('endHandle', { number, handle: hex, choices: ends }),
-  message('endOthers', { number, id: text, choices: ends }),
+  message('endHandle', { number, handle: hex, options: ends }),
+  message('endOthers', { number, id: text, options: ends }),
   message('endSubject', {
     number,
     subject,
-    choices: choices({ except: maybe(fc.array(hex, { maxLength: 256 })) }),
+    options: options({ except: maybe(fc.array(hex, { maxLength: 256 })) }),
   }),
   message('sessionsOf', { number, subject }),
   message('stepOf', { number, scan: number }),
-  message('endAll', { number, choices: choices({}) }),
+  message('endAll', { number, options: options({}) }),
   message('step', { number, scan: number }),
   message('leave', { scan: number }),
 )

@@ -19,7 +19,7 @@ it.each(LONGEST)('[OPT-4] a session id of the maximum length can be chosen, look
   expect(checkId(id)).toBe(id)
   expect(takes(id, 'id', 'create')).toBe(true)
   const out = new ByteWriter()
-  writeFromClient(out, { type: 'touch', number: 1, id, choices: {} })
+  writeFromClient(out, { type: 'touch', number: 1, id, options: {} })
   expect([...readFromClient(out.finish(), 10_000)]).toMatchObject([{ type: 'touch', id }])
   expect(takes(`${id}x`, 'id', 'create')).toBe(false)
 })

@@ -1,6 +1,6 @@
 /**
  * Derives from the row of each call (`core/api/calls.ts`) how the binary protocol carries its options and its context.
- * A request has them in its field `choices`, as a sparse list whose *slots* are the row's fields in their order.
+ * A request has them in its field `options`, as a sparse list whose *slots* are the row's fields in their order.
  */
 import {
   addContext,
@@ -21,27 +21,27 @@ type FormOf<Field> = Field extends { readonly form: infer Form } ? Form : never
 
 type WireNameOf<Name, Form> = Form extends 'own field' ? never : Form extends 'duration' ? `${Name & string}Ms` : Name
 
-type WireValueOf<Form> = Form extends keyof typeof FORMS ? ValueOf<(typeof FORMS)[Form]['shape']> : ChoicesOf<Form>
+type WireValueOf<Form> = Form extends keyof typeof FORMS ? ValueOf<(typeof FORMS)[Form]['shape']> : WireFieldsOf<Form>
 
-type ChoicesOf<Fields> = {
+type WireFieldsOf<Fields> = {
   readonly [name in keyof Fields as WireNameOf<name, FormOf<Fields[name]>>]?:
     | WireValueOf<FormOf<Fields[name]>>
     | undefined
 }
 
 /** The calls that have options. */
-type CallWithChoices = { [name in CallName]: CallRows[name] extends { fields: object } ? name : never }[CallName]
+type CallWithOptions = { [name in CallName]: CallRows[name] extends { fields: object } ? name : never }[CallName]
 
-/** The type of the `choices` of one call. */
-export type Choices<Name extends CallWithChoices> = ChoicesOf<CallRows[Name]['fields']>
+/** The type of the `options` in the request of one call. */
+export type WireOptionsOf<Name extends CallWithOptions> = WireFieldsOf<CallRows[Name]['fields']>
 
 type IntersectionOf<Union> = (Union extends unknown ? (member: Union) => void : never) extends (all: infer All) => void
   ? All
   : never
 
-/** The choices of all calls. */
-export type WireOptions = IntersectionOf<{ [name in CallWithChoices]: Choices<name> }[CallWithChoices]>
-export type WireReadOptions = Choices<'get'>
+/** The options of all calls, in their wire form. */
+export type WireOptions = IntersectionOf<{ [name in CallWithOptions]: WireOptionsOf<name> }[CallWithOptions]>
+export type WireReadOptions = WireOptionsOf<'get'>
 
 type Values = { [name: string]: unknown }
 
@@ -57,7 +57,7 @@ interface Slot {
   readonly capability: string | undefined
   readonly laterValues: CallField['laterValues']
   /** Set for a group of options. */
-  readonly members: ChoiceCodec | undefined
+  readonly members: OptionCodec | undefined
 }
 
 const encoderOf = (field: CallField, form: keyof typeof FORMS): FieldForm['encode'] => {
@@ -68,7 +68,7 @@ const encoderOf = (field: CallField, form: keyof typeof FORMS): FieldForm['encod
 
 const slotOf = (name: string, field: CallField, path: string): Slot => {
   const { role, form, since, laterValues } = field
-  const members = typeof form === 'object' ? new ChoiceCodec(form, `${path}.`) : undefined
+  const members = typeof form === 'object' ? new OptionCodec(form, `${path}.`) : undefined
   const plainForm = form as keyof typeof FORMS
   return {
     name,
@@ -83,8 +83,8 @@ const slotOf = (name: string, field: CallField, path: string): Slot => {
   }
 }
 
-/** Converts between the options of one call and its `choices`, and knows which capabilities each choice needs. */
-class ChoiceCodec {
+/** Converts between the options of one call and their wire form, and knows which capabilities each option needs. */
+class OptionCodec {
   readonly shape: Shape<object>
   readonly #slots: readonly Slot[]
   readonly #optionSlots: ReadonlyMap<string, Slot>
@@ -106,28 +106,28 @@ class ChoiceCodec {
   }
 
   /**
-   * Returns the choices for a call's options and the context in them.
+   * Returns the wire form of a call's options and the context in them.
    * @param options must have passed `checkCall`
    * @throws INVALID_OPTION for more than a request can hold
    */
   encode(options: object | undefined): WireOptions {
     if (options === undefined) return NO_FIELDS
-    const choices: Values = {}
-    encodeInto(choices, options as Values, this.#optionSlots)
-    encodeInto(choices, contextOf(options) as Values, this.#contextSlots)
-    return choices
+    const wireOptions: Values = {}
+    encodeInto(wireOptions, options as Values, this.#optionSlots)
+    encodeInto(wireOptions, contextOf(options) as Values, this.#contextSlots)
+    return wireOptions
   }
 
   /**
    * Returns new options with the context in them.
    * @param caller becomes a part of the context
    */
-  decode(choices: WireOptions, caller?: object): Values {
+  decode(wireOptions: WireOptions, caller?: object): Values {
     const options: Values = {}
     let context: Values | undefined = caller && { caller }
-    for (const wireName in choices) {
+    for (const wireName in wireOptions) {
       const { name, role, members } = this.#slotsByWireName.get(wireName)!
-      const value = (choices as Values)[wireName]
+      const value = (wireOptions as Values)[wireName]
       if (role === 'option') options[name] = members ? members.decode(value as object) : value
       else if (role === 'context') {
         context ??= {}
@@ -137,11 +137,11 @@ class ChoiceCodec {
     return context ? addContext(options, context as CallContext) : options
   }
 
-  /** True if a server needs the capability to understand these choices. */
-  needs(choices: WireOptions, capability: string): boolean {
-    for (const wireName in choices) {
+  /** True if a server needs the capability to understand these options. */
+  needs(wireOptions: WireOptions, capability: string): boolean {
+    for (const wireName in wireOptions) {
       const slot = this.#slotsByWireName.get(wireName)
-      const value = (choices as Values)[wireName]
+      const value = (wireOptions as Values)[wireName]
       if (slot === undefined || value === undefined) continue
       if (slot.capability === capability || slot.members?.needs(value as object, capability)) return true
       if (slot.laterValues?.since.name === capability && slot.laterValues.values.includes(value)) return true
@@ -149,11 +149,11 @@ class ChoiceCodec {
     return false
   }
 
-  /** Returns a copy without the choices that came with a capability. */
-  without(choices: WireOptions, capability: string): WireOptions {
+  /** Returns a copy without the options that came with a capability. */
+  without(wireOptions: WireOptions, capability: string): WireOptions {
     const kept: Values = {}
     for (const { wireName, members, capability: needed } of this.#slots) {
-      const value = (choices as Values)[wireName]
+      const value = (wireOptions as Values)[wireName]
       if (value === undefined || needed === capability) continue
       kept[wireName] = members ? members.without(value as object, capability) : value
     }
@@ -162,18 +162,21 @@ class ChoiceCodec {
 }
 
 /** Encodes the values that have one of the slots. The others are fields of the request, or stay in this process. */
-const encodeInto = (choices: Values, values: Values, slots: ReadonlyMap<string, Slot>): void => {
+const encodeInto = (wireOptions: Values, values: Values, slots: ReadonlyMap<string, Slot>): void => {
   for (const name in values) {
     const slot = slots.get(name)
     const value = values[name]
     if (slot === undefined || value === undefined) continue
-    choices[slot.wireName] = slot.encode ? slot.encode(value as never, slot.path) : value
+    wireOptions[slot.wireName] = slot.encode ? slot.encode(value as never, slot.path) : value
   }
 }
 
-export const CHOICES = Object.fromEntries(CALL_NAMES.map((name) => [name, new ChoiceCodec(CALLS[name].fields)])) as {
-  readonly [name in CallName]: ChoiceCodec
+export const OPTION_CODECS = Object.fromEntries(
+  CALL_NAMES.map((name) => [name, new OptionCodec(CALLS[name].fields)]),
+) as {
+  readonly [name in CallName]: OptionCodec
 }
 
-/** Returns the shape of a call's `choices`, for the declaration of its request. */
-export const choicesOf = <Name extends CallWithChoices>(name: Name) => CHOICES[name].shape as Shape<Choices<Name>>
+/** Returns the shape of a call's `options`, for the declaration of its request. */
+export const optionsOf = <Name extends CallWithOptions>(name: Name) =>
+  OPTION_CODECS[name].shape as Shape<WireOptionsOf<Name>>
