@@ -3,7 +3,6 @@
  * other processes, its links to other regions, and the router for its calls. During a move, a process has two.
  */
 import {
-  type Call,
   isSojournError,
   type Member,
   type Roster,
@@ -79,6 +78,7 @@ export class Membership {
   /** This field and the next six are set by {@link connect}. */
   shards!: Shards
   router!: Router
+  allShards!: AllShards
   processes!: Processes
   links!: RegionLinks
   notes!: MoveNotes
@@ -89,7 +89,6 @@ export class Membership {
   /** The session API that the other processes call. */
   readonly served: ServedShards
   readonly #context: MemberContext
-  #allShards: AllShards | undefined
   /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
   #subjectLimit: SubjectLimit | undefined
   #closing: Promise<void> | undefined
@@ -143,10 +142,9 @@ export class Membership {
     this.shards = this.#makeShards(storage, member)
     if (storage.leaseMs !== undefined && location.sockets) this.processes.contacts = this.candidacy.contacts
     this.router = new Router(settings, this.shards, this.processes)
-    if (storage.shards === 1) return
-    if (settings.session.maxPerSubject !== undefined)
-      this.#subjectLimit = new SubjectLimit(settings, (call) => this.perform(call), failed)
-    this.#allShards = new AllShards(this.shards, this.router, this.#subjectLimit)
+    if (storage.shards > 1 && settings.session.maxPerSubject !== undefined)
+      this.#subjectLimit = new SubjectLimit(settings, (call) => this.allShards.dispatch(call), failed)
+    this.allShards = new AllShards(this.shards, this.router, this.#subjectLimit)
   }
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
@@ -290,11 +288,6 @@ export class Membership {
       if (this.processes.contacts?.mayCall(owner.id)) this.processes.clientFor(owner)
   }
 
-  /** Routes a call to its shard, or to all shards. May return or throw synchronously. */
-  perform(call: Call): unknown {
-    return this.#allShards ? this.#allShards.perform(call) : this.router.perform(0, call)
-  }
-
   /** Forwards waiting and later calls after the region has moved. @param next an error if it cannot be followed */
   forwardTo(next: Membership | SojournError): void {
     const { count } = this.shards
@@ -302,9 +295,9 @@ export class Membership {
     this.router.forward((shard, call) => {
       if (next instanceof SojournError) throw next
       const { shards, router } = next
-      if (call.declaration.about === 'one') return next.perform(adaptToSplit(call, shards.count, random))
-      if (count === 1) return next.perform(call)
-      return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).perform(call)
+      if (call.declaration.about === 'one') return next.allShards.dispatch(adaptToSplit(call, shards.count, random))
+      if (count === 1) return next.allShards.dispatch(call)
+      return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).dispatch(call)
     })
     this.shards.notify()
   }
@@ -320,7 +313,7 @@ export class Membership {
   }
 
   get hasWaitingCalls(): boolean {
-    return this.router.hasWaitingCalls || this.#allShards?.hasWaitingLogins === true
+    return this.router.hasWaitingCalls || this.allShards.hasWaitingLogins
   }
 
   answerOpenCalls(): Promise<void> {

@@ -1,24 +1,230 @@
-/** The members of a region that only Sojourn's own servers, gateways and middleware use. `region.ts` has the public API. */
-import { SessionCalls, type SessionKey, type SharedStorage, sleep } from '@sojourn/core/internal'
-import type { HealthCheck } from './health/health-check.js'
-import type { Membership } from './membership.js'
+/**
+ * Wires the parts of a region, starts each call, and has the members that only Sojourn's own servers, gateways and
+ * middleware use. `region.ts` adds the public API.
+ */
+import {
+  type AnyData,
+  blameClockOf,
+  Call,
+  hasTracer,
+  type IsAssigned,
+  type MaybePromise,
+  type ReadOptions,
+  type ReplaceOptions,
+  type Session,
+  SessionCalls,
+  type SessionKey,
+  type SharedStorage,
+  SojournError,
+  type SyncSessionCalls,
+  sleep,
+  type TouchOptions,
+  traceCall,
+} from '@sojourn/core/internal'
+import { joinStatuses } from './admin/joined-status.js'
+import { DesiredSettings } from './desired.js'
+import { HealthCheck } from './health/health-check.js'
+import { OwnerReports } from './health/owner-reports.js'
+import { ReadPacer } from './health/read-pacer.js'
+import { waitingReasons } from './health/reasons.js'
+import { RegionPhase } from './health/region-phase.js'
+import type { RegionHost } from './host.js'
+import type { Membership, RegionContext } from './membership.js'
 import { noteMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
+import { Placement } from './placement.js'
 import type { Probes } from './probes.js'
+import { RegionEvents } from './region-events.js'
+import { OwnerDelay } from './routing/owner-delay.js'
+import type { OwnShard } from './shards/own-shard.js'
 import type { Shards } from './shards/shards.js'
+import type { RegionStatus } from './status.js'
 
 const HANDOVER_POLL_MS = 25
 
-export abstract class RegionInternals<D extends object> extends SessionCalls<D> {
+interface WiredParts {
+  readonly placement: Placement
+  readonly events: RegionEvents
+  readonly desired: DesiredSettings
+  readonly phase: RegionPhase
+  /** Undefined in a process that may run shards. */
+  readonly ownerReports: OwnerReports | undefined
+}
+
+export abstract class RegionInternals<D extends object> extends SessionCalls<D> implements SyncSessionCalls {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
   /** @internal */
-  abstract readonly readiness: HealthCheck
+  readonly readiness: HealthCheck
   /** @internal */
-  abstract get settings(): RegionSettings
+  protected isDraining = false
   /** @internal */
-  abstract get membership(): Membership
+  protected closing: Promise<void> | undefined
+  /** These are private and have getters, so that logging a region prints no secret. */
+  readonly #settings: RegionSettings
+  readonly #parts: WiredParts
+  readonly #readPacer: ReadPacer
+
   abstract drain(): void
+
+  protected constructor(settings: RegionSettings, host: RegionHost) {
+    super((call) => this.#observe(call))
+    this.#settings = settings
+    const events = new RegionEvents(settings, host, this.probes, () => this.#shards.all.map(({ replica }) => replica))
+    const desired = new DesiredSettings(settings, events.emitFault)
+    const phase = new RegionPhase(
+      {
+        settings,
+        host,
+        onError: events.emitFault,
+        peers: () => Object.keys(this.peers),
+        onReturn: () => this.#parts.ownerReports?.renew(),
+        warn: (text) => events.warn('SOJOURN_LINK', text),
+      },
+      () => this.membership,
+    )
+    const onShardOpened = (ownShard: OwnShard) => {
+      events.watch(ownShard.replica)
+      desired.apply(ownShard)
+      if (ownShard.standings.isFilling) settings.clock.soon(phase.onShardChange)
+    }
+    const ownerDelay = new OwnerDelay(settings.clock, {
+      onSample: (seconds) => this.probes.onOwnerDelay?.(seconds),
+      onBusy: (text) => events.warn('SOJOURN_BUSY_OWNER', text),
+    })
+    this.probes.onClose.push(() => ownerDelay.close(), blameClockOf(settings.clock).watch())
+    this.#readPacer = new ReadPacer({
+      clock: settings.clock,
+      perform: (call) => this.#observe(call),
+      isNeeded: () => this.#shards.hasExpiringLeases || this.#shards.roster.members.length > 1,
+    })
+    const ownerReports = settings.processes.runsShards
+      ? undefined
+      : new OwnerReports(settings, () => this.membership, events.emitFault)
+    const replicaOptions = () => desired.replicaOptions
+    const context: RegionContext = {
+      settings,
+      host,
+      replicaOptions,
+      onShardOpened,
+      isDraining: () => this.isDraining,
+      onError: events.emitFault,
+      onCalled: ownerDelay.onCalled,
+      phase,
+    }
+    const placement = new Placement(context, (status) => events.emitMove(status))
+    this.#parts = { placement, events, desired, phase, ownerReports }
+    this.readiness = this.#createHealthCheck(host)
+  }
+
+  #createHealthCheck(host: RegionHost): HealthCheck {
+    return new HealthCheck({
+      replica: () =>
+        joinStatuses(
+          this.#settings.region,
+          this.#shards.all.map(({ replica }) => replica.status()),
+        ),
+      catchUpReasons: () => [
+        ...new Set([...waitingReasons(this.#parts.phase.waitingShards), ...(this.#parts.ownerReports?.reasons ?? [])]),
+      ],
+      isRemoved: host.readiness?.isRemoved ?? (() => false),
+      isMember: () => !this.#shards.leases.isStorageAway,
+      openingError: () => this.#shards.keyError,
+      isStorageBroken: () => this.#shards.all.some(({ store }) => store.isRefusingEssentials),
+      placement: () =>
+        this.#parts.placement.movedAwayError
+          ? { hasMovedAway: true }
+          : { ownerFaults: this.membership.ownerHealth.reasons },
+    })
+  }
+
+  get #shards(): Shards {
+    return this.membership.shards
+  }
+
+  /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
+  #observe(call: Call): unknown {
+    const { meter } = this.probes
+    if (hasTracer())
+      return traceCall(call, this.#settings.levels, () => (meter ? meter.time(call, this.#admit) : this.#admit(call)))
+    return meter ? meter.time(call, this.#admit) : this.#admit(call)
+  }
+
+  readonly #admit = (call: Call): unknown => {
+    this.checkOpen()
+    const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
+    return this.#parts.placement.callTarget.allShards.dispatch(
+      lacksTimeout ? call.with(this.#settings.createOptions) : call,
+    )
+  }
+
+  /** @internal */
+  protected checkOpen(): void {
+    if (this.closing)
+      throw new SojournError(
+        'REPLICA_CLOSED',
+        `the region ${JSON.stringify(this.#settings.region)} was closed. Close it only after the last request`,
+      )
+  }
+
+  /** @internal Like `get`, but may return synchronously. */
+  getNow<T extends object = AnyData>(
+    id: string,
+    options?: ReadOptions,
+    isAborted?: () => boolean,
+  ): MaybePromise<Session<T> | undefined> {
+    return this.#readPacer.read(new Call('get', [id, options], undefined, isAborted)) as MaybePromise<
+      Session<T> | undefined
+    >
+  }
+
+  /** @internal Like `touch`, but may return synchronously. */
+  touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined> {
+    return this.#observe(new Call('touch', [id, options])) as MaybePromise<Session<T> | undefined>
+  }
+
+  /** @internal Like `replace`, but may return synchronously. */
+  replaceNow<T extends object = AnyData>(
+    id: string,
+    next: T,
+    options?: ReplaceOptions,
+    isAssigned?: IsAssigned,
+  ): MaybePromise<Session<T>> {
+    return this.#observe(new Call('replace', [id, next, options], isAssigned)) as MaybePromise<Session<T>>
+  }
+
+  /** @internal The progress of a move, without the cost of {@link status}. */
+  get move(): RegionStatus['move'] {
+    return this.#parts.placement.move
+  }
+
+  /** @internal Reads the roster, which may otherwise be a second old. @throws STORE_MOVED */
+  async refresh(): Promise<void> {
+    if (this.closing) return
+    this.#shards.requestStep()
+    if (!this.#parts.placement.movedAwayError) await this.#shards.nextChange()
+    if (this.#parts.placement.movedAwayError) throw this.#parts.placement.movedAwayError
+  }
+
+  /** @internal */
+  get settings(): RegionSettings {
+    return this.#settings
+  }
+
+  /** @internal This process's membership in the region's current location. A move replaces it. */
+  get membership(): Membership {
+    return this.#parts.placement.current
+  }
+
+  /** @internal The other regions, with their addresses. */
+  get peers(): NonNullable<RegionSettings['replica']['peers']> {
+    return this.#parts.desired.replicaOptions.peers ?? {}
+  }
+
+  /** @internal */
+  protected get parts(): WiredParts {
+    return this.#parts
+  }
 
   /** @internal */
   timeLockWait(wait: () => Promise<void>): Promise<void> {
@@ -39,9 +245,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     const deadline = clock.monotonic() + maxMs
     this.drain()
     const isWorthWaiting = () =>
-      this.membership.shards.all.length > 0 &&
-      this.membership.hasReplacement &&
-      !this.membership.shards.leases.isStorageAway
+      this.#shards.all.length > 0 && this.membership.hasReplacement && !this.#shards.leases.isStorageAway
     while (isWorthWaiting() && clock.monotonic() < deadline) await sleep(clock, HANDOVER_POLL_MS, true)
   }
 
@@ -57,7 +261,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
 
   /** @internal */
   get storage(): SharedStorage {
-    return this.membership.shards.storage
+    return this.#shards.storage
   }
 
   /** @internal Called at the first read of a previous store. */
@@ -67,6 +271,6 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
 
   /** @internal Completes the waiting calls of a client that has disconnected. */
   abandon(caller: object): void {
-    for (const { replica } of this.membership.shards.all) replica.abandon(caller)
+    for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
 }

@@ -164,10 +164,17 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   }
 
   update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
-    return callAsPromise(() => {
-      this.#checkedRuntime('update', options)
-      return this.#changes.update(id, update, options)
-    })
+    return callAsPromise(() => this.updateNow<T>(id, update, options))
+  }
+
+  /** @internal Like `update`, but synchronous if it need not wait; see {@link SyncSessionCalls}. */
+  updateNow<T extends object = AnyData>(
+    id: string,
+    update: Update<T>,
+    options: UpdateOptions = {},
+  ): MaybePromise<Session<T>> {
+    this.#checkedRuntime('update', options)
+    return this.#changes.update(id, update, options)
   }
 
   replace<T extends object = AnyData>(id: string, next: T, options: ReplaceOptions = {}): Promise<Session<T>> {

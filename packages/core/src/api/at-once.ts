@@ -4,15 +4,15 @@
  */
 import { types } from 'node:util'
 import type { IsAssigned } from '../document/lineage.js'
-import type { ReadOptions, ReplaceOptions, TouchOptions } from '../options/options.generated.js'
-import type { AnyData, Session } from './session.js'
+import type { ReadOptions, ReplaceOptions, TouchOptions, UpdateOptions } from '../options/options.generated.js'
+import type { AnyData, Session, Update } from './session.js'
 
 /** A value, or a promise of it. */
 export type MaybePromise<T> = T | Promise<T>
 
 /**
- * Variants of `get`, `touch` and `replace` that an implementation of the session API may offer to adapters. They return
- * a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
+ * Variants of `get`, `touch`, `update` and `replace` that an implementation of the session API may offer to adapters.
+ * They return a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
  * @internal
  */
 export interface SyncSessionCalls {
@@ -23,6 +23,11 @@ export interface SyncSessionCalls {
     isAborted?: () => boolean,
   ): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
+  updateNow?<T extends object = AnyData>(
+    id: string,
+    update: Update<T>,
+    options?: UpdateOptions,
+  ): MaybePromise<Session<T>>
   /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
   replaceNow<T extends object = AnyData>(
     id: string,

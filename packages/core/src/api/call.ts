@@ -16,7 +16,7 @@ import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
-import type { AnyData, SessionApi } from './session.js'
+import type { AnyData, SessionApi, Update } from './session.js'
 import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
 import type { LockCalls } from './session-lock.js'
 
@@ -118,6 +118,7 @@ export class Call {
     const id = args[0] as string
     if (name === 'get' && sessions.getNow) return sessions.getNow(id, options)
     if (name === 'touch' && sessions.touchNow) return sessions.touchNow(id, options)
+    if (name === 'update' && sessions.updateNow) return sessions.updateNow(id, args[1] as Update<AnyData>, options)
     if (name === 'replace' && sessions.replaceNow)
       return sessions.replaceNow(id, args[1] as object, options, this.#isAssigned)
     return ForwardingCalls.execute(sessions, this)

@@ -50,13 +50,14 @@ export class AllShards {
     return this.#loginQueues.size > 0
   }
 
-  /** Performs any call. Like `Router.perform`, it may return or throw synchronously. */
-  perform(call: Call): unknown {
+  /** Sends a call to its shard, or to all. Like `Router.route`, it may return or throw synchronously. */
+  dispatch(call: Call): unknown {
+    if (this.#shards.count === 1) return this.#router.route(0, call)
     if (call.declaration.about === 'many') return this.#fanOut(call)
     const { key, subject } = call
     const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#shardNumbers.length)
     const mustQueue = subject !== undefined && (this.#refusingLimit || this.#loginQueues.has(subject))
-    return mustQueue ? this.#queueLogin(shard, subject, call) : this.#router.perform(shard, call)
+    return mustQueue ? this.#queueLogin(shard, subject, call) : this.#router.route(shard, call)
   }
 
   #fanOut(call: Call): unknown {
@@ -74,7 +75,7 @@ export class AllShards {
       // The other calls, such as `count` and `endAll`, return a number of sessions.
       default:
         return this.#askAll<number>(
-          (shard) => this.#router.perform(shard, call),
+          (shard) => this.#router.route(shard, call),
           (counts) => call.declaration.changes && hasAny(counts),
         ).then(sumOf)
     }
@@ -87,7 +88,7 @@ export class AllShards {
       if (!call.options?.rebind) await this.#refusingLimit?.check(call)
       return call
     })
-    return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.performLater(shard, call, prepared)))
+    return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.routeLater(shard, call, prepared)))
   }
 
   /** Picks the shard for a new session. It takes this process's shards in turn, if it has any, to save a round trip. */
@@ -125,12 +126,12 @@ export class AllShards {
     checkCall('recentEnds', call.options)
     const { since = [] } = (call.options ?? {}) as RecentEndsOptions
     const ask = (shard: number) =>
-      this.#router.performUnordered(shard, call.with({ since: since.slice(shard, shard + 1) }))
+      this.#router.routeUnordered(shard, call.with({ since: since.slice(shard, shard + 1) }))
     return joinRecentEnds(await this.#askAll<RecentEnds>(ask))
   }
 
   async *#sessions(call: Call): AsyncGenerator<unknown> {
-    for (const shard of this.#shardNumbers) yield* this.#router.perform(shard, call) as AsyncIterable<unknown>
+    for (const shard of this.#shardNumbers) yield* this.#router.route(shard, call) as AsyncIterable<unknown>
   }
 
   /** Merges the subject's sessions from all shards, the oldest login first. */
@@ -138,7 +139,7 @@ export class AllShards {
     const call = new Call('sessionsOf', [subject])
     const sessions: SubjectSession[] = []
     await this.#askAll(async (shard) => {
-      for await (const item of this.#router.perform(shard, call) as AsyncIterable<SubjectSession>) sessions.push(item)
+      for await (const item of this.#router.route(shard, call) as AsyncIterable<SubjectSession>) sessions.push(item)
     })
     yield* sessions.sort((a, b) => loginTimeOf(a) - loginTimeOf(b) || (a.handle < b.handle ? -1 : 1))
   }
@@ -148,7 +149,7 @@ export class AllShards {
     const { options, args, key } = call
     checkCall('endOthers', options)
     const toEndSubjectCall = async () => {
-      const session = (await this.perform(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
+      const session = (await this.dispatch(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
         refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
@@ -156,7 +157,7 @@ export class AllShards {
     }
     const prepared = toEndSubjectCall()
     return mergeReceipts(
-      await this.#askAll<EndReceipt>((shard) => this.#router.performLater(shard, call, prepared), hasAny),
+      await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
     )
   }
 
@@ -169,7 +170,7 @@ export class AllShards {
     const hasProviderSid = subject !== undefined && Boolean(options?.sid)
     const answer = hasProviderSid
       ? this.#endProviderSession(call)
-      : this.#askAll<EndReceipt>((shard) => this.#router.perform(shard, call), hasAny).then(mergeReceipts)
+      : this.#askAll<EndReceipt>((shard) => this.#router.route(shard, call), hasAny).then(mergeReceipts)
     const blocksLogins = subject !== undefined && (hasProviderSid || this.#refusingLimit)
     return blocksLogins ? this.#delayLoginsUntil(subject, answer) : answer
   }
@@ -186,7 +187,7 @@ export class AllShards {
     const callIfKnown = call.withContext({ ifKnown: true })
     const endIfKnown = async (shard: number) => {
       try {
-        return [((await this.#router.perform(shard, callIfKnown)) as EndReceipt).ended]
+        return [((await this.#router.route(shard, callIfKnown)) as EndReceipt).ended]
       } catch (error) {
         if (isSojournError(error, 'SESSION_NOT_FOUND')) return []
         throw error
@@ -197,7 +198,7 @@ export class AllShards {
     const remainingCall = hasAny(endedCounts) ? new Call('endSubject', [undefined, call.options]) : call
     // Step 2 needs no ordering: step 1 came after all earlier calls, and later logins wait for the whole call.
     const receipts = await this.#askAll<EndReceipt>(
-      (shard) => this.#router.performUnordered(shard, remainingCall),
+      (shard) => this.#router.routeUnordered(shard, remainingCall),
       (results) => hasAny(endedCounts) || hasAny(results),
     )
     const receipt = mergeReceipts(receipts)

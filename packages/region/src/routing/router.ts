@@ -1,7 +1,7 @@
 /**
  * Sends each call to the *owner* of its shard, which is the process that runs it (ADR 25).
  *
- * Most calls take a short cut in {@link Router.perform}. A call to a shard of this process is performed at once, and a
+ * Most calls take a short cut in {@link Router.route}. A call to a shard of this process is performed at once, and a
  * read may be answered from this process's copy of the session.
  *
  * For all others, one request to the owner would not be enough: a shard changes its owner whenever a process starts,
@@ -106,22 +106,22 @@ export class Router {
    * Performs a call on one shard, after the earlier calls about its sessions. It may return or throw synchronously,
    * which saves a promise when the shard runs in this process.
    */
-  perform(shard: number, call: Call): unknown {
+  route(shard: number, call: Call): unknown {
     if (call.declaration.returns === 'list') return this.#list(shard, call)
     // `turn` waits for a session's lock. In the order, it would delay the write of the request that has the lock.
-    if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
+    if (call.name === 'count' || call.name === 'turn') return this.routeUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
-      return this.#route(toOrderedCall(shard, call))
+      return this.#startRetries(toOrderedCall(shard, call))
     if (!(owner instanceof OwnShard)) {
       // `kept` returns this process's copy of the session, if it has a valid one.
       const cachedSession = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
-      return cachedSession ?? this.#route(toOrderedCall(shard, call))
+      return cachedSession ?? this.#startRetries(toOrderedCall(shard, call))
     }
     const result = owner.perform(call)
     // A lease can expire during an asynchronous call, which must then be retried at the next owner.
     const mayLoseLease = result instanceof Promise && this.#shards.hasExpiringLeases
-    return mayLoseLease ? this.#route(toOrderedCall(shard, call), result) : result
+    return mayLoseLease ? this.#startRetries(toOrderedCall(shard, call), result) : result
   }
 
   /**
@@ -130,7 +130,7 @@ export class Router {
    * @param call the call as the app made it, which decides the place
    * @param prepared resolves to the call to perform
    */
-  async performLater(shard: number, call: Call, prepared: Promise<Call>): Promise<unknown> {
+  async routeLater(shard: number, call: Call, prepared: Promise<Call>): Promise<unknown> {
     const routed = toOrderedCall(shard, call)
     const order = this.#orderByShard[shard]!
     order.reserve(routed.position!)
@@ -140,12 +140,12 @@ export class Router {
       order.leave(routed.position!)
       throw error
     }
-    return this.#route(routed)
+    return this.#startRetries(routed)
   }
 
   /** Performs a call that neither waits for other calls, nor makes them wait. */
-  performUnordered(shard: number, call: Call): Promise<unknown> {
-    return this.#route({ shard, call, position: undefined, mayHaveApplied: false })
+  routeUnordered(shard: number, call: Call): Promise<unknown> {
+    return this.#startRetries({ shard, call, position: undefined, mayHaveApplied: false })
   }
 
   /** Sends all calls to the region's new location from now on. Call `Shards.notify` next, to wake the waiting calls. */
@@ -194,14 +194,14 @@ export class Router {
   }
 
   async *#list(shard: number, call: Call): AsyncGenerator<unknown> {
-    yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
+    yield* (await this.routeUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
   /**
    * Starts the loop of retries for a call, and puts the call under the watchdog.
    * @param firstAttempt the result of an attempt that has already begun
    */
-  #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
+  #startRetries(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
     const startedAt = this.clock.monotonic()
     this.calls.enter()
     return new Promise((resolve, reject) => {
