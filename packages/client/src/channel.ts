@@ -60,6 +60,8 @@ export class Channel {
   invalidationsCurrentAt = Number.NEGATIVE_INFINITY
   /** When its answer arrived, by the wall clock, which also runs while the machine is suspended. */
   lastPongAtWall = Number.NEGATIVE_INFINITY
+  /** Since when the server has owed a pong without sending one, on the clock for blame. Undefined if it owes none. */
+  silentSince: number | undefined
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
@@ -131,11 +133,6 @@ export class Channel {
   /** Returns the current version stamp of a session, or undefined if it cannot be read. */
   versionStampOf(key: SessionKey): number | undefined {
     return this.#versionStamps?.read(stampIndexOf(key))
-  }
-
-  /** When the oldest unanswered ping was sent (monotonic). Undefined if all are answered. */
-  get unansweredSince(): number | undefined {
-    return this.#pingSentTimes[0]
   }
 
   /** An upper bound of the server's wall clock. */
@@ -215,6 +212,7 @@ export class Channel {
 
   #ping(): void {
     this.#pingSentTimes.push(this.#clock.monotonic())
+    this.silentSince ??= this.#blameClock.monotonic()
     this.send({ type: 'ping', number: ++this.#pingCount })
   }
 
@@ -224,6 +222,7 @@ export class Channel {
     const sentAt = this.#pingSentTimes[number - firstUnanswered]
     if (sentAt === undefined) throw new SojournError('FRAME_UNEXPECTED', 'a pong without a ping')
     this.#pingSentTimes.splice(0, number - firstUnanswered + 1)
+    this.silentSince = this.#pingSentTimes.length > 0 ? this.#lastReceivedAt : undefined
     const isFirst = this.invalidationsCurrentAt === Number.NEGATIVE_INFINITY
     this.invalidationsCurrentAt = sentAt
     this.lastPongAtWall = this.#clock.now()
@@ -234,7 +233,7 @@ export class Channel {
 
   /** True if no ping is due. The server owes no answer, so its silence does not count either. */
   get #isResting(): boolean {
-    const isIdle = this.pendingCalls === 0 && this.unansweredSince === undefined
+    const isIdle = this.pendingCalls === 0 && this.silentSince === undefined
     return isIdle && this.#clock.monotonic() - this.invalidationsCurrentAt < (this.#settings.idlePingMs ?? 0)
   }
 

@@ -133,9 +133,9 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     return this.#transport.isUnreachable === true
   }
 
-  /** @internal See {@link CallTransport.unansweredSince}. */
-  get unansweredSince(): number | undefined {
-    return this.#transport.unansweredSince
+  /** @internal See {@link CallTransport.silentSince}. */
+  get silentSince(): number | undefined {
+    return this.#transport.silentSince
   }
 
   /** @internal Returns a session from the near cache, or undefined. @throws INVALID_OPTION */

@@ -2,7 +2,7 @@
  * A route keeps a client connected to the nearest reachable server, with one current *channel* (a connection). It dials
  * the addresses in order, backs off if all fail, fails over on a loss, and periodically tries a nearer server again.
  */
-import { type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
+import { blameClockOf, type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
@@ -56,6 +56,8 @@ export class Route {
   #allFailedAt: number | undefined
   /** True if every address has failed again, `outageAfterMs` or more after {@link #allFailedAt}. */
   #hasKeptFailing = false
+  /** Without a current channel: when the silence began, on the clock for blame. */
+  #silentSince: number
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
@@ -64,11 +66,16 @@ export class Route {
     const { random, maxReconnectDelayMs: maxMs } = settings
     this.clientId = Buffer.from(random.bytes(16)).toString('hex')
     this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: MIN_JITTER_SHARE })
+    this.#silentSince = blameClockOf(settings.clock).monotonic()
     this.#dialInOrder(settings.urls)
   }
 
   get current(): Channel | undefined {
     return this.#current
+  }
+
+  get silentSince(): number | undefined {
+    return this.#current ? this.#current.silentSince : this.#silentSince
   }
 
   /** True while a lost server is being redialed without delay, so that it may still answer its calls. */
@@ -181,6 +188,11 @@ export class Route {
     if (previous) this.#reportDown(previous, 'a nearer server is available again')
   }
 
+  #dropCurrent(): void {
+    this.#silentSince = this.silentSince ?? blameClockOf(this.#settings.clock).monotonic()
+    this.#current = undefined
+  }
+
   #reportDown({ url, welcome }: Channel, why: string): void {
     this.#reportLinkChange({ state: 'down', url, region: welcome.region, why })
   }
@@ -198,7 +210,7 @@ export class Route {
 
   /** Stops using a channel for new calls, and closes it once its pending calls are answered. */
   #retire(channel: Channel): void {
-    if (this.#current === channel) this.#current = undefined
+    if (this.#current === channel) this.#dropCurrent()
     if (channel.pendingCalls > 0) this.#drainingChannels.add(channel)
     // Close it in a later tick, because this channel may be in the middle of a frame.
     else this.#settings.clock.soon(() => channel.close('the client uses another connection'))
@@ -225,7 +237,7 @@ export class Route {
     this.#drainingChannels.delete(channel)
     const isCurrent = this.#current === channel
     if (isCurrent) {
-      this.#current = undefined
+      this.#dropCurrent()
       this.#task.cancel()
       this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }

@@ -130,9 +130,8 @@ export class SocketTransport implements CallTransport {
     return this.#route.isUnreachable
   }
 
-  get unansweredSince(): number | undefined {
-    const { current } = this.#route
-    return current ? current.unansweredSince : Number.NEGATIVE_INFINITY
+  get silentSince(): number | undefined {
+    return this.#route.silentSince
   }
 
   async ready(): Promise<void> {

@@ -74,8 +74,8 @@ export interface CallTransport {
   readonly recognizesNextIds?: boolean
   /** True while new calls fail at once, because no server can be reached. */
   readonly isUnreachable?: boolean
-  /** When the oldest unanswered ping was sent (monotonic). Undefined without one, -Infinity without a connection. */
-  readonly unansweredSince?: number | undefined
+  /** Since when no server has answered the pings, on the clock for blame. Undefined while one does. */
+  readonly silentSince?: number | undefined
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */
   ready(): Promise<void>
   /** The deadline of a call that begins now. @param timeoutMs is added to the timeout of the client */

@@ -162,7 +162,7 @@ export class Membership {
     // An error would look like the answer of an earlier version.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
     if (isListed && (!wasListed || handshake.hasFreeShard)) shards.requestStep()
-    processes.silences.onCalledBy(handshake.lists)
+    processes.onCalledBy(handshake.lists)
     const answer = candidacy.contacts.answer(handshake, isListed)
     return handshake.greets ? answer : isListed
   }

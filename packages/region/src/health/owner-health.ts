@@ -56,7 +56,7 @@ export class OwnerHealth {
   get #blockedOwners(): Member[] {
     const { processes, shards } = this.#membership
     if (shards.hasExpiringLeases) return []
-    return shards.otherOwners.filter(({ id }) => processes.silences.isSilent(id, this.#timeoutMs))
+    return shards.otherOwners.filter(({ id }) => processes.isSilent(id, this.#timeoutMs))
   }
 
   #describe(owner: Member): string {

@@ -5,7 +5,7 @@
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
-import type { Connection, ConnectionHandler, Member } from '@sojourn/core/internal'
+import { blameClockOf, type Connection, type ConnectionHandler, type Member } from '@sojourn/core/internal'
 import { type ClientListener, listenForClients, type TokenBook, type VersionStamps } from '@sojourn/gateway'
 import { tryParseJson } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
@@ -15,7 +15,6 @@ import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
 import type { Contacts } from './contacts.js'
 import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
-import { Silences } from './silences.js'
 
 /**
  * The limits on concurrent lists of sessions. They are higher than a server's, because each `sessionsOf` counts as one,
@@ -37,6 +36,8 @@ const MIN_SILENCE_MS = 3_000
 const MAX_SILENCE_MS = 9_000
 /** With a database, an idle connection only has to stay open, for which a ping at every third heartbeat is enough. */
 const IDLE_HEARTBEATS = 2.5
+/** The shortest silence that counts. A shorter one may be a late ping, or a connection that is being opened. */
+const NOTABLE_SILENCE_MS = 1_000
 /** The longest pause between attempts to connect. It is short, because calls wait for the next attempt. */
 const MAX_REDIAL_MS = 500
 
@@ -78,20 +79,20 @@ export interface ProcessesOptions extends MemberSettings {
 export class Processes {
   /** Tracks which processes reach each other. Undefined in a directory, whose processes share a machine. */
   contacts: Contacts | undefined
-  readonly silences: Silences
   readonly #options: ProcessesOptions
   readonly #token: ProcessToken
   /** The clients by process id. A client that is bound to a shard has the key `ID SHARD`. */
   readonly #clients = new Map<string, Client>()
   /** Each client's share of the budget for copies. All clients read this one object, so a change applies at once. */
   readonly #cacheShare = { maxEntries: 0, maxBytes: 0 }
+  /** When each process first called us while it left our pings unanswered, on the clock for blame. */
+  readonly #calledUsAt = new Map<string, number>()
   #listener: ClientListener | undefined
   #versionStamps: VersionStamps | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
     this.#token = processToken('processes', options)
-    this.silences = new Silences(options.clock)
   }
 
   /**
@@ -153,6 +154,29 @@ export class Processes {
     return Math.min(MAX_SILENCE_MS, Math.max(MIN_SILENCE_MS, SILENCE_LEASES * this.#options.leaseMs))
   }
 
+  get #blameTime(): number {
+    return blameClockOf(this.#options.clock).monotonic()
+  }
+
+  /** True if a process has left our pings unanswered for `forMs`, and at least for a second. */
+  isSilent(id: string, forMs = 0): boolean {
+    return this.#blameTime - (this.#clients.get(id)?.silentSince ?? Infinity) >= Math.max(NOTABLE_SILENCE_MS, forMs)
+  }
+
+  /** Records that a process has sent a request, which shows that it runs. */
+  onCalledBy(id: string): void {
+    if (this.isSilent(id) && !this.isOutOfReach(id, 0)) this.#calledUsAt.set(id, this.#blameTime)
+  }
+
+  /**
+   * True if a process has called us, and has remained silent for `forMs` since. The network is then at fault, and waiting
+   * for its lease to expire would be in vain.
+   */
+  isOutOfReach(id: string, forMs = NOTABLE_SILENCE_MS): boolean {
+    const sinceCallMs = this.#blameTime - (this.#calledUsAt.get(id) ?? Infinity)
+    return sinceCallMs >= forMs && this.isSilent(id, sinceCallMs)
+  }
+
   /** True if a process may be called. In a database, it must first confirm that it uses the same one as we do. */
   mayCall(id: string): boolean {
     return this.contacts?.mayCall(id) ?? true
@@ -195,7 +219,6 @@ export class Processes {
       idlePingMs: this.contacts && IDLE_HEARTBEATS * heartbeatMs,
     })
     this.#clients.set(clientKey, client)
-    if (shard === undefined) this.silences.watch(id, client, heartbeatMs)
     this.#divideCaches()
     return client
   }
@@ -248,7 +271,7 @@ export class Processes {
     for (const [clientKey, client] of this.#clients)
       if (!liveIds.has(clientKey.split(' ')[0]!)) {
         this.#clients.delete(clientKey)
-        this.silences.forget(clientKey)
+        this.#calledUsAt.delete(clientKey)
         const close = () => client.close().catch(failed)
         // A closing process still answers the calls that it has received.
         if (client.status().inFlight > 0) clock.after(ANSWER_GRACE_MS, close)
@@ -261,7 +284,6 @@ export class Processes {
    * Closes all connections. The others get time to disconnect first, so that none sends a call into a closed socket.
    */
   async close(): Promise<void> {
-    this.silences.close()
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
     this.#versionStamps?.close()

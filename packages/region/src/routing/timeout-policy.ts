@@ -50,8 +50,8 @@ export class TimeoutPolicy {
     const isStorageDown = shards.hasExpiringLeases ? this.#isDatabaseSilent : shards.leases.failure
     if (isStorageDown) return false
     const owner = shards.otherOwner(shard)
-    const { contacts, silences } = this.#processes
-    if (owner) return !(contacts && (contacts.get(owner.id)?.isOutOfReach || silences.isOutOfReach(owner.id)))
+    const { contacts } = this.#processes
+    if (owner) return !(contacts && (contacts.get(owner.id)?.isOutOfReach || this.#processes.isOutOfReach(owner.id)))
     return shards.hasCandidate && shards.lastingErrorOf(shard) === undefined
   }
 
@@ -68,8 +68,11 @@ export class TimeoutPolicy {
   isStuck(shard: number, limitMs: number): boolean {
     if (this.#isDatabaseSilent) return true
     const owner = this.#shards.otherOwner(shard)
-    const { contacts, silences } = this.#processes
-    return owner !== undefined && (contacts ? !contacts.get(owner.id)?.isReached : silences.isSilent(owner.id, limitMs))
+    const { contacts } = this.#processes
+    return (
+      owner !== undefined &&
+      (contacts ? !contacts.get(owner.id)?.isReached : this.#processes.isSilent(owner.id, limitMs))
+    )
   }
 
   /** Returns the error for a call that has waited `ms` in vain. It names the likeliest cause, and the remedy. */
