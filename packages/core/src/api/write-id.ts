@@ -26,7 +26,8 @@ export const WRITE_ID_MEMORY_MS = 60_000
 /** Numbers the writes of one caller, and tracks which of them may still be retried. */
 export class WriteNumbers {
   readonly #caller: string
-  /** The numbers of unanswered writes, the lowest first. */
+  /** The number of the oldest unanswered write, as of the latest {@link next}. */
+  #oldestOpen = 1
   readonly #unanswered = new Set<number>()
   #lastNumber = 0
 
@@ -37,8 +38,9 @@ export class WriteNumbers {
   /** Returns the id for a new write. Pass it to {@link settle} at the end. */
   next(newId?: string, draft?: WriteId['draft']): WriteId {
     const number = ++this.#lastNumber
-    const [settled] = this.#unanswered.add(number)
-    return { caller: this.#caller, number, settled: settled!, newId, draft }
+    this.#unanswered.add(number)
+    while (!this.#unanswered.has(this.#oldestOpen)) this.#oldestOpen++
+    return { caller: this.#caller, number, settled: this.#oldestOpen, newId, draft }
   }
 
   /** Records that a write will not be retried, so that its shard may forget it. Ignores the ids of other callers. */

@@ -65,10 +65,13 @@ export class WriteIds {
     const writes = this.#writesOf(caller)
     const countBefore = writes.applied.size
     writes.retriesUntil = this.#clock.monotonic() + WRITE_ID_MEMORY_MS
-    writes.settledBelow = Math.max(writes.settledBelow, settled, number - MAX_UNSETTLED_WRITES)
-    for (const appliedNumber of writes.applied.keys()) {
-      if (appliedNumber >= writes.settledBelow) break
-      writes.applied.delete(appliedNumber)
+    const settledBelow = Math.max(settled, number - MAX_UNSETTLED_WRITES)
+    if (settledBelow > writes.settledBelow) {
+      writes.settledBelow = settledBelow
+      for (const appliedNumber of writes.applied.keys()) {
+        if (appliedNumber >= settledBelow) break
+        writes.applied.delete(appliedNumber)
+      }
     }
     if (!writes.applied.get(number)) writes.applied.set(number, isJournaled)
     this.#idCount += writes.applied.size - countBefore
