@@ -64,7 +64,10 @@ const serverTable = (reports: readonly RegionReport[], paint: Paint): string => 
       ],
     ),
   )
-  return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
+  const silentRows = reports.flatMap(({ region, status }) =>
+    (status?.silentCallers ?? []).map((address) => [`${region} ${sanitize(address)} caller`, 'no answer']),
+  )
+  return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], [...rows, ...silentRows], paint)
 }
 
 /** Replaces control characters, because peers choose some texts, and they are printed to a terminal. */

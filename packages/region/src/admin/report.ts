@@ -35,10 +35,15 @@ export const reportOf = ({ replicas, membership, member }: Region, status: Admin
 export const regionStatus = (
   ownStatus: AdminStatus,
   reports: ReadonlyMap<string, ProcessReport>,
-  shardCount: number,
+  { shardCount, callers }: { readonly shardCount: number; readonly callers: Region['roster']['members'] },
 ): AdminStatus => {
-  const shards = shardCount > 1 ? shardCount : undefined
-  if (reports.size === 1) return { ...ownStatus, replica: withRelayedAs('down', ownStatus.replica), shards }
+  const silentCallers = callers.filter(({ id }) => !reports.has(id)).map(({ address }) => address)
+  const common = {
+    ...ownStatus,
+    shards: shardCount > 1 ? shardCount : undefined,
+    ...(silentCallers.length > 0 && { silentCallers }),
+  }
+  if (reports.size === 1) return { ...common, replica: withRelayedAs('down', ownStatus.replica) }
   const replica = joinStatuses(
     ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),
@@ -53,5 +58,5 @@ export const regionStatus = (
   const move = moves.find(({ to }) => to !== undefined) ?? moves[0]
   // Operators know a process by its machine and pid, not by its id in the roster.
   const withHostNames = (reason: string) => reason.replace(/\w+/g, (word) => reports.get(word)?.host ?? word)
-  return { ...ownStatus, replica, shards, servers, move: move && { ...move, reasons: move.reasons.map(withHostNames) } }
+  return { ...common, replica, servers, move: move && { ...move, reasons: move.reasons.map(withHostNames) } }
 }

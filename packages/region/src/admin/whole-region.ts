@@ -72,6 +72,12 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     return this.#region.storage.shards
   }
 
+  /** The processes with `runsShards: false`. */
+  get callers(): Region['roster']['members'] {
+    const { roster, membership } = this.#region
+    return roster.members.filter(({ id }) => membership.nonOwners.roleOf(id) === 'caller')
+  }
+
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
     const received = request as Request
     if ('server' in received) yield encodeJson(await findCall(this.#processCalls, received.server)(...received.args))

@@ -33,7 +33,7 @@ const createServerHandlers = (
       return ready ? { text: 'ok\n' } : { status: 503, text: `${reasons.join('\n')}\n` }
     },
     metrics: async () => ({ type: registry.contentType, text: withFormerMetrics(await registry.metrics()) }),
-    status: async () => regionStatus(server.status(), await wholeRegion.onProcesses('report'), wholeRegion.shardCount),
+    status: async () => regionStatus(server.status(), await wholeRegion.onProcesses('report'), wholeRegion),
     history: () => activity.lastDay(),
     rekey: async () => {
       await wholeRegion.onProcesses('rekey')

@@ -132,7 +132,7 @@ export class AttachedRegion {
     // The longest-running process speaks for the region, but the region is ready only if all its processes are.
     const reasons = [...new Set(statuses.flatMap((status) => status.reasons))]
     this.#members = statuses[0]!.members
-    return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion.shardCount)
+    return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion)
   }
 
   #targetFor(region: string): RegionTarget {
