@@ -20,7 +20,8 @@ Without options, it measures the README's table, in less than five minutes.
   --quick        few sessions and short rounds, to see that everything works
   --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
   --targets      compare the figures with the project's own targets
-  --beside DIR   also measure another checkout, which must be built (suites cluster, process and links). Implies --targets
+  --beside DIR   also measure another checkout, which must be built. Implies --targets. It applies to the suites
+                 cluster, process, workers, production, server and links
   --profile DIR  show where the CPU time of each rate, or of a join, goes, and write the profiles there
   --patience S   seconds to wait before a suite until the machine is idle (5; with --quick 0)
   --json FILE    the file for the results of this run (bench/results/latest.json)

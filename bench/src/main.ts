@@ -21,7 +21,7 @@ import { regions } from './suites/regions.js'
 import { server } from './suites/server.js'
 import { sizes } from './suites/sizes.js'
 import { workers } from './suites/workers.js'
-import { showTargets } from './targets.js'
+import { showBeside, showTargets } from './targets.js'
 
 const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   cluster,
@@ -97,6 +97,7 @@ const runSuite = async (
 const summaryOf = (results: readonly Result[], { isHeadlines, wantsTargets, json }: Arguments) => [
   ...(isHeadlines ? [showHeadlines(results), ...new Set(results.flatMap(({ notes }) => notes))] : []),
   wantsTargets && showTargets(results),
+  showBeside(results),
   showOrigin(results),
   `Results: ${json}`,
   isHeadlines && 'For all figures, run `npm run bench -- --all`, or see `npm run bench -- --help`.',

@@ -90,6 +90,8 @@ export interface Run {
   readonly isHeadlines: boolean
   /** Another built checkout to compare with. */
   readonly beside: string | undefined
+  /** The checkout whose code the child processes run. Default: this one. */
+  readonly checkout?: string
   /** The directory for CPU profiles; undefined for none. */
   readonly profiles: string | undefined
   readonly linkParts: readonly LinkPart[]
@@ -100,3 +102,7 @@ export interface Run {
   /** Stops something after the suite, however it ends. The last one is stopped first. */
   defer(stop: () => unknown): void
 }
+
+/** Returns a run whose processes come from the checkout of `--beside`. Undefined without that flag. */
+export const besideRun = (run: Run): Run | undefined =>
+  run.beside === undefined ? undefined : { ...run, checkout: run.beside, directory: `${run.directory}/beside` }

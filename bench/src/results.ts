@@ -45,6 +45,9 @@ export interface Table {
 /** The figures of the checkout that `--beside` names. Only targets use them; no table has this column. */
 export const BESIDE = 'beside'
 
+/** The same for one column, in a suite that compares all its rows. */
+export const besideOf = (column: string): string => `${BESIDE} ${column}`
+
 /** The figures of a second copy of the first column. Their ratio shows the noise; no table has this column. */
 export const CONTROL = 'control'
 

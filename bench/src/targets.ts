@@ -1,7 +1,7 @@
 /** The project's targets for speed. `--targets` prints them, and no page does. */
-import { BESIDE, type Result, type Row, ratioOf, type SuiteName } from './results.js'
+import { BESIDE, besideOf, type Result, type Row, ratioOf, type SuiteName } from './results.js'
 import { SIZES } from './session-data.js'
-import { boundSign, markdown, showFigure, showRatio } from './table.js'
+import { boundSign, markdown, showFigure, showRange, showRatio } from './table.js'
 
 export type Target = {
   readonly suite: SuiteName
@@ -148,4 +148,17 @@ export const showTargets = (results: readonly Result[]): string | undefined => {
     }),
   )
   return lines.length === 0 ? undefined : markdown([['target', 'to reach', 'measured', ''], ...lines])
+}
+
+/** Compares each row with the same row of the checkout of `--beside`. Undefined if no suite has measured both. */
+export const showBeside = (results: readonly Result[]): string | undefined => {
+  const lines = results.flatMap(({ suite, columns, rows }) =>
+    columns.flatMap((column) =>
+      rows.flatMap((row) => {
+        const ratio = ratioOf(row, column, besideOf(column))
+        return ratio ? [[`${suite}, ${column}, ${row.name}`.replaceAll('`', ''), showRange(ratio)]] : []
+      }),
+    ),
+  )
+  return lines.length === 0 ? undefined : markdown([['row', `ratio to commit ${results[0]!.besideCommit}`], ...lines])
 }

@@ -2,8 +2,8 @@
 import pg from 'pg'
 import { App, compareApps, memoryRows } from '../app.js'
 import type { AppStore } from '../app-process.js'
-import type { Run } from '../plan.js'
-import { CONTROL, type Table } from '../results.js'
+import { besideRun, type Run } from '../plan.js'
+import { besideOf, CONTROL, type Table } from '../results.js'
 import { RedisServer, startPostgres } from '../servers.js'
 
 const COLUMNS = ['connect-pg-simple', 'connect-redis', 'Sojourn']
@@ -30,11 +30,13 @@ export const production = async (run: Run): Promise<Table> => {
     return { columns: COLUMNS, rows: [] }
   }
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
+  const other = besideRun(run)
   const apps = {
     'connect-pg-simple': new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'first') }),
     [CONTROL]: new App(run, { kind: 'connect-pg-simple', url: await newDatabase(url, 'second') }),
     'connect-redis': redis && new App(run, { kind: 'redis', port: redis.port }, redis),
     Sojourn: new App(run, productionOn(url)),
+    [besideOf('Sojourn')]: other && new App(other, productionOn(await newDatabase(url, 'beside'))),
   }
   const measured = await compareApps(run, apps, { title: 'two instances', workers: 2, loads: LOADS })
   return { columns: COLUMNS, rows: [...measured.map(({ row }) => row), ...memoryRows('two instances', apps)] }

@@ -1,7 +1,7 @@
 /** `sojourn serve` beside Redis: behind express-session, and through its port for Redis's protocol. */
 import { App, compareApps, memoryRows, redisApps } from '../app.js'
-import type { Run } from '../plan.js'
-import type { Row, Table } from '../results.js'
+import { besideRun, type Run } from '../plan.js'
+import { besideOf, type Row, type Table } from '../results.js'
 import { outputOf, RedisServer, startSojourn } from '../servers.js'
 import { SESSION_BYTES } from '../session-data.js'
 import { type Contender, eachColumn, mapColumns, perSecond, type Round, takeTurns } from '../turns.js'
@@ -56,11 +56,12 @@ const contenderOf = (port: Port, keys: number, load: readonly string[]): Contend
 
 export const server = async (run: Run): Promise<Table> => {
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  const { child, url, token, redisPort } = await startSojourn(run)
-  const apps = {
-    ...(await redisApps(run, 'Redis')),
-    Sojourn: new App(run, { kind: 'server', url, token }, child),
-  }
+  const servers = await eachColumn({ Sojourn: run, [besideOf('Sojourn')]: besideRun(run) }, async (its) => {
+    const { child, url, token, redisPort } = await startSojourn(its)
+    const port: Port = { address: ['-p', String(redisPort), '-a', token], processes: [child] }
+    return { app: new App(its, { kind: 'server', url, token }, child), port }
+  })
+  const apps = { ...(await redisApps(run, 'Redis')), ...mapColumns(servers, ({ app }) => app) }
   const loads = ['a mix', 'reads of 64 users', 'writes of 64 users', 'edits of 64 users'] as const
   const rows: Row[] = (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
   rows.push(...memoryRows('Express', apps))
@@ -68,7 +69,7 @@ export const server = async (run: Run): Promise<Table> => {
   if (redis) {
     const ports = {
       Redis: { address: ['-p', String(redis.port)], processes: [redis] },
-      Sojourn: { address: ['-p', String(redisPort), '-a', token], processes: [child] },
+      ...mapColumns(servers, ({ port }) => port),
     }
     const keys = Math.min(MAX_KEYS, run.plan.sessions)
     await eachColumn<Port, Round>(ports, (port) => benchmark(port, keys, WRITES_PER_KEY * keys, SET))

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { App, compareApps, type LoadName, memoryRows, redisApps, type Worker } from '../app.js'
 import { browse, flawless } from '../browser.js'
-import type { Run } from '../plan.js'
-import { CONTROL, type Row, type Table } from '../results.js'
+import { besideRun, type Run } from '../plan.js'
+import { besideOf, CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
 const HOT_LOADS = ['writes of 64 users', 'edits of 64 users'] as const
@@ -29,11 +29,18 @@ const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number
 }
 
 export const workers = async (run: Run): Promise<Table> => {
-  const optionsOf = (name: string) => ({ region: 'eu', location: join(run.directory, name) })
+  const other = besideRun(run)
+  const appOf = (its: Run, kind: 'session()' | 'SojournStore') =>
+    new App(its, {
+      kind,
+      options: { region: 'eu', location: join(its.directory, kind === 'session()' ? 'own' : 'store') },
+    })
   const apps = {
     ...(await redisApps(run, 'connect-redis')),
-    '`session()`': new App(run, { kind: 'session()', options: optionsOf('own') }),
-    '`SojournStore`': new App(run, { kind: 'SojournStore', options: optionsOf('store') }),
+    '`session()`': appOf(run, 'session()'),
+    [besideOf('`session()`')]: other && appOf(other, 'session()'),
+    '`SojournStore`': appOf(run, 'SojournStore'),
+    [besideOf('`SojournStore`')]: other && appOf(other, 'SojournStore'),
   }
   const rows: Row[] = []
   for (const [title, step] of Object.entries(STEPS)) {
