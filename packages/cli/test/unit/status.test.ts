@@ -39,6 +39,11 @@ it('[CLI-1] `sojourn status` prints no table of links for a region without peers
   expect((await show(statusOf(['eu']))).text).not.toContain('LINK')
 })
 
+it('[CLI-1] `sojourn status` lists a caller that does not answer, which passes the check', async () => {
+  const { text } = await show({ ...statusOf(['eu']), silentCallers: ['ws://app-1:7400'] }, { isCheck: true })
+  expect(text).toMatch(/eu ws:\/\/app-1:7400 caller +no answer/)
+})
+
 it('[FORMAT-1] `sojourn status` says why a region has not upgraded its storage format', async () => {
   const status = statusOf(['eu'])
   const format = { current: 4, reasons: ['"us" is not linked'] }

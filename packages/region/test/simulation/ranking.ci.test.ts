@@ -1,4 +1,5 @@
 /** Shards leave a process that serves them badly, and otherwise stay where they are. */
+import { AppProcess, regionStatus } from '@sojourn/region/admin'
 import { describe, expect, it, vi } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import type { MovingWorld, Running } from '#support/simulation/moving-world.js'
@@ -190,6 +191,18 @@ it('[GUEST-4] a process with `runsShards: false` is healthy as long as its own c
   expect([region.health(), await write(region), faults]).toEqual([{ isHealthy: true }, [], []])
   setWire('block', 'eu-1', 'eu-2')
   await world.until(() => !region.health().isHealthy, 35_000)
+})
+
+it('[CLI-1] the status names a process with `runsShards: false` that nobody can call', async () => {
+  const { world, open, first } = await startSharedRegion()
+  await open('eu-2', { processes: { runsShards: false, advertise: 'eu-2:1' } })
+  await world.after(3_000)
+  const { wholeRegion } = AppProcess.of(first.region)
+  const reports = await wholeRegion.onProcesses('report')
+  const own = reports.get(first.region.member.id)!
+  expect(regionStatus(own.status, reports, wholeRegion).silentCallers).toEqual(['ws://eu-2:1'])
+  const withAnswer = new Map([...reports, [wholeRegion.callers[0]!.id, own]])
+  expect(regionStatus(own.status, withAnswer, wholeRegion).silentCallers).toBeUndefined()
 })
 
 describe('[RANK-5] eight processes', () => {

@@ -375,7 +375,7 @@ export const adminStatus = struct({
   /** The region's servers and apps that responded. Undefined if there is only one. */
   servers: maybe(list(server)),
   /** The addresses of the apps with `runsShards: false` that did not respond. Nobody else needs to reach them. */
-  silentCallers: maybe(list(text)),
+  silentCallers: maybe(list(text())),
   /** Undefined if there is no client listener, or not yet. */
   clients: maybe(clients),
   /** Undefined if the server has no Redis or Memcached listener, or has not started it yet. */
