@@ -17,13 +17,13 @@ const STEPS: Record<string, { readonly workers: number; readonly loads: readonly
 const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number> => {
   const load = app.load('writes of one user')
   load.browsers[0]!.pickUser(1)
-  // Twice, because a worker may keep a copy only of a session that it reads again.
+  // Twice, because a worker may cache only a session that it reads again.
   for (const port of [...load.ports, ...load.ports]) await load.browsers[0]!.read(port)
   stopped.child.process.kill('SIGSTOP')
   const resumed = pause(run.plan.stopMs).then(() => stopped.child.process.kill('SIGCONT'))
   const traffic = await browse({ ...load, ports: load.ports.filter((port) => port !== stopped.port) }, run.plan.stopMs)
   await resumed
-  // The worker must not answer from the copy that it had.
+  // The worker must not answer from its cache.
   if (!(await load.browsers[0]!.read(stopped.port))) throw new Error('a resumed worker showed a stale session')
   return Math.max(...flawless(traffic).latencies)
 }

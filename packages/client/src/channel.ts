@@ -33,9 +33,9 @@ export interface ChannelHandler {
   onAnswer(channel: Channel, answer: Answer): void
   /** The request with this number has committed, and waits for other regions. */
   onCommitted(channel: Channel, number: number): void
-  /** The server reports that these sessions have changed, so cached copies are stale. */
+  /** The server reports that these sessions have changed, so cache entries are stale. */
   onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
-  /** The server sends the change of a session, so that a cached copy can be updated. */
+  /** The server sends the change of a session, so that a cache entry can be updated. */
   onPush(channel: Channel, pushed: PushedRevision): void
   /** The server has announced which server runs each shard. */
   onOwners(channel: Channel, owners: ShardOwners): void
@@ -54,7 +54,7 @@ export class Channel {
   /** The id under which the server remembers answers to this client. */
   readonly clientId: string
   pendingCalls = 0
-  /** True if the server invalidates cached copies before anybody can see a change, so that they are never stale. */
+  /** True if the server invalidates cache entries before anybody can see a change, so that they are never stale. */
   hasCacheGrants = false
   /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
   invalidationsCurrentAt = Number.NEGATIVE_INFINITY
@@ -73,7 +73,7 @@ export class Channel {
   readonly #task: Task
   /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
   #versionStamps: MarkFile | undefined
-  /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its copies. */
+  /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its cache entries. */
   #invalidationCount = 0
   #lastReportedOldestPending = 0
   /** Measures the server's silence. It leaves out the time in which this process was blocked. */

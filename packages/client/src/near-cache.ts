@@ -24,7 +24,7 @@ interface CachedSession {
 const CHANGE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
 
-/** True if the owner has changed the session since it sent the copy, or a new owner has invalidated its stamps. */
+/** True if the owner has changed the session since it was cached, or a new owner has invalidated its stamps. */
 const hasNewVersionStamp = ({ key, snapshot, channel }: CachedSession): boolean =>
   snapshot.versionStamp !== undefined && channel.versionStampOf(key) !== snapshot.versionStamp
 

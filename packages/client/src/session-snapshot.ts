@@ -79,7 +79,7 @@ export class SessionSnapshot {
     return data
   }
 
-  /** If set, a cached copy is valid while the owner's file of version stamps has this number for the session. */
+  /** If set, a cache entry is valid while the owner's file of version stamps has this number for the session. */
   get versionStamp(): number | undefined {
     return this.metadata?.mark
   }

@@ -40,7 +40,7 @@ import { clientClosedError, sessionQueueError, tooManyCallsError } from './share
 import type { CallTiming, CallTransport, ClientStatus, DataChange, WriteUpdate } from './transport.js'
 
 /**
- * A *grant* is a server's promise to invalidate a cached copy before it changes the session. The copy is used for less
+ * A *grant* is a server's promise to invalidate a cache entry before it changes the session. The entry is used for less
  * time than the grant lasts, because the server's clock may run slightly faster.
  */
 const GRANT_USE_MS = 0.9 * GRANT_MS
@@ -172,7 +172,7 @@ export class SocketTransport implements CallTransport {
     const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
     const cache = this.#cache
     const key = cache && call.changes && request.type !== 'turn' ? sessionKeyOf(request) : undefined
-    // Evict the cached copy, and keep answers to earlier reads out of the cache, so that later reads see the write.
+    // Evict the cache entry, and keep answers to earlier reads out of the cache, so that later reads see the write.
     if (key === ALL_SESSIONS) cache?.invalidateAll()
     else if (key !== undefined) cache?.invalidate(key)
     const onAnswer: AnswerHandler<unknown> = (answer, channel) => {

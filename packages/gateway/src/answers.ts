@@ -26,9 +26,9 @@ export const hasDocuments = (detail: SessionDetail): boolean => detail === 'firs
 
 export interface AnswerOptions {
   readonly detail: SessionDetail
-  /** True if the client may cache the session, because the server will invalidate that copy when it changes. */
+  /** True if the client may cache the session, because the server will invalidate the entry when it changes. */
   readonly watched: boolean
-  /** The counter by which a process on this machine validates its cached copy (see `version-stamps.ts`). */
+  /** The counter by which a process on this machine validates its cache entry (see `version-stamps.ts`). */
   readonly versionStamp?: number | undefined
 }
 

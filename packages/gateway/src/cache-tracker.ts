@@ -12,17 +12,18 @@ import type { Watcher, Watches } from './watches.js'
 export interface Subscriber extends Watcher {
   /** Returns true if both sides have agreed on this protocol capability. */
   readonly can: (capability: ClientCapability) => boolean
-  /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
+  /** Sends an update to a cache entry. It is only an optimization, and may be dropped. */
   push(message: PushedRevision): void
   /** Closes the connection, and sends the reason. */
   refuse(error: SojournError): void
 }
 
 /**
- * The kind of client decides about its copies:
+ * The kind of client decides how it may cache:
  * - A remote client is notified of a change, and nobody waits for it (`Watches`).
- * - A process in the same directory checks a counter in a shared file before each use of its copy (`VersionStamps`).
- * - Any other process of the region gets no copy, because each write would have to wait for it.
+ * - A process in the same directory checks a counter in a shared file before each use of its cache entry
+ *   (`VersionStamps`).
+ * - Any other process of the region caches nothing, because each write would have to wait for it.
  */
 export class CacheTracker {
   readonly #stampReader: StampReader | undefined
@@ -43,11 +44,13 @@ export class CacheTracker {
     }
   }
 
-  /** A process of the region drops its copy when it writes a session. Returns true if it may cache the result. */
+  /**
+   * A process of the region drops its cache entry when it writes a session. Returns true if it may cache the result.
+   */
   releaseForWrite({ declaration, key }: Call): boolean {
     if (!this.#stampReader || !declaration.changes || declaration.parameters[0] !== 'id') return false
     this.#host.versionStamps!.release(key!, this.#stampReader)
-    // Copies serve reads at the default level, so they are useful only if that is `local`.
+    // Cache entries serve reads at the default level, so they are useful only if that is `local`.
     return (
       (declaration.returns === 'session' || declaration.returns === 'session?') && this.#host.levels.read === 'local'
     )

@@ -36,7 +36,7 @@ export type ServedSessions = SessionApi &
     readonly states?: { latest(key: SessionKey): HeldState | undefined } | undefined
   }
 
-/** Tracks the copies of sessions that other processes of the region have cached ("grants"). */
+/** Tracks the sessions that other processes of the region have cached ("grants"). */
 export interface CacheGrantOptions {
   readonly versionStamps: VersionStamps
 }
@@ -56,7 +56,7 @@ export interface ListenForClientsOptions {
   /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
   readonly allowedOrigins?: readonly string[]
   readonly limits?: Partial<ListenerLimits>
-  /** @internal Set if the clients are other processes of the region, whose cached copies must never be stale. */
+  /** @internal Set if the clients are other processes of the region, whose cache entries must never be stale. */
   readonly grants?: CacheGrantOptions | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
   readonly maxVersion?: number
@@ -107,7 +107,7 @@ export const createHost = (options: ListenForClientsOptions) => {
     /** The reply cache for HTTP requests, each of which counts as a separate client. */
     requestReplies: new ReplyCache({ ...limits, maxAwayClients: limits.maxAwayRequests }, budgets, abandon),
     watches: new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
+    /** The version stamps of cache entries. Set only on the listener for other processes of the region. */
     versionStamps: grants?.versionStamps,
     /** Returns a session's latest state if it is in memory, and this process runs its shard. */
     latestStateOf: (key: SessionKey) => replica.states?.latest(key),

@@ -62,7 +62,7 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
   return runListener(host, sockets)
 }
 
-/** Invalidates cached copies on each commit, and periodically closes silent connections, until it is closed. */
+/** Invalidates cache entries on each commit, and periodically closes silent connections, until it is closed. */
 const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenForSockets>>): ClientListener => {
   const { replica, clock, limits, connections, budgets, replyCache, requestReplies, watches, versionStamps } = host
   const sweepTask = new Task(clock)
@@ -72,20 +72,20 @@ const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenFor
     requestReplies.sweep(now)
     connections.closeSilent(now)
   })
-  const invalidateCopies = (keys: readonly SessionKey[]) => {
+  const invalidateCaches = (keys: readonly SessionKey[]) => {
     versionStamps?.changed(keys)
     watches.changed(keys)
   }
-  replica.on('committed', invalidateCopies)
-  replica.on('refused', invalidateCopies)
+  replica.on('committed', invalidateCaches)
+  replica.on('refused', invalidateCaches)
 
   let closing: Promise<void> | undefined
   const close = async (drainMs: number): Promise<void> => {
     connections.isDraining = true
     sockets.stop()
     await connections.drain(drainMs)
-    replica.off('committed', invalidateCopies)
-    replica.off('refused', invalidateCopies)
+    replica.off('committed', invalidateCaches)
+    replica.off('refused', invalidateCaches)
     sweepTask.close()
     await sockets.close()
   }

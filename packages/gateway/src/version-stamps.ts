@@ -2,9 +2,9 @@
  * Lets other processes on this machine validate their cached sessions without a round trip (ADR 26). This process keeps
  * counters (version stamps) in a shared file, one for all sessions whose keys begin with the same 16 bits.
  *
- * 1. A reader gets a copy of a session together with its current stamp. That is called a grant.
+ * 1. A reader caches a session together with its current stamp. That is called a grant.
  * 2. A write changes the stamp once it is in the journal, before any caller is answered.
- * 3. Before each use of its copy, the reader checks the file. The same stamp means that the copy is current.
+ * 3. Before each use of its cache entry, the reader checks the file. The same stamp means that the entry is current.
  *
  * The file begins with flags for the next owner of this process's shards. `MarkFile` and the wire call a stamp a mark.
  */
@@ -16,11 +16,11 @@ import { revisionOf } from './answers.js'
 /** How many changes of a session are pushed to a reader after its last call, as its cache hits are not seen here. */
 const PUSHES_PER_CALL = 3
 
-/** The connection of a process that validates its copies by their stamps. */
+/** The connection of a process that validates its cache entries by their stamps. */
 export interface StampReader {
   /** For each stamp index, how many more changes will be pushed to this process. */
   readonly pushesLeft: Uint8Array
-  /** Sends an update to a cached copy. It is only an optimization, and may be dropped. */
+  /** Sends an update to a cache entry. It is only an optimization, and may be dropped. */
   push(message: PushedRevision): void
   /** Called when stamps can no longer be written. The connection must then end. */
   onStampsLost(): void
@@ -47,8 +47,8 @@ export class VersionStamps {
   #file: MarkFile | undefined
   /** An in-memory copy of the file. Until the file exists, it has only the flags. */
   #stamps = new Uint32Array(FIRST_STAMP)
-  /** For each index, 1 if some copy carries the current stamp. Other stamps need not change on a write. */
-  #hasCopy = new Uint8Array()
+  /** For each index, 1 if some cache entry carries the current stamp. Other stamps need not change on a write. */
+  #isCached = new Uint8Array()
   #stampsInUse = 0
   readonly #readers = new Set<StampReader>()
 
@@ -76,7 +76,7 @@ export class VersionStamps {
       this.#file = this.#files.create(this.#memberId, stamps)
       if (this.#file === undefined) return false
       this.#stamps = stamps
-      this.#hasCopy = new Uint8Array(STAMP_FILE_LENGTH)
+      this.#isCached = new Uint8Array(STAMP_FILE_LENGTH)
     }
     const probe = this.#files?.open(this.#memberId)
     probe?.close()
@@ -92,13 +92,13 @@ export class VersionStamps {
     this.#readers.delete(reader)
   }
 
-  /** True if any reader may still have a valid copy. */
+  /** True if any reader may still have a valid cache entry. */
   get hasGrants(): boolean {
     return this.#stampsInUse > 0
   }
 
   isGranted(key: SessionKey): boolean {
-    return this.#hasCopy[stampIndexOf(key)] === 1
+    return this.#isCached[stampIndexOf(key)] === 1
   }
 
   /** Records that a reader caches the session's latest state, which must be in the journal. Returns its stamp. */
@@ -110,8 +110,8 @@ export class VersionStamps {
 
   #useStamp(index: number): number | undefined {
     if (this.#file === undefined) return undefined
-    if (this.#hasCopy[index] === 0) this.#stampsInUse++
-    this.#hasCopy[index] = 1
+    if (this.#isCached[index] === 0) this.#stampsInUse++
+    this.#isCached[index] = 1
     return this.#stamps[index]
   }
 
@@ -140,7 +140,7 @@ export class VersionStamps {
       }
   }
 
-  /** Invalidates the copies of these sessions. */
+  /** Invalidates the cache entries of these sessions. */
   changed(keys: readonly SessionKey[]): void {
     for (let keyIndex = 0; keyIndex < keys.length && this.#stampsInUse > 0; keyIndex++) {
       const index = stampIndexOf(keys[keyIndex]!)
@@ -148,30 +148,33 @@ export class VersionStamps {
     }
   }
 
-  /** Invalidates all copies, because another process may change the sessions from now on. */
+  /** Invalidates all cache entries, because another process may change the sessions from now on. */
   changedAll(): void {
     if (this.#stampsInUse === 0) return
     for (let index = FIRST_STAMP; index < STAMP_FILE_LENGTH; index++) this.#advanceStamp(index)
     this.#write(FIRST_STAMP, STAMP_FILE_LENGTH - FIRST_STAMP)
   }
 
-  /** Advances a stamp in memory. Returns false, and leaves it alone, if no copy carries it. */
+  /** Advances a stamp in memory. Returns false, and leaves it alone, if no cache entry carries it. */
   #advanceStamp(index: number): boolean {
-    if (this.#hasCopy[index] !== 1) return false
-    this.#hasCopy[index] = 0
+    if (this.#isCached[index] !== 1) return false
+    this.#isCached[index] = 0
     this.#stampsInUse--
     this.#stamps[index] = nextStamp(this.#stamps[index]!)
     return true
   }
 
-  /** Sets a shard's flag. @param isSettled true while this process runs it, and earlier owners' copies have expired */
+  /**
+   * Sets a shard's flag.
+   * @param isSettled true while this process runs it, and earlier owners' cache entries have expired
+   */
   settle(shard: number, isSettled: boolean): void {
     if (this.#stamps[shard] === Number(isSettled)) return
     this.#stamps[shard] = Number(isSettled)
     this.#write(shard, 1)
   }
 
-  /** Invalidates all copies from a shard's dead owner, by truncating its file. Returns true if no others can exist. */
+  /** Invalidates all grants of a shard's dead owner, by truncating its file. Returns true if no others can exist. */
   endFormer(owner: string | undefined, shard: number): boolean {
     const file = owner === undefined ? undefined : this.#files?.open(owner)
     if (file === undefined) return false
@@ -189,7 +192,7 @@ export class VersionStamps {
     for (const reader of [...this.#readers]) reader.onStampsLost()
   }
 
-  /** Removes the file. A later owner that finds none waits until all copies have timed out. */
+  /** Removes the file. A later owner that finds none waits until all cache entries have timed out. */
   close(): void {
     if (this.#file) this.#files!.remove(this.#memberId)
     this.#file?.close()

@@ -18,7 +18,7 @@ export interface Watch {
   next: Watch | undefined
 }
 
-/** Each client may watch a limited number of sessions. Beyond that, its oldest watch and that copy are evicted. */
+/** Each client may watch a limited number of sessions. Beyond that, the oldest one is evicted. */
 export class Watches {
   readonly #maxPerWatcher: number
   readonly #seesChangesOf: (key: SessionKey) => boolean
@@ -90,7 +90,7 @@ export class Watches {
     }
   }
 
-  /** Invalidates all copies, because another process may change the sessions from now on. */
+  /** Invalidates all cache entries, because another process may change the sessions from now on. */
   changedAll(): void {
     this.changed([...this.#byKey.keys()])
   }

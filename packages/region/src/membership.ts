@@ -256,11 +256,11 @@ export class Membership {
         peerWaitMs: host.readiness?.peerWaitMs,
         returnWaitMs,
         onPhaseChange: onShardChange,
-        dropCopies: () => {
+        invalidateCaches: () => {
           this.#grants.versionStamps.changedAll()
           host.leaving?.()
         },
-        copiesEnded: () => this.#grants.allRevoked(),
+        cachesInvalidated: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, onError),
         move: { ...move, isSplitting, heard },

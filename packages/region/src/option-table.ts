@@ -104,11 +104,8 @@ export const REGION_OPTIONS = {
         ),
         4_096,
       ),
-      maxGrants: budgeted(
-        limit(10_000, 'On a directory: sessions of other processes of which this one keeps copies'),
-        1,
-      ),
-      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those copies'), 1),
+      maxGrants: budgeted(limit(10_000, 'On a directory: sessions of other processes that this one caches'), 1),
+      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those cache entries'), 1),
       maxGrantsInAll: limit(200_000, 'Has no effect'),
     },
     'How the processes of the region reach each other',

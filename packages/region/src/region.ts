@@ -69,7 +69,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     const { unauthenticated } = this.parts.placement.linkPort
     const certificateExpiresAt = this.settings.links.certificates?.files.expiresAt
     const replicas = shards.flatMap(({ replica }) => replica ?? [])
-    const memory = memoryStatus(this.settings.memory, replicas, this.membership.processes.copiesBytes)
+    const memory = memoryStatus(this.settings.memory, replicas, this.membership.processes.nearCacheBytes)
     return {
       region,
       processes: roster.members.map((process) => {

@@ -1,6 +1,6 @@
 /**
  * Stores a process's *version stamps* in a file beside its socket. A stamp is a number that changes with a session, so
- * other processes on the machine can validate their cached copies with one read of this file (ADR 26).
+ * other processes on the machine can validate their cache entries with one read of this file (ADR 26).
  */
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { STAMP_FILE_LENGTH } from '@sojourn/wire'
 const STAMP_BYTES = Uint32Array.BYTES_PER_ELEMENT
 const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 
-/** Implements `MarkFiles` (a *mark* is a version stamp). Nothing is synced, as no cached copy survives a reboot. */
+/** Implements `MarkFiles` (a *mark* is a version stamp). Nothing is synced, as no cache entry survives a reboot. */
 export const stampFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)
   const open = (member: string, flags: number): OpenStampFile | undefined => {

@@ -35,12 +35,12 @@ export interface RegionStatus {
   readonly move?: MoveStatus
 }
 
-/** Adds up what a process holds. @param copies the bytes of the sessions that it caches for the shards of others */
-export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], copies: number): MemoryStatus => {
+/** Adds up what a process holds. @param cached the bytes of the sessions that it caches for the shards of others */
+export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], cached: number): MemoryStatus => {
   const sum = (bytesOf: (replica: ReplicaStatus) => number) => replicas.reduce((all, one) => all + bytesOf(one), 0)
   const parts = {
     cache: sum(({ cache, store }) => cacheWeight(cache) + (store.rowCacheBytes ?? 0)),
-    copies,
+    copies: cached,
     index: sum(({ store }) => store.indexBytes),
     uncheckpointed: sum(({ store }) => store.uncheckpointed.bytes),
     recent: sum(({ recentBytes }) => recentBytes),

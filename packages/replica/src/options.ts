@@ -176,9 +176,9 @@ export interface ShardRole extends LinkShard {
   /** True if calls need not wait for a first link: the other shards reach no peer, or a move has just ended. */
   readonly skipsLinkWait?: boolean
   /** Resolves when no other process caches a state older than the commits so far. Undefined if none does. */
-  readonly copiesEnded?: () => Promise<unknown> | undefined
-  /** Invalidates the copies that other processes and clients cache, because the replica has fallen behind its peers. */
-  readonly dropCopies?: () => void
+  readonly cachesInvalidated?: () => Promise<unknown> | undefined
+  /** Invalidates the caches of other processes and clients, because the replica has fallen behind its peers. */
+  readonly invalidateCaches?: () => void
   readonly start?: ShardStart
   /** How long a start waits for a peer's first link. Default: `links.timeout`. */
   readonly peerWaitMs?: number | undefined

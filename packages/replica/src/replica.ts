@@ -73,7 +73,7 @@ import { SubjectCalls } from './subjects/subject-calls.js'
 export class Replica extends DeprecatedMembers implements SessionApi, SyncSessionCalls, AsyncDisposable {
   /** @internal The session locks, which the client protocol calls turns. */
   readonly turns: SessionLocks
-  /** @internal The committed states of sessions, for copies that other processes cache. */
+  /** @internal The committed states of sessions, for the caches of other processes. */
   readonly states: HeldStates
   readonly #runtime: Runtime
   readonly #commits: Commits

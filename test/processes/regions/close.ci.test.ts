@@ -8,7 +8,7 @@ it('an otherwise idle process completes its calls and closes its region before i
     const open = () => openRegion({ region: 'eu', location: './data' })
     const [a, b] = [await open(), await open()]
     const { id } = await a.create({ user: 'ada' })
-    // The other process has a copy, which is taken back when the session changes, and when the shard is handed over.
+    // The other process has a cache entry, which is invalidated by a change of the session, and by a handover.
     await b.get(id)
     await a.update(id, { cart: { tea: 1 } })
     await b.get(id)

@@ -92,7 +92,7 @@ describe('the near cache', () => {
       for (let n = 1; n <= 300; n++) {
         await replica.update(id, { n })
         written = n
-        // Otherwise a write is faster than two reads, and no cached copy is ever read again.
+        // Otherwise a write is faster than two reads, and no cache entry is ever read again.
         const before = reads
         if (n % 10 === 0) await until(() => reads > before + 10, 'some reads')
       }

@@ -34,7 +34,7 @@ export const SINCE_PROVIDER_SESSIONS = omittedBefore(4, 'providerSessions')
 /** Writes change arrays by element. An older server writes them whole. */
 export const SINCE_LISTS = omittedBefore(7, 'lists')
 
-/** The receiver keeps the caller's cached copies of sessions up to date, so a call can depend on what the caller saw. */
+/** The receiver keeps the caller's near cache up to date, so a call can depend on what the caller saw. */
 export const WITH_GRANTS = withinRegion('grants', 'conditional calls')
 /** A write can require that the session is unchanged. An older server applies it in any case. */
 export const SINCE_CONDITIONAL_WRITES = { ...omittedBefore(17, 'conditionalWrites'), regionName: WITH_GRANTS.name }

@@ -3,7 +3,7 @@
  * each shard, it tracks the live processes and decides by leases which process runs which shard.
  *
  * A "mark" in these names is a version stamp: a counter that a shard's owner changes whenever a session changes, so
- * that other processes can tell that their cached copy is stale. A "note" is a small text that the whole region shares.
+ * that other processes can tell that their cache entry is stale. A "note" is a small text that the whole region shares.
  */
 import type { Clock, Random, Storage } from './ports.js'
 
@@ -94,7 +94,7 @@ export interface SharedStorage {
   readonly notes?: RegionNotes | undefined
   /**
    * The files of version stamps, for storage without leases. Without them, a write waits until other processes have
-   * dropped their copies.
+   * dropped their cache entries.
    */
   readonly marks?: MarkFiles | undefined
   /** True if the database deletes the data of other programs when it is full. */

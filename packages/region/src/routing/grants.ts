@@ -1,13 +1,13 @@
 /**
- * Keeps other processes from answering with an outdated copy of a session (ADR 26).
+ * Keeps other processes from serving a stale cache entry (ADR 26).
  *
  * In a directory, the other processes cache the sessions that this process runs. Merely telling them of a change would
  * be too late: the user's next request can overtake the message, and a redirect after a login would show a visitor. So
  * the owner changes the session's *version stamp*, in a file that readers check, before any caller sees a newer state.
  * Every call on a local shard goes through {@link Grants.run}, which ensures that.
  *
- * A copy also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a stamp file is lost.
- * In a database, there are no copies (ADR 96).
+ * A cache entry also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a stamp file
+ * is lost. In a database, there is no near cache (ADR 96).
  */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
 import { VersionStamps } from '@sojourn/gateway'
@@ -20,13 +20,13 @@ export class Grants {
   readonly versionStamps: VersionStamps
   readonly #clock: Clock
   /**
-   * The waits for copies that we cannot invalidate: those from a previous owner, and those that relied on a failed
-   * stamp file. Each resolves when its copies have expired.
+   * The waits for cache entries that we cannot invalidate: those from a previous owner, and those that relied on a
+   * failed stamp file. Each resolves when its cache entries have expired.
    */
   readonly #untrackedExpiries = new Set<Promise<void>>()
-  /** Set after the stamp file has failed, until the copies that relied on it have expired. All answers wait for it. */
+  /** Set after the stamp file has failed, until the entries that relied on it have expired. All answers wait for it. */
   #stampFailure: Promise<void> | undefined
-  /** The changed sessions of which a previous owner's copies may remain, each with the expiry of those. */
+  /** The changed sessions of which a previous owner's cache entries may remain, each with the expiry of those. */
   readonly #outdated = new Map<SessionKey, Promise<void>>()
 
   constructor(memberId: string, clock: Clock) {
@@ -38,7 +38,7 @@ export class Grants {
     })
   }
 
-  /** Performs a call, and delays its result or error until no older copy is in use. */
+  /** Performs a call, and delays its result or error until no stale cache entry is in use. */
   run(shard: Replica, call: Call): unknown {
     const before = this.#stateIfSubscribed(shard, call)
     let result: unknown
@@ -70,7 +70,7 @@ export class Grants {
     return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
-  /** Returns a call's result, or a promise of it if older copies are still in use. */
+  /** Returns a call's result, or a promise of it if stale cache entries are still in use. */
   #deliverResult(shard: ShardReplica, call: Call, value: unknown, before: HeldState | undefined): unknown {
     const consistent = this.#whenConsistent(shard, call, value)
     if (consistent) return consistent.then(() => value)
@@ -79,7 +79,7 @@ export class Grants {
     return value
   }
 
-  /** Throws a call's error once no older copy is in use. An error can reveal a change, too, such as a logout. */
+  /** Throws a call's error once no stale cache entry is in use. An error can reveal a change, too, such as a logout. */
   #deliverError(shard: ShardReplica, call: Call, error: unknown): Promise<never> {
     const consistent = this.#whenConsistent(shard, call, undefined)
     if (consistent === undefined) throw error
@@ -89,14 +89,14 @@ export class Grants {
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
   #whenConsistent(shard: ShardReplica, call: Call, value: unknown): Promise<unknown> | undefined {
     const stamps = this.versionStamps
-    // The usual case in a database, and in a region of one process: no other process has a copy of any session.
+    // The usual case in a database, and in a region of one process: no other process has cached any session.
     if (this.#untrackedExpiries.size === 0 && !stamps.hasGrants) return undefined
     if (call.declaration.about === 'many') return this.#outdated.size > 0 ? this.allRevoked() : this.#stampFailure
     const key = keyOf(call, value)
     if (key === undefined) return undefined
     // Invalidation begins only when the change is in the journal, so wait for that first.
-    const hasCopies = stamps.isGranted(key) || this.#untrackedExpiries.size > 0
-    const journalWrite = hasCopies ? shard.states.written(key) : undefined
+    const hasCacheEntries = stamps.isGranted(key) || this.#untrackedExpiries.size > 0
+    const journalWrite = hasCacheEntries ? shard.states.written(key) : undefined
     return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
 
@@ -109,13 +109,13 @@ export class Grants {
     return journalWrite.then(whenRevoked, whenRevoked)
   }
 
-  /** Resolves when no copy of a session's earlier commits is in use. Undefined if that is already so. */
+  /** Resolves when no cache serves an earlier state of the session. Undefined if that is already so. */
   #whenRevoked(key: SessionKey): Promise<unknown> | undefined {
     const revoked = this.#outdated.get(key)
     return this.#stampFailure?.then(() => revoked) ?? revoked
   }
 
-  /** Yields each session of a list once no older copy of it is in use. */
+  /** Yields each session of a list once no cache serves an earlier state of it. */
   async *#deliverList(list: AsyncIterable<ListedSession>): AsyncIterable<ListedSession> {
     for await (const item of list) {
       await this.#whenRevoked('key' in item ? item.key : item.handle)
@@ -124,12 +124,12 @@ export class Grants {
   }
 
   /**
-   * Deals with the copies that a shard's previous owner gave out. We do not know who has them, so for `GRANT_MS` the
-   * answer to every change waits until they have expired. Then the stamp file records that none is left.
-   * @param hasCopies false if it is certain that no such copies exist
+   * Deals with the cache entries that a shard's previous owner gave out. We do not know who has them, so for `GRANT_MS`
+   * the answer to every change waits until they have expired. Then the stamp file records that none is left.
+   * @param hasCacheEntries false if it is certain that no such cache entries exist
    */
-  onShardOpened(shardNumber: number, shard: ShardReplica, hasCopies: boolean): void {
-    if (!hasCopies) {
+  onShardOpened(shardNumber: number, shard: ShardReplica, hasCacheEntries: boolean): void {
+    if (!hasCacheEntries) {
       this.versionStamps.settle(shardNumber, /* isSettled */ true)
       return
     }
@@ -137,7 +137,7 @@ export class Grants {
     const onCommitted = (keys: readonly SessionKey[]) => {
       for (const key of keys) if (!createdKeys.has(key)) this.#outdated.set(key, expired)
     }
-    // A new session has no copies. `created` is emitted after `committed`, and before the call is answered.
+    // A new session has no cache entries. `created` is emitted after `committed`, and before the call is answered.
     const onCreated = ({ key }: { readonly key: SessionKey }) => {
       createdKeys.add(key)
       this.#outdated.delete(key)
@@ -150,7 +150,7 @@ export class Grants {
   }
 
   /**
-   * Resolves when all copies that exist now have expired.
+   * Resolves when all cache entries that exist now have expired.
    * @param onExpired called just before
    */
   #waitForExpiry(onExpired: () => void): Promise<void> {
@@ -172,7 +172,7 @@ export class Grants {
     return this.#untrackedExpiries.size === 0 ? undefined : Promise.all(this.#untrackedExpiries)
   }
 
-  /** Invalidates all copies before a handover. Resolves when none is in use. */
+  /** Invalidates all cache entries before a handover. Resolves when none is in use. */
   async revokeForHandover(shardNumber: number): Promise<void> {
     this.versionStamps.changedAll()
     await this.allRevoked()

@@ -27,7 +27,9 @@ const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
 
 /** How long a process that has left the roster may take to answer open calls. */
 const ANSWER_GRACE_MS = 500
-/** How many pings are sent in `GRANT_MS`. Copies expire that long after a ping, so one late ping does no harm. */
+/**
+ * How many pings are sent in `GRANT_MS`. Cache entries expire that long after a ping, so one late ping does no harm.
+ */
 const PINGS_PER_GRANT = 4
 
 /** With a database: how long another process may be silent, or take to connect, in periods of `processes.lease`. */
@@ -83,7 +85,7 @@ export class Processes {
   readonly #token: ProcessToken
   /** The clients by process id. A client that is bound to a shard has the key `ID SHARD`. */
   readonly #clients = new Map<string, Client>()
-  /** Each client's share of the budget for copies. All clients read this one object, so a change applies at once. */
+  /** Each client's share of the near cache's budget. All clients read this one object, so a change applies at once. */
   readonly #cacheShare = { maxEntries: 0, maxBytes: 0 }
   /** When each process first called us while it left our pings unanswered, on the clock for blame. */
   readonly #calledUsAt = new Map<string, number>()
@@ -224,8 +226,8 @@ export class Processes {
   }
 
   /**
-   * Divides this process's budget for copies evenly between the other processes. Clients that are bound to a shard get
-   * no share, because they cache nothing.
+   * Divides this process's budget for the near cache evenly between the other processes. Clients that are bound to a
+   * shard get no share, because they cache nothing.
    */
   #divideCaches(): void {
     const { maxGrants, maxGrantBytes } = this.#options.processes
@@ -233,8 +235,8 @@ export class Processes {
     Object.assign(this.#cacheShare, { maxEntries: Math.ceil(maxGrants / count), maxBytes: maxGrantBytes / count })
   }
 
-  /** The estimated memory of this process's copies of sessions. */
-  get copiesBytes(): number {
+  /** The estimated memory of this process's near cache. */
+  get nearCacheBytes(): number {
     return [...this.#clients.values()].reduce((sum, client) => sum + client.status().memory!.heldBytes, 0)
   }
 

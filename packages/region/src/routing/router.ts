@@ -2,7 +2,7 @@
  * Sends each call to the *owner* of its shard, which is the process that runs it (ADR 25).
  *
  * Most calls take a short cut in {@link Router.route}. A call to a shard of this process is performed at once, and a
- * read may be answered from this process's copy of the session.
+ * read may be answered from this process's near cache.
  *
  * For all others, one request to the owner would not be enough: a shard changes its owner whenever a process starts,
  * stops or crashes, and the app must not notice. So they go through the loop in `#retry`:
@@ -114,7 +114,7 @@ export class Router {
     if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
       return this.#startRetries(toOrderedCall(shard, call))
     if (!(owner instanceof OwnShard)) {
-      // `kept` returns this process's copy of the session, if it has a valid one.
+      // `kept` returns the session from the near cache, if that has a valid entry.
       const cachedSession = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
       return cachedSession ?? this.#startRetries(toOrderedCall(shard, call))
     }

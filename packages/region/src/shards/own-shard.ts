@@ -96,12 +96,12 @@ export class OwnShard {
     this.#states.dispatch(this, 'resume')
   }
 
-  /** Resolves when the open calls are answered, and no other process has a cached copy of a session. */
+  /** Resolves when the open calls are answered, and no other process has a session in its cache. */
   async drain(): Promise<void> {
     this.#grants.revokeForHandover(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()
-    // Those calls may have handed out new copies, which the next owner would not know about.
+    // Those calls may have handed out new cache entries, which the next owner would not know about.
     await this.#grants.revokeForHandover(this.number)
   }
 }

@@ -200,7 +200,7 @@ export class Shards implements ShardStates {
     return members.filter(({ id }) => id !== this.member.id && owners.some((owner) => owner?.id === id))
   }
 
-  /** Returns a session's latest state. Undefined unless its shard is open here, so that no further copy is cached. */
+  /** Returns a session's latest state. Undefined unless its shard is open here, so that nobody caches it anew. */
   latest(key: SessionKey): HeldState | undefined {
     const own = this.own(shardOf(key, this.count))
     return own?.isOpen ? own.replica.states.latest(key) : undefined
@@ -434,8 +434,8 @@ export class Shards implements ShardStates {
     reserved?: ReservedShard,
   ): Promise<void> {
     const { openReplica, onOpened, clock, grants } = this.#options
-    // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate those copies.
-    const hasNoCopies =
+    // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate them.
+    const hasNoCacheEntries =
       reserved || shardStorage.isReleased || grants.versionStamps.endFormer(shardStorage.formerOwner, shard)
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
     const close = shardStorage.close.bind(shardStorage)
@@ -445,7 +445,7 @@ export class Shards implements ShardStates {
     try {
       replica = await openReplica(shard, shardStorage, reserved, isHandover)
       const own = new OwnShard(shard, replica, this, grants)
-      grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
+      grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCacheEntries)
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
       this.#keyFailure = undefined

@@ -1,4 +1,4 @@
-/** Cached copies in other processes, when a tool deletes or replaces the file of version stamps. */
+/** Cache entries in other processes, when a tool deletes or replaces the file of version stamps. */
 import { copyFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
@@ -18,11 +18,11 @@ const enter = async (location: string) => opened.add(await openRegion({ region: 
 const markFiles = (location: string): string[] =>
   readdirSync(join(location, 'processes')).filter((name) => name.endsWith('.marks'))
 
-/** Each reader gets a copy, and must not show it after a write. Those without version stamps only read. */
+/** Each reader caches the session, and must not show it after a write. Those without version stamps only read. */
 const expectFresh = async (writer: Region, readers: readonly Region[], stampless: readonly Region[] = []) => {
   const { id } = await writer.create({ n: [0] })
   for (const reader of readers)
-    await until(async () => (await reader.get(id)) && !(reader.getNow(id) instanceof Promise), 'a copy')
+    await until(async () => (await reader.get(id)) && !(reader.getNow(id) instanceof Promise), 'a cache entry')
   for (const reader of stampless) await reader.get(id)
   await writer.update(id, { n: [1] })
   const reads = [...readers, ...stampless].map((reader) => reader.get(id))

@@ -22,13 +22,13 @@ describe('[CATCH-4] a region of several processes that has just started', () => 
       const again = region.getNow(id)
       await again
       return {
-        hasCopy: !(again instanceof Promise),
+        isCached: !(again instanceof Promise),
         isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()],
       }
     }
-    expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
+    expect(await look()).toEqual({ isCached: false, isCaughtUp: [false, false] })
     await world.after(5_000)
-    expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
+    expect(await look()).toEqual({ isCached: true, isCaughtUp: [true, true] })
   })
 
   it('[CATCH-22] a process that closes during the wait for a link does not make calls wait twice', async () => {

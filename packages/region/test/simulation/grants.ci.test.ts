@@ -1,4 +1,4 @@
-/** Copies of sessions that other processes cache, and their invalidation, in virtual time. */
+/** The near caches of other processes, and their invalidation, in virtual time. */
 import { isSojournError } from '@sojourn/core/internal'
 import { GRANT_MS, GRANTED_FLAG } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -22,8 +22,8 @@ const openThree = async (seed: string, earlier: readonly string[] = []) => {
   return { owner, holder: await world.open('holder'), other: await world.open('other') }
 }
 
-/** Returns the state at once if the process has a copy. */
-const copyOf = ({ region }: VirtualProcess, id: string): Counted | undefined => {
+/** Returns the state at once if the process has a cache entry. */
+const cachedAt = ({ region }: VirtualProcess, id: string): Counted | undefined => {
   const found = region.getNow<Counted>(id)
   return found instanceof Promise ? undefined : found?.data
 }
@@ -35,44 +35,44 @@ const timed = async <T>(call: Promise<T>): Promise<number> => {
   return world.time.now - start
 }
 
-describe('[GUAR-2] cached copies', () => {
-  it('a process answers reads from its cached copy until the session changes', async () => {
+describe('[GUAR-2] cache entries', () => {
+  it('a process answers reads from its cache entry until the session changes', async () => {
     const { owner, holder, other } = await openThree('copies')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
     await world.after(5 * GRANT_MS)
-    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    expect(cachedAt(holder, id)).toEqual({ n: 0 })
     for (const [n, writer] of [owner, other, holder].entries()) {
       const took = await timed(writer.region.update(id, { n: n + 1 }))
       expect(took).toBeLessThan(10)
-      expect(copyOf(holder, id)).not.toEqual({ n })
+      expect(cachedAt(holder, id)).not.toEqual({ n })
       expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: n + 1 })
-      expect(copyOf(holder, id)).toEqual({ n: n + 1 })
+      expect(cachedAt(holder, id)).toEqual({ n: n + 1 })
     }
   })
 
-  it('a cached copy is invalidated even if its process also tried a wrong id of the session', async () => {
+  it('a cache entry is invalidated even if its process also tried a wrong id of the session', async () => {
     const { owner, holder } = await openThree('wrong id')
     const { id } = await owner.region.rotate((await owner.region.create<Counted>({ n: 0 })).id)
     const wrong = `${id.split('.')[0]}.${'x'.repeat(22)}`
     const found = await Promise.all([wrong, id].map((each) => holder.region.get<Counted>(each)))
     expect(found.map((session) => session?.data)).toEqual([undefined, { n: 0 }])
     await world.after(GRANT_MS)
-    expect(copyOf(holder, id)).toEqual({ n: 0 })
+    expect(cachedAt(holder, id)).toEqual({ n: 0 })
     await owner.region.update(id, { n: 1 })
-    expect(copyOf(holder, id)).not.toEqual({ n: 0 })
+    expect(cachedAt(holder, id)).not.toEqual({ n: 0 })
   })
 
-  it.each(['owner', 'holder'])('there is no copy if its %s has no version stamps', async (name) => {
+  it.each(['owner', 'holder'])('there is no cache entry if its %s has no version stamps', async (name) => {
     const { owner, holder } = await openThree('no stamps', [name])
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.update(id, { n: 1 })
     await world.after(GRANT_MS)
     await holder.region.get(id)
-    expect(copyOf(holder, id)).toBeUndefined()
+    expect(cachedAt(holder, id)).toBeUndefined()
   })
 
-  it('a cached copy is no longer used once the next owner of its shard has answered a change', async () => {
+  it('a cache entry is no longer used once the next owner of its shard has answered a change', async () => {
     const { owner, holder, other } = await openThree('taken over', ['other'])
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -83,8 +83,8 @@ describe('[GUAR-2] cached copies', () => {
     await other.region.update(id, { n: 1 })
     expect(world.owner).toBe('other')
     expect(world.time.now - killedAt).toBeGreaterThan(GRANT_MS / 2)
-    expect(copyOf(holder, id)).toBeUndefined()
-    // New sessions have no former copies.
+    expect(cachedAt(holder, id)).toBeUndefined()
+    // New sessions have no former cache entries.
     expect(await timed(other.region.create({ n: 0 }))).toBeLessThan(10)
     holder.process.resume()
     expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
@@ -99,7 +99,7 @@ describe('[GUAR-2] cached copies', () => {
     const endsAt = world.time.now + 8_000
     const stale: string[] = []
     let answered = 0
-    let copies = 0
+    let cacheHits = 0
     const caller = async (at: VirtualProcess) => {
       while (world.time.now < endsAt && at.process.isAlive()) {
         await world.after(random.exponential(20))
@@ -113,7 +113,7 @@ describe('[GUAR-2] cached copies', () => {
             continue
           }
           const found = at.region.getNow<Counted>(id)
-          if (!(found instanceof Promise) && at.name !== world.owner) copies++
+          if (!(found instanceof Promise) && at.name !== world.owner) cacheHits++
           const data = (await found)?.data
           if (data === undefined || data.n < least) stale.push(`${at.name} showed ${data?.n} after ${least}`)
           // After the end of its owner, a session may show a write that nobody has answered.
@@ -144,7 +144,7 @@ describe('[GUAR-2] cached copies', () => {
     const callers = [...all, ...all].map(caller)
     // The calls of a dead process are never answered.
     await Promise.race([Promise.all([trouble(), ...callers]), world.after(20_000)])
-    return { stale, copies, answered, lateMs: world.time.now - endsAt }
+    return { stale, cacheHits, answered, lateMs: world.time.now - endsAt }
   }
 
   /** The processes without version stamps. */
@@ -155,16 +155,16 @@ describe('[GUAR-2] cached copies', () => {
     async (mayDie) => {
       for (let n = 0; n < runs(15); n++) {
         const seed = `shaken ${mayDie} ${n}`
-        const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
+        const { stale, cacheHits, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
         if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
         expect({ seed, stale }).toEqual({ seed, stale: [] })
-        expect(Math.min(copies, answered)).toBeGreaterThan(10)
+        expect(Math.min(cacheHits, answered)).toBeGreaterThan(10)
         await world.close()
       }
     },
   )
 
-  it('an update function loses no increment, whichever processes run it on their cached copies', async () => {
+  it('an update function loses no increment, whichever processes run it on their cache entries', async () => {
     const all = Object.values(await openThree('counted'))
     const { id } = await all[0]!.region.create<Counted>({ n: 0 })
     const count = async ({ region }: VirtualProcess) => {
@@ -175,15 +175,15 @@ describe('[GUAR-2] cached copies', () => {
   })
 })
 
-describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps', () => {
-  /** Three processes, of which the holder has a copy of a session. */
-  const withCopy = async (seed: string, earlier: readonly string[] = []) => {
+describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps', () => {
+  /** Three processes, of which the holder has cached a session. */
+  const withCacheEntry = async (seed: string, earlier: readonly string[] = []) => {
     const three = await openThree(seed, earlier)
     const { id } = await three.owner.region.create({ n: 0, cart: { a: 1 } }, { subject: 'ada' })
     await three.holder.region.get(id)
     await world.after(GRANT_MS)
     await three.holder.region.get(id)
-    expect(copyOf(three.holder, id)).toMatchObject({ n: 0 })
+    expect(cachedAt(three.holder, id)).toMatchObject({ n: 0 })
     return { ...three, id }
   }
 
@@ -195,31 +195,31 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
     ['a cutoff', (region) => region.endSubject('ada')],
     ['an end of all', (region) => region.endAll()],
   ])(
-    '%s invalidates a cached copy by its version stamp, without waiting for a paused process',
+    '%s invalidates a cache entry by its version stamp, without waiting for a paused process',
     async (name, change) => {
-      const { holder, other, id } = await withCopy(name)
+      const { holder, other, id } = await withCacheEntry(name)
       holder.process.pause()
       expect(await timed(change(other.region, id))).toBeLessThan(20)
-      expect(copyOf(holder, id)).toBeUndefined()
+      expect(cachedAt(holder, id)).toBeUndefined()
       holder.process.resume()
     },
   )
 
   it('an owner pushes only the next three changes to a process that makes no further call about the session', async () => {
-    const { owner, holder, id } = await withCopy('pushed')
+    const { owner, holder, id } = await withCacheEntry('pushed')
     const followed: boolean[] = []
     for (let n = 1; n <= 4; n++) {
       const { data } = await owner.region.update(id, { n, cart: { a: null, [`b${n}`]: n } })
       await world.after(5)
-      const copy = copyOf(holder, id)
-      if (copy) expect(copy).toEqual(data)
-      followed.push(copy !== undefined)
+      const cached = cachedAt(holder, id)
+      if (cached) expect(cached).toEqual(data)
+      followed.push(cached !== undefined)
     }
     expect(followed).toEqual([true, true, true, false])
   })
 
-  it('a cached copy that has missed a change does not apply later pushed changes', async () => {
-    const { owner, holder, id } = await withCopy('missed')
+  it('a cache entry that has missed a change does not apply later pushed changes', async () => {
+    const { owner, holder, id } = await withCacheEntry('missed')
     await owner.region.update(id, { list: [1] })
     await owner.region.update(id, { n: 1 })
     await world.after(5)
@@ -227,10 +227,10 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
   })
 
   it('a version stamp changes before a read shows a write that was not yet in the journal', async () => {
-    const { owner, holder, id } = await withCopy('pending')
+    const { owner, holder, id } = await withCacheEntry('pending')
     const write = owner.region.update(id, { n: 1 })
     expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
-    expect(copyOf(holder, id)?.n).not.toBe(0)
+    expect(cachedAt(holder, id)?.n).not.toBe(0)
     await write
   })
 
@@ -239,22 +239,22 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
     ['by expiry if the file was deleted', [], true, GRANT_MS],
     ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
   ])(
-    "when a shard's owner dies, copies with version stamps are invalidated %s",
+    "when a shard's owner dies, cache entries with version stamps are invalidated %s",
     async (name, earlier, isDeleted, waitMs) => {
-      const { owner, holder, other, id } = await withCopy(name, earlier)
+      const { owner, holder, other, id } = await withCacheEntry(name, earlier)
       holder.process.pause()
       if (isDeleted) world.marks.deleteAll()
       owner.process.kill(true)
       await other.region.count()
       const took = await timed(other.region.update(id, { n: 1 }))
       expect(Math.abs(took - waitMs)).toBeLessThan(50)
-      expect(copyOf(holder, id)).toBeUndefined()
+      expect(cachedAt(holder, id)).toBeUndefined()
       holder.process.resume()
     },
   )
 
-  it('the next owner waits for the copies that an earlier version has given out without stamps', async () => {
-    const { owner, holder, other, id } = await withCopy('flag')
+  it('the next owner waits for the cache entries that an earlier version has given out without stamps', async () => {
+    const { owner, holder, other, id } = await withCacheEntry('flag')
     const file = world.marks.filesFor(owner.process).open(owner.region.roster.owners[0]!.id)!
     file.write(new Uint32Array(GRANTED_FLAG + 1).fill(1), GRANTED_FLAG, 1)
     holder.process.pause()
@@ -265,16 +265,16 @@ describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps'
   })
 
   it.each(['full', 'broken'] as const)(
-    'no process reads a stale copy when version stamps cannot be written to a %s disk',
+    'no process reads a stale cache entry when version stamps cannot be written to a %s disk',
     async (state) => {
-      const { owner, holder, id } = await withCopy(state)
+      const { owner, holder, id } = await withCacheEntry(state)
       world.marks.state = state
       const took = await timed(owner.region.update(id, { n: 1 }))
       expect(took > GRANT_MS / 2).toBe(state === 'broken')
       expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
       await world.after(GRANT_MS)
       await holder.region.get(id)
-      expect(copyOf(holder, id)).toBeUndefined()
+      expect(cachedAt(holder, id)).toBeUndefined()
     },
   )
 })

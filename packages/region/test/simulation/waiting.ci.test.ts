@@ -173,7 +173,7 @@ describe.each(['directory', 'db'])('[GUEST-4] a process with `runsShards: false`
     blocked.host.pause()
     const from = world.time.now
     expect(await write(other.region)).toEqual([])
-    // In a database, a write waits until the copies of the blocked process have expired.
+    // In a database, a write waits until the cache entries of the blocked process have expired.
     expect(world.time.now - from).toBeLessThan(location === 'db' ? 600 : 50)
     expect([first.region.replicas.size, first.faults, other.faults]).toEqual([SHARDS, [], []])
   })

@@ -1,5 +1,5 @@
 /**
- * Gives read access to the committed states of sessions, so that clients and other processes can cache copies of them.
+ * Gives read access to the committed states of sessions, so that clients and other processes can cache them.
  * These reads do not extend a session's idle deadline.
  */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
@@ -10,7 +10,7 @@ import type { CatchUp } from './catch-up.js'
 
 export class HeldStates {
   readonly #runtime: Runtime
-  /** No copies are given out while the replica is behind, because they would hide changes that a call would fetch. */
+  /** Nothing may be cached while the replica is lagging, because a cache would hide changes that a call would fetch. */
   readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff' | 'isStarting'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {

@@ -25,7 +25,7 @@ export class Directory {
   readonly owners: (Member | undefined)[]
   /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
   readonly openedBy = new Map<number, string>()
-  /** The files of version stamps, by which processes validate their cached copies of sessions. */
+  /** The files of version stamps, by which processes validate their cache entries. */
   readonly stamps = new StampDisk()
 
   /** @param disks one for each shard */

@@ -19,8 +19,8 @@ export const PROCESS_FAULTS = [
   'storage-failover',
 ] as const
 /**
- * Faults of the files of version stamps, by which processes validate their cached copies of sessions. Stored plans call
- * these stamps marks. `marks-crash` kills a process between a commit and the update of its stamp.
+ * Faults of the files of version stamps, by which processes validate their cache entries. Stored plans call these
+ * stamps marks. `marks-crash` kills a process between a commit and the update of its stamp.
  */
 export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */

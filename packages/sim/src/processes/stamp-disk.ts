@@ -1,6 +1,6 @@
 /**
  * Simulates the files of version stamps in a shared directory. The owner of a shard changes a session's stamp on every
- * write, and other processes compare the stamp before they use a cached copy. Faults can fill, break or delete the
+ * write, and other processes compare the stamp before they use a cache entry. Faults can fill, break or delete the
  * files. The storage port calls version stamps marks.
  */
 import type { MarkFile, MarkFiles } from '@sojourn/core/internal'

@@ -1,9 +1,9 @@
 /**
  * Adds tests of version stamps to a random plan (the script of a simulated run). A version stamp is a counter in a file
- * that changes with a session. Processes that share a directory read it to validate their cached copy of the session.
+ * that changes with a session. Processes that share a directory read it to validate their cache entry.
  *
- * In each *episode* drawn here, one reader is cut off while the others write, so that a stale copy would show. Stored
- * plans and bug names call version stamps marks.
+ * In each *episode* drawn here, one reader is cut off while the others write, so that a stale cache entry would show.
+ * Stored plans and bug names call version stamps marks.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -22,7 +22,7 @@ const OWNER_FAULTS: readonly OwnerFaults[] = [
   ['marks-broken'],
   ['marks-broken', 'process-close'],
 ]
-/** Only version stamps invalidate a copy if the owner dies between a commit and its answer (ADR 26). */
+/** Only version stamps invalidate a cache entry if the owner dies between a commit and its answer (ADR 26). */
 const CRASH_BEFORE_STAMP: OwnerFaults = ['marks-crash']
 
 /** The duration of one episode, and that of its faults, in milliseconds. */
@@ -86,9 +86,9 @@ const drawEpisodes = (
     const writeTimes = Array.from({ length: 8 }, () => random.between(1, 400))
     return [
       callStep('create', -700, random.pick(allProcesses)),
-      // The first read connects to the owner, and the second one gets a copy to cache.
+      // The first read connects to the owner, and the second one fills the cache.
       ...allProcesses.flatMap((process) => [callStep('get', -500, process), callStep('get', -300, process)]),
-      // The owner pushes these writes to the cached copies.
+      // The owner pushes these writes to the cache entries.
       callStep('add', -250, random.pick(writers)),
       callStep('increment', -200, random.pick(writers)),
       callStep('get', -150, reader),
@@ -98,7 +98,7 @@ const drawEpisodes = (
       ...writeTimes.flatMap((ms) => [
         callStep('get', ms + random.exponential(5), reader),
         callStep('get', ms + 60, reader),
-        // By now, the copy has expired.
+        // By now, the cache entry has expired.
         callStep('get', ms + 550, reader),
       ]),
       ...writeTimes.map((ms) => callStep('get', ms + 30, random.pick(writers))),

@@ -100,7 +100,7 @@ const drawSite = (random: Prng, clockMs: number): SitePlan => {
   }
 }
 
-/** Draws reads at random processes just before and after a call, when they may still have an older cached copy. */
+/** Draws reads at random processes just before and after a call, when they may still have an older cache entry. */
 const drawSurroundingReads = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep[] => {
   const { region, slot, at, client } = step
   const processCount = sites[region]!.processes.length
@@ -150,8 +150,8 @@ const drawConcurrentUpdate = (random: Prng, step: OperationStep, sites: Processe
   process: random.int(0, sites[step.region]!.processes.length - 1),
 })
 
-/** How long other processes may use their cached copies of a session after its owner has died, milliseconds. */
-const CACHED_COPY_MS = 500
+/** How long other processes may use their cache entries after the owner has died, milliseconds. */
+const CACHE_ENTRY_MS = 500
 
 /** The first step number of calls during takeovers. */
 const FIRST_TAKEOVER_STEP = 20_001
@@ -173,7 +173,7 @@ const FAILOVER_MS = 100
 
 /**
  * Draws a takeover: the owner of a shard dies, or loses its lease and comes back. Meanwhile, users change a session and
- * read it at all processes. This reveals a stale answer from the former owner, or from a copy that came from it.
+ * read it at all processes. This reveals a stale answer from the former owner, or from a cache entry that came from it.
  */
 const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, leaseMs }: ProcessesPlan): Step[] => {
   if (random.chance(0.3)) return []
@@ -191,16 +191,16 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
     ...{ n: n++, client: `t${random.int(0, 3)}`, region, slot: 100 + regionIndex, read: 'local', write: 'local' },
     ...step,
   })
-  // The calls fall into the period in which cached copies or the old lease could still cause a stale answer.
+  // The calls fall into the period in which cache entries or the old lease could still cause a stale answer.
   const [from, until] =
     storage === 'directory'
-      ? [at, at + 1.5 * CACHED_COPY_MS]
+      ? [at, at + 1.5 * CACHE_ENTRY_MS]
       : ownerFaults.includes('storage-failover')
         ? [at + FAILOVER_MS, at + leaseMs]
         : [at + leaseMs, at + faultMs]
   const drawCalls = (count: number, step: Omit<Partial<OperationStep>, 'do'> & Pick<OperationStep, 'do'>) =>
     Array.from({ length: count }, () => callStep({ at: random.between(from, until), ...step }))
-  // A process drops its cached copy when it writes, so one process only reads.
+  // A process drops its cache entry when it writes, so one process only reads.
   const reader = random.int(0, processes.length - 1)
   return [
     callStep({ do: 'create', at: at - 500 }),

@@ -82,9 +82,9 @@ export const CLIENT_DIALECT = {
 } satisfies Dialect<string>
 
 /**
- * A capability that only the processes of one region offer each other. A grant is a cached copy of a session that is
- * never stale. A server gives one only with {@link VERSION_STAMPS}; up to version 15, it otherwise delayed its answers
- * until the client had confirmed each invalidation. A write can also require that the session is still as it was read.
+ * A capability that only the processes of one region offer each other. A grant is a cache entry that is never stale. A
+ * server gives one only with {@link VERSION_STAMPS}; up to version 15, it otherwise delayed its answers until the
+ * client had confirmed each invalidation. A write can also require that the session is still as it was read.
  */
 export const GRANTS = 'grants'
 /** Also within a region: a write has an id that survives a change of owner, and `endAll` can name one shard. */
@@ -92,15 +92,15 @@ export const ROUTING = 'routing'
 /** Also within a region: once a call is refused, so is the rest of its batch. */
 const BATCHES = 'batches'
 /**
- * Also within a region, if its storage is a directory: the client checks each cached copy against a counter in a file
+ * Also within a region, if its storage is a directory: the client checks each cache entry against a counter in a file
  * of the server. See stamp-layout.ts.
  */
 export const VERSION_STAMPS = 'marks'
 export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilityName | typeof VERSION_STAMPS
 
 /**
- * The lease of cached copies under {@link GRANTS}, in milliseconds. A client uses its copies for less than this after
- * it sent its last answered ping. An owner that cannot invalidate them waits this long.
+ * The lease of cache entries under {@link GRANTS}, in milliseconds. A client uses its cache entries for less than this
+ * after it sent its last answered ping. An owner that cannot invalidate them waits this long.
  */
 export const GRANT_MS = 500
 
@@ -183,7 +183,7 @@ const who = sparse({
   idleTimeoutMs: uint,
   /** The server's time, milliseconds since the epoch. */
   now: uint,
-  /** With the capability `marks`: a cached copy is valid as long as the session has this version stamp. */
+  /** With the capability `marks`: a cache entry is valid as long as the session has this version stamp. */
   mark: uint,
   sid,
   firstHandle: key,
@@ -199,7 +199,7 @@ const revisedTimes = {
   mark: optional(uint),
 }
 
-/** A session's new state, as an edit of a copy that the client has (revision.ts). Its login and ids are unchanged. */
+/** A session's new state, as an edit of a state that the client has (revision.ts). Its login and ids are unchanged. */
 const revision = struct({ ...revisedTimes, size: uint, edit: data, objects: list(object) })
 
 /** Before `dataEdits`: a scalar, or an empty array for a missing field, and the keys that lead to it. */
@@ -438,10 +438,10 @@ const fromServer = union({
   /** Answers `recentEnds`. The client passes `positions` as `since` in its next poll. */
   ends: [18, { number, positions, handles: optional(endedHandles) }],
 
-  /** Answers `edits` in place of `foundWho`: the session as an edit of the client's copy at `at`. */
+  /** Answers `edits` in place of `foundWho`: the session as an edit of the client's state at `at`. */
   revised: [19, { number, watched: flag, opensUntil: optional(uint), revision }],
 
-  /** With {@link VERSION_STAMPS}: updates the client's copy, if that is at the write position `from`. */
+  /** With {@link VERSION_STAMPS}: updates the client's cache entry, if that is at the write position `from`. */
   pushed: [20, { key, from: written, revision }],
 
   /** Answers `edits` without a base, if the session has changed since. Nothing is written. */

@@ -1,15 +1,18 @@
 /**
  * The layout of a process's file of version stamps (ADR 26). Other processes on its machine cache its sessions, and use
- * a copy only while the session's stamp in this file is unchanged. The file is an array of 32-bit numbers:
+ * a cache entry only while the session's stamp in this file is unchanged. The file is an array of 32-bit numbers:
  *
- * 1. One flag per shard: this process runs the shard, and no cached copy from an earlier owner is left.
- * 2. `GRANTED_FLAG`. A process that takes over a shard reads these flags to learn whether copies may survive.
+ * 1. One flag per shard: this process runs the shard, and no cache entry from an earlier owner is left.
+ * 2. `GRANTED_FLAG`. A process that takes over a shard reads these flags to learn whether cache entries may survive.
  * 3. From `FIRST_STAMP` on, one stamp for each 16-bit prefix of session keys.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { MAX_SHARDS } from '../shard-of.js'
 
-/** The index of the flag that an earlier version sets once it has given copies to clients that do not check the file. */
+/**
+ * The index of the flag that an earlier version sets once it has given cache entries to clients that do not check the
+ * file.
+ */
 export const GRANTED_FLAG = MAX_SHARDS
 export const FIRST_STAMP = GRANTED_FLAG + 1
 export const STAMP_FILE_LENGTH = FIRST_STAMP + 16 ** 4

@@ -126,11 +126,11 @@ export class Inbound {
       })
   }
 
-  /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
+  /** Delays the ack until no process of this region caches an older state, because the write may be a logout. */
   #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
-    const { copiesEnded } = this.#context.settings
-    if (copiesEnded === undefined) return applied
-    const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
+    const { cachesInvalidated } = this.#context.settings
+    if (cachesInvalidated === undefined) return applied
+    const written = Promise.all(applied.writes).then(cachesInvalidated) as Promise<void>
     // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
     written.catch(() => {})
     return { missingRecords: applied.missingRecords, writes: [written] }

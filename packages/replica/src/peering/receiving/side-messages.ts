@@ -221,7 +221,7 @@ export class SideMessages {
     const { link } = this.#options
     const keys = new Set([...records.map(({ key }) => key), ...absent])
     const merging = intake.mergeRecords(records, link.peer.region)
-    return merging.then(() => andThen(settings.copiesEnded?.(), () => link.inbound.onRecordsSupplied(keys)))
+    return merging.then(() => andThen(settings.cachesInvalidated?.(), () => link.inbound.onRecordsSupplied(keys)))
   }
 
   /** Reports the options that must be the same in all regions, and are not. */

@@ -331,7 +331,7 @@ export const storeAhead = async (
 ): Promise<AheadReply> => {
   const { writes } = await intake.applyItems({ region, items, origin: { feed, sequence: through }, arrival: 'ahead' })
   await Promise.all(writes)
-  await settings.copiesEnded?.()
+  await settings.cachesInvalidated?.()
   const differs = ({ key, version }: AheadItems['versions'][number]) => {
     const ours = store.index.get(key)
     return ours === undefined || store.index.isCorrupt(key) || versionText(ours.version) !== version

@@ -149,7 +149,7 @@ export class Standings {
     peer.standing = nextStanding(peer.standing, event, now, this.#timeoutMs)
     this.#isSettled = false
     if (peer.standing.name === 'level') peer.callsWaitUntil = -Infinity
-    if (wasOutOfReach && isAsked(peer.standing)) this.#dropCopies()
+    if (wasOutOfReach && isAsked(peer.standing)) this.#invalidateCaches()
   }
 
   #changePhase(event: PhaseEvent): void {
@@ -159,9 +159,9 @@ export class Standings {
     if (this.#phase.name !== previous) this.#context.settings.onPhaseChange?.()
   }
 
-  /** After a gap that is longer than ordinary lag, other processes and clients must drop their copies. */
-  #dropCopies(): void {
-    this.#context.settings.dropCopies?.()
+  /** After a gap that is longer than ordinary lag, other processes and clients must clear their caches. */
+  #invalidateCaches(): void {
+    this.#context.settings.invalidateCaches?.()
   }
 
   /** Runs when a wait ends, and once in each heartbeat interval, so that a gap between two runs reveals a pause. */
@@ -240,7 +240,7 @@ export class Standings {
     const linked = [...this.#peers.values()].flatMap(({ link }) => link ?? [])
     this.#postponeWaits()
     this.#ranAt = { wall: clock.wall(), monotonic: this.#now }
-    this.#dropCopies()
+    this.#invalidateCaches()
     if (linked.length === 0) return
     this.waits.knownFeeds = new Set(linked.map(({ peer }) => peer.feed))
     this.#linkAnew(`this process was paused for ${Math.round(pausedMs)} ms`)
@@ -275,7 +275,7 @@ export class Standings {
       peer.announcement = undefined
       peer.standing = { name: 'expected', until: this.#now + this.#timeoutMs }
     }
-    this.#dropCopies()
+    this.#invalidateCaches()
     this.#tick()
   }
 
@@ -356,12 +356,12 @@ export class Standings {
     }
   }
 
-  /** Called when our storage has refused commits of a peer. Calls must ask that peer, so no copy may answer them. */
+  /** Called when our storage has refused commits of a peer. Calls must ask that peer, so no cache may answer them. */
   onUnstored(link: Link): void {
     const peer = this.#peers.get(link.peer.region)
     if (peer?.link !== link) return
     this.#changeStanding(peer, { name: 'unstored' })
-    this.#dropCopies()
+    this.#invalidateCaches()
   }
 
   onLinkLost({ peer: { region } }: Link): void {
