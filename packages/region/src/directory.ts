@@ -303,7 +303,7 @@ class SharedDirectory implements SharedStorage {
   }
 }
 
-/** Returns a value that tells a directory from its copies: the inode and modification time of one of its files. */
+/** Returns a value that tells a directory from its clones: the inode and modification time of one of its files. */
 export const identityOf = (location: string): string | undefined => {
   const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
   return stats && `${stats.ino} ${stats.mtimeNs}`

@@ -38,7 +38,7 @@ export interface StorageLocation {
   readonly secret: string
   /** True if a region was created here. The check creates nothing. */
   readonly exists: () => Promise<boolean>
-  /** Tells a location from copies with the same content: by a directory's inode, or a database's address. */
+  /** Tells a location from clones with the same content: by a directory's inode, or a database's address. */
   readonly identity: () => string
   /** Returns the location of the region after a split. Undefined if the engine cannot split in place. */
   readonly split?: ((shards: number) => StorageLocation) | undefined

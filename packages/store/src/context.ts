@@ -56,7 +56,7 @@ export interface RecordStoreOptions {
   readonly loadCutoffs?: (key: SessionKey, record: LiveRecord) => Promise<void> | undefined
   /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
-  /** Returns a text for the next process, which receives it even if the store may be a copy. */
+  /** Returns a text for the next process, which receives it even if the store may be a clone. */
   readonly handoffState?: () => string | undefined
   /** While it returns false, no recent commits are kept for links. Default: true. */
   readonly hasPeers?: () => boolean

@@ -122,7 +122,7 @@ export interface Rows {
 export interface Storage {
   readonly journal: Journal
   readonly rows: Rows
-  /** Identifies the files, so that a copy of them has a different value. Undefined if the engine cannot tell. */
+  /** Identifies the files, so that a clone has a different value. Undefined if the engine cannot tell. */
   readonly place?: string | undefined
   /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
   readonly isEmptied?: boolean | undefined

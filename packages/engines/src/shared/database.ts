@@ -30,7 +30,7 @@ export interface ShardEnd {
 
 /** A shard as this process found it on opening, an "opening" for short. A database may add its own state. */
 export interface OpenedShard extends ShardEnd {
-  /** Identifies the physical database, so it differs in a copy. Undefined if the database offers no such id. */
+  /** Identifies the physical database, so it differs in a clone. Undefined if the database offers no such id. */
   readonly storageId: string | undefined
   /** The number of the first journal entry that has not been dropped. */
   readonly firstEntry: number

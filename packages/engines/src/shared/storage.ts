@@ -53,7 +53,7 @@ export const createSharedRequests = (database: Database, region: SharedStorageOp
 export class ShardStorage implements OpenedStorage {
   readonly journal: Journal
   readonly rows: Rows
-  /** The id of the physical database, which differs in a copy of it. */
+  /** The id of the physical database, which differs in a clone. */
   readonly place: string | undefined
   readonly #opening: OpenedShard
   readonly #requests: SharedRequests

@@ -51,7 +51,9 @@ export class LinkNotices {
     if (this.#task.timer === undefined) this.#task.after(CHECK_INTERVAL_MS, () => this.#check())
   }
 
-  /** Prints a notice if we keep refusing a copy of a peer. The real peer's link stays live, so no check would see it. */
+  /**
+   * Prints a notice if we keep refusing a clone of a peer. The real peer's link stays live, so no check would see it.
+   */
   #noteClaim(peer: string): void {
     const { clock, links, print } = this.#options
     const now = clock.monotonic()
@@ -62,7 +64,7 @@ export class LinkNotices {
     if (claims.isJudged || now - claims.since < REFUSAL_AFTER_MS) return
     claims.isJudged = true
     const areWeRefused = links()[peer]?.lastError?.code === 'LINK_REGION_TAKEN'
-    if (!areWeRefused) print(describeCopy(peer))
+    if (!areWeRefused) print(describeClone(peer))
   }
 
   #check(): void {
@@ -104,7 +106,7 @@ export class LinkNotices {
   /** Returns the failure of a link whose peer answers, but does not link. */
   #refusalOf(link: LinkStatus): LinkFailure | undefined {
     const { lastError } = link
-    // A copy of a region has a link for a moment at each attempt.
+    // A clone of a region has a link for a moment at each attempt.
     if (lastError?.code === 'LINK_REGION_TAKEN' && link.rtt === undefined) return lastError
     if (lastError === undefined || isLinkOpen(link)) return undefined
     // If neither side dials any more, the last failure stays in the status for good.
@@ -117,8 +119,8 @@ export class LinkNotices {
   }
 }
 
-const describeCopy = (peer: string): string =>
-  `a second deployment claims to be ${quoted(peer)}, and is refused. It has this region's secret. If it is a copy, such as staging, give it its own \`secret\` and \`peers\``
+const describeClone = (peer: string): string =>
+  `a second deployment claims to be ${quoted(peer)}, and is refused. It has this region's secret. If it is a clone, such as staging, give it its own \`secret\` and \`peers\``
 
 /** Names the cause of a refusal, and its consequence. */
 const describeRefusal = (failure: LinkFailure, { via }: LinkStatus): string => {

@@ -2,7 +2,7 @@
  * Finds the location in which a starting process must join its region.
  *
  * The option `location` alone cannot be trusted. During a deployment, the region may not have moved yet, or may have
- * been split since, and serving an outdated copy would revive sessions that were logged out. So each move or split
+ * been split since, and serving an outdated location would revive sessions that were logged out. So each move or split
  * leaves *notes* in the storage (`move-notes.ts`): a *departure* in the old location, and a *reservation* in the new
  * one. This file follows them, and refuses a location that does not have the present sessions.
  *
@@ -176,7 +176,7 @@ const checkDistinct = async (settings: RegionSettings, origin: UsedLocation, tar
 }
 
 /**
- * True if two addresses lead to one location. Comparing their notes would not tell, because a copy of a location has
+ * True if two addresses lead to one location. Comparing their notes would not tell, because a clone of a location has
  * the same ones. So this writes a new note through one address, and looks for it through the other.
  */
 const isSameLocation = (settings: RegionSettings, first: StorageLocation, second: StorageLocation): Promise<boolean> =>
@@ -189,7 +189,7 @@ const isSameLocation = (settings: RegionSettings, first: StorageLocation, second
 
 /**
  * Checks that the region in the target has really come from the origin. An operator may have *rehearsed* the move with
- * a copy of the origin. The target then has all the right notes, but the present sessions are still in the origin.
+ * a clone of the origin. The target then has all the right notes, but the present sessions are still in the origin.
  *
  * The origin may be shut down after a move. So it need not answer, provided that the target was filled from its
  * address.
@@ -199,26 +199,26 @@ const checkOrigin = async (settings: RegionSettings, { arrivedBy, reservation }:
   // The old location's driver may have been uninstalled.
   const origin = await settings.movedFrom!().catch(() => undefined)
   if (origin === undefined) return
-  const originHasOtherCopy = async () => {
+  const hasOriginDiverged = async () => {
     if (!(await origin.exists())) return false
     const { location } = (await readHistory(settings, origin)).at(-1)!
     const hasLeft = await withNotes(settings, location, (notes) => notes.hasDecided(arrivedBy!))
     return !hasLeft && !(await isSameLocation(settings, origin, settings.location))
   }
   const timeout = pause(settings.clock, ORIGIN_TIMEOUT_MS)
-  const originAnswer = originHasOtherCopy().catch((error: unknown) =>
+  const originAnswer = hasOriginDiverged().catch((error: unknown) =>
     isSojournError(error, 'STORE_FAILED') ? undefined : false,
   )
   // Undefined if the origin does not answer.
-  const hasOtherCopy = await Promise.race([originAnswer, timeout.over]).finally(timeout.end)
-  if (hasOtherCopy === undefined && reservation?.source !== undefined && reservation.source !== origin.identity())
+  const hasDiverged = await Promise.race([originAnswer, timeout.over]).finally(timeout.end)
+  if (hasDiverged === undefined && reservation?.source !== undefined && reservation.source !== origin.identity())
     throw new SojournError(
       'STORE_FAILED',
       `movedFrom: ${origin.placeName} does not answer, and location was filled from another address, as after a rehearsal. If location has the present sessions, remove movedFrom`,
     )
-  if (hasOtherCopy)
+  if (hasDiverged)
     refuseOption(
       'movedFrom',
-      `the region in ${origin.placeName} has not moved to this location, which holds another copy, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
+      `the region in ${origin.placeName} has not moved to this location, which holds a clone of it, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
     )
 }

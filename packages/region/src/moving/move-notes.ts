@@ -140,7 +140,7 @@ export class MoveNotes {
     return parseOutcome(await this.put(outcomeNoteName(attempt), proposal ?? STAYED))
   }
 
-  /** True if a departure was decided in this very storage. One that was decided in a copy of it has no outcome here. */
+  /** True if a departure was decided in this very storage. One that was decided in a clone has no outcome here. */
   async hasDecided({ attempt }: Departure): Promise<boolean> {
     return parseOutcome(await this.#notes?.read(outcomeNoteName(attempt))) !== undefined
   }

@@ -224,8 +224,8 @@ export class Move {
   }
 
   /**
-   * True if an announced departure is this region's. An operator may rehearse a move on a copy of the database. That
-   * copy still lists this process, so its coordinator announces its move to us, too.
+   * True if an announced departure is this region's. An operator may rehearse a move on a clone of the database. That
+   * clone still lists this process, so its coordinator announces its move to us, too.
    */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
     return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)

@@ -158,7 +158,7 @@ const earlierLocationsOf = async (settings: RegionSettings, history: readonly Us
 
 /**
  * Records in the old location that it will be erased, which rules out an undo.
- * @throws STORE_FOREIGN if the move was undone, or if the region has left a copy of this storage and not the storage
+ * @throws STORE_FOREIGN if the move was undone, or if the region has left a clone of this storage and not the storage
  *   itself
  */
 const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<void> => {
@@ -178,10 +178,10 @@ const eraseEarlierLocations = async (settings: RegionSettings, root: StorageLoca
   let problem = root === settings.location && !settings.movedFrom && 'was removed before the move was done'
   for (const [index, { location, reservation, arrivedBy, isCleared }] of history.entries()) {
     const sources = arrivedBy && !isCleared ? await earlierLocationsOf(settings, history, index) : []
-    const isCopy =
+    const isClone =
       sources.length > 0 && !!reservation?.source && reservation.source !== sources.at(-1)!.location.identity()
-    if (isCopy) problem = 'is a copy of the old location, or has another address'
-    if (sources.length === 0 || isCopy) continue
+    if (isClone) problem = 'is a clone of the old location, or has another address'
+    if (sources.length === 0 || isClone) continue
     await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrivedBy!))
     for (const source of sources)
       if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, signal)))) return false

@@ -70,7 +70,7 @@ const reserveShards = async (storage: SharedStorage, { settings, replicaOptions 
 const reserve = async (context: MoveContext, { location, shards, isSplit }: MoveDestination): Promise<Reservation> => {
   const { settings, current } = context
   const { random } = settings
-  // `source` tells the old location from copies of it. A split needs none, because it stays inside that location.
+  // `source` tells the old location from its clones. A split needs none, because it stays inside that location.
   const source = isSplit ? undefined : current.located.location.identity()
   const fromId = await current.notes.put(NOTE.id, randomId(random))
   // Each doubling of the shards counts as one move, so that 1 → 4 → 16 gives the same count as 1 → 16.
@@ -91,7 +91,7 @@ const reserve = async (context: MoveContext, { location, shards, isSplit }: Move
     const reservation = (await notes.reservation({ id, from: fromId, source, moves }))!
     if (!isSplit && reservation.from !== fromId) refuse('is reserved for another region than that in movedFrom')
     if ((reservation.source ?? source) !== source)
-      refuse('is reserved for another copy of the region in movedFrom', ', or give all processes the same movedFrom')
+      refuse('is reserved for a clone of the region in movedFrom', ', or give all processes the same movedFrom')
     if (storage.shards !== shards)
       refuse(`was prepared for ${storage.shards} shards, not for ${shards}`, ', or set that number')
     if (!isSplit && !arrivedBy && !(await notes.has(NOTE.shardsMarked)))

@@ -180,7 +180,7 @@ export class Contact implements OtherProcess {
     const other = `the process at ${this.member.address}, which ${this.isOwner ? 'runs' : 'will run'} shards`
     if (!this.isReached)
       return `cannot reach ${other}. If it has crashed, its shards move within a lease. Otherwise, open the network between them, or set its processes.host or processes.advertise`
-    if (!this.answer!.isListed) return `${other}, does not list this one. It may use a copy of the database`
+    if (!this.answer!.isListed) return `${other}, does not list this one. It may use a clone of the database`
     return `${other}, cannot reach this one. If that lasts, open the network between them, or set processes.host or processes.advertise`
   }
 

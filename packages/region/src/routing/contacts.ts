@@ -3,7 +3,7 @@
  *
  * The *roster* (the storage's list of processes and of the shards' owners) shows only that a process reaches the
  * storage. Handshakes show whether it can be called, and carry its taint (`shards/ranking.ts`). They also keep a
- * process on a copy of the database from calling the processes of the original, which the copy still lists.
+ * process on a clone of the database from calling the processes of the original, which the clone still lists.
  *
  * Regular handshakes between all pairs would keep a large fleet busy. So a process sends one to another when they meet,
  * when a call has failed, and when it has news. Besides, it sends just one in each lease period, round-robin, because

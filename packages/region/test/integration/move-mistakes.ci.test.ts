@@ -46,7 +46,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     expect(await (await open('old')).get(id)).toBeDefined()
   })
 
-  it('a process refuses a location that is a copy of its movedFrom, but accepts another path to the same directory', async () => {
+  it('a process refuses a location that is a clone of its movedFrom, but accepts another path to the same directory', async () => {
     const { at, open, copy, move, old, id } = await start()
     await old.close()
     await move('new', 'old')
@@ -61,7 +61,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     const next = await open('new', 'old')
     copy('old', 'twin')
     await old.end(id)
-    await expect(open('new', 'twin')).rejects.toThrow('is reserved for another copy of the region')
+    await expect(open('new', 'twin')).rejects.toThrow('is reserved for a clone of the region')
     await expect(openReplica({ region: 'eu', location: at('new') })).rejects.toMatchObject({ code: 'STORE_MOVED' })
     await old.close()
     await arrived(next)

@@ -199,7 +199,7 @@ it('[LIVE-2] a process that has just started takes the shards of one that closes
   expect(world.time.now - from).toBeLessThan(1_000)
 })
 
-it('[LIVE-8] a process whose database is replaced by a copy never calls the processes of the original', async () => {
+it('[LIVE-8] a process whose database is replaced by a clone never calls the processes of the original', async () => {
   const { world, open, first, ids, database } = await start()
   const staging = await open('eu-2', { location: 'db-staging' })
   ;(world.places.get('db-staging') as SimulatedDatabase).replace(database)

@@ -1,4 +1,4 @@
-/** The status and the warnings of a region whose peer is absent, or has a copy. */
+/** The status and the warnings of a region whose peer is absent, or has a clone. */
 import { expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
@@ -36,18 +36,18 @@ it("[REPORT-4] an absent peer's acknowledgements count after a restart and a cra
   expect(linksOf(third)).toMatchObject({ us: { unacked: 7 } })
 })
 
-it('[REPORT-2] a refused copy and the region that refuses it each warn once, and neither blames the network', async () => {
+it('[REPORT-2] a refused clone and the region that refuses it each warn once, and neither blames the network', async () => {
   const { world, eu, us } = await start()
   await world.stop(us)
-  world.copyDatabase('db-us', 'db-staging')
+  world.cloneDatabase('db-us', 'db-staging')
   const real = await world.open('us-1', us.options)
   await world.after(20_000)
   expect(eu.notices).toEqual([])
-  const copy = await world.open('staging-1', { ...us.options, region: 'us', location: 'db-staging' })
+  const clone = await world.open('staging-1', { ...us.options, region: 'us', location: 'db-staging' })
   await world.after(150_000)
   expect(eu.notices).toEqual([expect.stringContaining('a second deployment claims to be "us"')])
   expect(real.notices).toEqual([])
-  expect(copy.notices).toEqual([
+  expect(clone.notices).toEqual([
     expect.stringContaining('is refused: LINK_REGION_TAKEN'),
     expect.stringContaining('It is down (LINK_REGION_TAKEN)'),
   ])

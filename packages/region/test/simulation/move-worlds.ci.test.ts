@@ -32,7 +32,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-11] the simulated moves cover outdated copies, lagging standbys, and region-wide calls during the switch', () => {
+  it('[SIM-11] the simulated moves cover outdated clones, lagging standbys, and region-wide calls during the switch', () => {
     const FEATURES = [
       ...['seeded', 'rehearsed', 'rival', 'failover'].map((kind) => new RegExp(`"mishap":\\{"kind":"${kind}"`)),
       ...['rekey', 'peer-change', 'listeners-throw'].map(

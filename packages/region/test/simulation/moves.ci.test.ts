@@ -217,25 +217,25 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-13] a process on a fresh copy of a database makes no call to the owners of the original', async () => {
+  it('[MOVE-13] a process on a fresh clone of a database makes no call to the owners of the original', async () => {
     const { world, load } = start('fresh copy')
     const real = await world.open('eu-1', { location: 'db', shards: 2 })
     await load.fill(real.region, 5)
-    world.copyDatabase('db', 'db-copy')
+    world.cloneDatabase('db', 'db-copy')
     const { region } = await world.open('eu-2', { location: 'db-copy' })
     expect(await Promise.all(load.sessions.map(({ id }) => region.end(id)))).not.toContain(false)
     await load.check(real.region)
   })
 
-  it('[MOVE-12] a copy of the old location is not erased in its place, and the move is not done', async () => {
+  it('[MOVE-12] a clone of the old location is not erased in its place, and the move is not done', async () => {
     const { world, load } = start('later copy')
     const old = await world.open('eu-1', { location: 'db-old', shards: 1, erasureInterval: '30s' })
     await load.fill(old.region, 5)
     const moved = await replace(world, old, { location: 'db', movedFrom: 'db-old' })
     await world.until(() => moved.region.move?.keptUntil !== undefined)
-    world.copyDatabase('db-old', 'db-copy')
+    world.cloneDatabase('db-old', 'db-copy')
     const mistaken = await world.restart(moved, { ...moved.options, movedFrom: 'db-copy' })
-    await world.until(() => reasonsAt(mistaken).includes('movedFrom: is a copy of the old location'))
+    await world.until(() => reasonsAt(mistaken).includes('movedFrom: is a clone of the old location'))
     await world.restart(mistaken, moved.options)
     await world.moved(1)
     expect([world.recordsIn('db-old'), world.recordsIn('db-copy')]).toEqual([0, 5])
@@ -246,7 +246,7 @@ describe('a move with an unusual history', () => {
     const app = await world.open('eu-1', { location: 'db', shards: 1 })
     await load.fill(app.region, 5)
     const command = await world.open('eu-2', { location: 'db' }, true)
-    // A fresh copy of the database lists the same processes, so a rehearsal with it sends them this request.
+    // A fresh clone of the database lists the same processes, so a rehearsal with it sends them this request.
     const departure = { attempt: 'rehearsal', to: 'other', placeName: 'the other place', shards: 1, isSplit: false }
     const request = { move: 'decided', attempt: departure.attempt, departure }
     await app.region.membership.processes.askOnce(command.region.member, request)

@@ -75,10 +75,10 @@ it.each([
   },
 )
 
-it('[REPORT-2] a refused copy is not printed as stalled while one of its attempts is open', async () => {
-  const lastError = { code: 'LINK_REGION_TAKEN', reason: 'LINK_REGION_TAKEN', why: 'a copy', at: 0 } as const
+it('[REPORT-2] a refused clone is not printed as stalled while one of its attempts is open', async () => {
+  const lastError = { code: 'LINK_REGION_TAKEN', reason: 'LINK_REGION_TAKEN', why: 'a clone', at: 0 } as const
   expect(await watchLink()({ state: 'live', standing: 'alone', lastError }, 70)).toEqual([
-    expect.stringContaining('is refused: LINK_REGION_TAKEN: a copy'),
+    expect.stringContaining('is refused: LINK_REGION_TAKEN: a clone'),
     expect.stringContaining('It is down (LINK_REGION_TAKEN)'),
   ])
 })

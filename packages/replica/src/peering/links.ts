@@ -380,7 +380,7 @@ export class Links implements LinkHost<Link> {
     if (isDialed && (this.#isClosed || this.#isIsolated || !this.#dialers.has(region))) return
     // Not a failure: both sides dialed at once, or the process behind an existing link is still being probed.
     if (code === 'LINK_DUPLICATE') return
-    // The refusal of a copy must not become the link's last error, which says how the real peer treats us.
+    // The refusal of a clone must not become the link's last error, which says how the real peer treats us.
     if (code && isStoreRefused) {
       this.#history.countFailure(region, code)
       this.#onChange({ region, state: 'refused', code, reason: code, why })

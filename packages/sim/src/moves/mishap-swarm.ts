@@ -1,7 +1,7 @@
 /**
  * Adds a mishap to a random plan (the script of a simulated run) with moves. A mishap is a problem with the target of a
- * move: it holds an outdated copy, a copy of the region competes for it, or its database fails over. mishaps.ts carries
- * it out.
+ * move: it holds an outdated clone, a clone of the region competes for it, or its database fails over. mishaps.ts
+ * carries it out.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -9,7 +9,7 @@ import { isNonOwner, type SitePlan } from '../processes/plan.js'
 import type { Plan } from '../world/plan.js'
 import type { Mishap, Rollout } from './plan.js'
 
-/** Gives one move of one region a mishap. Plans that change the encryption key get none: a copy needs the old key. */
+/** Gives one move of one region a mishap. Plans that change the encryption key get none: a clone needs the old key. */
 export const withMishap = (plan: Plan): Plan => {
   const random = new Prng(`mishap ${plan.seed}`)
   const processes = plan.processes!
@@ -23,7 +23,7 @@ export const withMishap = (plan: Plan): Plan => {
   const { region, rollout, kind } = random.pick(choices)
   const site = processes.sites[region]!
   const mishap = { kind, afterMs: random.pick([0, 50, 1_000, 3_000]), maxKept: random.pick([0, 30, 1_000_000]) }
-  // These two kinds run a copy of the region, which needs a location of its own to start from.
+  // These two kinds run a clone of the region, which needs a location of its own to start from.
   const spareLocations = kind === 'rehearsed' || kind === 'rival' ? [storageOf(site, rollout.placement.movedFrom!)] : []
   const rollouts = processes.rollouts![region]!.map((otherRollout) =>
     otherRollout === rollout ? { ...otherRollout, mishap } : otherRollout,

@@ -1,16 +1,16 @@
 /**
- * Carries out a *mishap*: a problem with the target location of a simulated move. The target holds an outdated copy of
- * the region, a copy competes for it, or its database fails over. The operator (operator.ts) then applies the remedy
+ * Carries out a *mishap*: a problem with the target location of a simulated move. The target holds an outdated clone of
+ * the region, a clone competes for it, or its database fails over. The operator (operator.ts) then applies the remedy
  * that the manual prescribes, so that both the refusal and the recovery are tested.
  */
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world/world.js'
-import { CopyProcess } from './copy-process.js'
+import { CloneProcess } from './clone-process.js'
 import type { LocationWatcher } from './location-watcher.js'
 import type { MovePhase, Rollout } from './plan.js'
 
-/** How long a process runs with an outdated copy before the operator reacts, milliseconds. */
+/** How long a process runs with an outdated clone before the operator reacts, milliseconds. */
 const TRIAL_MS = 1_500
 /** How long the database is unavailable while its standby takes over, milliseconds. */
 const FAILOVER_MS = 100
@@ -60,7 +60,7 @@ export class Mishaps {
   }
 
   /**
-   * Fills the target with a copy of the old store, directly or by moving a copy there, and restarts one process with
+   * Fills the target with a clone of the old store, directly or by moving a clone there, and restarts one process with
    * the new options. Unless the region has moved, it then empties the target, and restarts the process again.
    */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
@@ -69,7 +69,7 @@ export class Mishaps {
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     if (mishap!.kind === 'seeded') target.copyFrom(locations[placement.movedFrom!]!)
-    else await this.#withCopyProcess(rollout, (copy) => time.until(() => copy.hasMoved))
+    else await this.#withCloneProcess(rollout, (clone) => time.until(() => clone.hasMoved))
     await time.sleep(mishap!.afterMs)
     const firstProcess = this.#site.processes[rollout.processes[0]!]!
     await this.#restart(firstProcess, { ...rollout, kind: 'spoilt' })
@@ -81,32 +81,34 @@ export class Mishaps {
     await this.#restart(firstProcess, rollout)
   }
 
-  /** While the move waits for the other processes, starts one that moves a copy of the old store to the same target. */
+  /**
+   * While the move waits for the other processes, starts one that moves a clone of the old store to the same target.
+   */
   async #startRival(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { placement, mishap, processes } = rollout
     const firstProcess = this.#site.processes[processes[0]!]!
     const target = this.#site.locations[placement.location]!
     await this.#restart(firstProcess, rollout)
-    // The real region must have reserved the target, or the copy would be the first to request it.
+    // The real region must have reserved the target, or the clone would be the first to request it.
     if (!target.notesIn(target.name)?.has('arrival')) return
-    await this.#withCopyProcess(rollout, () => time.sleep(TRIAL_MS), mishap!.afterMs)
+    await this.#withCloneProcess(rollout, () => time.sleep(TRIAL_MS), mishap!.afterMs)
   }
 
   /** Copies the old store to the spare (last) location, and runs a process that moves it from there to the target. */
-  async #withCopyProcess(
+  async #withCloneProcess(
     { placement }: Rollout,
-    whileRunning: (copy: CopyProcess) => Promise<void>,
+    whileRunning: (clone: CloneProcess) => Promise<void>,
     afterMs = 0,
   ): Promise<void> {
     const { locations } = this.#site
     locations.at(-1)!.copyFrom(locations[placement.movedFrom!]!)
     await this.#world.time.sleep(afterMs)
-    const copy = new CopyProcess(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
-    this.#site.copyProcesses.push(copy)
-    copy.start()
-    await whileRunning(copy)
-    copy.stopForGood()
+    const clone = new CloneProcess(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
+    this.#site.cloneProcesses.push(clone)
+    clone.start()
+    await whileRunning(clone)
+    clone.stopForGood()
   }
 
   /**

@@ -37,14 +37,14 @@ export interface Rollout {
 
 /**
  * A problem with the target of a move.
- * - `seeded`: somebody has filled the target with a copy of the old store.
- * - `rehearsed`: a copy of the region has already moved there.
- * - `rival`: a copy of the region requests the target while the move waits.
+ * - `seeded`: somebody has filled the target with a clone of the old store.
+ * - `rehearsed`: a clone of the region has already moved there.
+ * - `rival`: a clone of the region requests the target while the move waits.
  * - `failover`: the target's database returns to a state from before or soon after the switch.
  */
 export interface Mishap {
   readonly kind: 'seeded' | 'rehearsed' | 'rival' | 'failover'
-  /** The age of the copy when it is used, or the time from the switch to the failover, in milliseconds. */
+  /** The age of the clone when it is used, or the time from the switch to the failover, in milliseconds. */
   readonly afterMs: number
   /** The most statements since the copying began that survive the failover. */
   readonly maxKept: number

@@ -151,7 +151,7 @@ export class Deployment {
   }
 
   /** Copies a database with its members and leases, as a dump does. */
-  copyDatabase(from: string, to: string): void {
+  cloneDatabase(from: string, to: string): void {
     ;(this.#create(to) as SimulatedDatabase).replace(this.places.get(from) as SimulatedDatabase)
   }
 

@@ -29,8 +29,8 @@ export interface RunningShard {
 export class Site {
   readonly name: string
   readonly processes: readonly RegionProcess[]
-  /** Processes that run a copy of the region's data, to test that a move is not confused by it. */
-  readonly copyProcesses: RegionProcess[] = []
+  /** Processes that run a clone of the region's data, to test that a move is not confused by it. */
+  readonly cloneProcesses: RegionProcess[] = []
   /** The first location, and those to which the region moves. */
   readonly locations: readonly Location[]
   /** The names of the stores in which the region has run, in order. Each move or split adds one. */
@@ -110,8 +110,8 @@ export class Site {
   losePower(): boolean {
     const directories = this.locations.flatMap((location) => [...location.directories])
     if (directories.length === 0) return false
-    for (const process of [...this.processes, ...this.copyProcesses]) process.kill(false)
-    for (const copy of this.copyProcesses) this.#world.time.schedule(REOPEN_DELAY_MS, () => copy.start())
+    for (const process of [...this.processes, ...this.cloneProcesses]) process.kill(false)
+    for (const clone of this.cloneProcesses) this.#world.time.schedule(REOPEN_DELAY_MS, () => clone.start())
     for (const [storeName, { disks }] of directories)
       for (const lostFrom of disks.map((disk) => disk.losePower()))
         if (storeName === this.usedStores.at(-1)) this.#world.recordLoss(this.name, lostFrom, 'power')

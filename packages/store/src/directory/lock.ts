@@ -47,7 +47,7 @@ interface Owner {
   readonly boot?: string | undefined
   /** The PID namespace, because each container has its own. */
   readonly pids?: string | undefined
-  /** Device and inode of the directory, which differ in a copy. */
+  /** Device and inode of the directory, which differ in a clone. */
   readonly directory: string
 }
 

@@ -1,4 +1,6 @@
-/** The file in a store's directory that names its region, so that a copy is not opened as another region by mistake. */
+/**
+ * The file in a store's directory that names its region, so that a clone is not opened as another region by mistake.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -10,7 +12,7 @@ export const REGION_FILE = 'region'
 const SHARDED_SUFFIX = ' (divided into shards, which only openRegion opens)'
 
 /**
- * Assigns a directory to a region, or verifies the assignment. If a copy were opened as another region, peers would
+ * Assigns a directory to a region, or verifies the assignment. If a clone were opened as another region, peers would
  * take it for a restart of the original, and would regard the original's *feed* (its numbered writes) as ended.
  * @param directory the store's directory, locked by this process
  * @returns true if it already belonged to this region

@@ -14,7 +14,7 @@ import type { Ring } from './key-ring.js'
 
 /**
  * The limit for random 96-bit nonces: the chance that two of 2^31 are equal is 2^-35, and NIST SP 800-38D (8.3) allows
- * 2^-32. A counter would be unsafe, because a copy of the directory would repeat it under the same key.
+ * 2^-32. A counter would be unsafe, because a clone of the directory would repeat it under the same key.
  */
 const MAX_USES = 2 ** 31
 

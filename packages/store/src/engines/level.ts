@@ -76,7 +76,7 @@ const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<Comple
     return {
       journal,
       rows,
-      // `place` identifies the files on the disk. A copy of the directory gets a different value.
+      // `place` identifies the files on the disk. A clone of the directory gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
       async close() {

@@ -1,7 +1,7 @@
 /**
  * Passes data from the process that closes a store to the next one that opens it, but only if the store is provably
- * unchanged and is not a copy. The replica passes on its *actors* (the author ids of its changes) this way: reusing
- * them keeps records small, but after a rollback or in a copy, two different changes would get the same id.
+ * unchanged and is not a clone. The replica passes on its *actors* (the author ids of its changes) this way: reusing
+ * them keeps records small, but after a rollback or in a clone, two different changes would get the same id.
  *
  * The replica's *handoff state* needs no such proof, so every engine passes it on. It comes first in the row, after a
  * zero byte, which earlier versions take for a fingerprint that does not match.
@@ -32,7 +32,8 @@ const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: Fe
     .finish()
 
 /**
- * Returns the write that stores a handover. It leaves out `bytes` if the engine cannot distinguish a store from its copy.
+ * Returns the write that stores a handover. It leaves out `bytes` if the engine cannot distinguish a store from its
+ * clone.
  * @param head this process's last entry. If another owner appends more, the data becomes invalid
  */
 export const handoverWrites = (

@@ -1,13 +1,13 @@
 /**
- * Decides which store may link as a region (ADR 97). The secret cannot decide that, because a *copy* of a region, such as
- * staging, inherits it. A copy does not inherit the region's address in our `peers`, so there are three rules:
+ * Decides which store may link as a region (ADR 97). The secret cannot decide that, because a *clone* of a region, such
+ * as staging, inherits it. A clone does not inherit the region's address in our `peers`, so there are three rules:
  *
  * 1. Of two stores that claim a name, the one that answers at the address wins. Otherwise, the one that linked first.
  * 2. A store that has run beside the real one stays refused, until it answers at the address.
  * 3. A store that has started empty under the name of a known region must answer at the address, if there is one.
  *
  * Every restart and handover also brings a new feed, often while the previous link is still open. So a store counts as a
- * copy only if the other one keeps running for longer than a former owner of the shard would.
+ * clone only if the other one keeps running for longer than a former owner of the shard would.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import { quoted, SojournError, Task } from '@sojourn/core/internal'
@@ -18,7 +18,7 @@ import { feedsOf, KnownStores, type StoreRun } from './known-stores.js'
 
 /** How long a linked process may take to show that it runs, in addition to the heartbeat interval. */
 const ANSWER_MARGIN_MS = 1_000
-/** A store is a copy if another one answers at the address this long after its claim. */
+/** A store is a clone if another one answers at the address this long after its claim. */
 const OVERLAP_AT_ADDRESS_MS = 3_000
 /** The same if only the link shows that the other one runs. It is longer, because no address would undo a mistake. */
 const OVERLAP_ON_LINK_MS = 60_000
@@ -85,7 +85,7 @@ export class LinkAdmission {
    */
   prepare(peer: AuthenticatedPeer): Promise<void> | undefined {
     const { region, hello } = peer
-    if (!this.#isDoubtful(peer) || this.#known.isCopy(region, hello)) return undefined
+    if (!this.#isDoubtful(peer) || this.#known.isClone(region, hello)) return undefined
     const maxMs = this.#context.settings.linkTimeoutMs / 2
     const waitMs = this.#known.isStranger(region, hello) ? maxMs : Math.min(maxMs, OUTDATED_WAIT_MS)
     // An earlier answer may be from a run that has ended since.
@@ -100,7 +100,7 @@ export class LinkAdmission {
   admit(peer: AuthenticatedPeer, current: Link | undefined): void {
     const { region, hello, dialed } = peer
     if (dialed) this.#recordAnswer(this.#evidenceOf(region), hello)
-    if (!this.#hasAnswered(region, hello.feed) && this.#known.isCopy(region, hello)) this.#refuseCopy(region, hello)
+    if (!this.#hasAnswered(region, hello.feed) && this.#known.isClone(region, hello)) this.#refuseClone(region, hello)
     if (current && !current.isClosed && current.peer.feed !== hello.feed) this.#contest(current, hello)
     if (this.#isDoubtful(peer)) {
       if (this.#evidenceOf(region).atAddress) throw nameTakenError(region)
@@ -119,14 +119,14 @@ export class LinkAdmission {
     return this.#known.isOutdated(region, hello)
   }
 
-  #refuseCopy(region: string, run: StoreRun): never {
-    // Note each run of the copy, because its lineage drops the oldest.
-    this.#known.addCopy(region, run)
+  #refuseClone(region: string, run: StoreRun): never {
+    // Note each run of the clone, because its lineage drops the oldest.
+    this.#known.addClone(region, run)
     // The address may lead to this store by now, which then links at its next attempt.
     void this.#checkAddress(region)
     throw new SojournError(
       'LINK_REGION_TAKEN',
-      `this store is a copy: it has run beside the real ${quoted(region)}. Give it its own \`secret\` and \`peers\``,
+      `this store is a clone: it has run beside the real ${quoted(region)}. Give it its own \`secret\` and \`peers\``,
     )
   }
 
@@ -155,7 +155,7 @@ export class LinkAdmission {
     const isTie = isLinkAtAddress === this.#hasAnswered(region, run.feed)
     if (isTie && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
     if (heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS) && this.#known.hasBranchedOff(region, run, peer))
-      this.#noteCopy(region, run, peer)
+      this.#recordClone(region, run, peer)
     throw nameTakenError(region)
   }
 
@@ -175,19 +175,19 @@ export class LinkAdmission {
     return claim
   }
 
-  /** Checks the address, and notes the claimant as a copy if the linked store keeps answering there. */
+  /** Checks the address, and notes the claimant as a clone if the linked store keeps answering there. */
   async #checkClaim(region: string, run: StoreRun, claim: Claim): Promise<void> {
     await this.#checkAddress(region)
     claim.isAddressChecked = true
     const { atAddress } = this.#evidenceOf(region)
     if (atAddress && this.#hasAnswered(region, claim.linkedFeed, claim.since + OVERLAP_AT_ADDRESS_MS))
-      this.#noteCopy(region, run, atAddress)
+      this.#recordClone(region, run, atAddress)
   }
 
-  #noteCopy(region: string, run: StoreRun, real: StoreRun): void {
+  #recordClone(region: string, run: StoreRun, real: StoreRun): void {
     // A note about an earlier run of the real store would also refuse all its later runs.
     if (this.#task.isClosed || this.#hasAnswered(region, run.feed) || feedsOf(real).includes(run.feed)) return
-    this.#known.addCopy(region, run)
+    this.#known.addClone(region, run)
   }
 
   /** Finds out which store answers at a region's address. Concurrent calls share one probe. */

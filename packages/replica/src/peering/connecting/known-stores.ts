@@ -1,5 +1,5 @@
 /**
- * Remembers, across restarts, which stores have linked as each peer, and which are copies of it (ADR 97).
+ * Remembers, across restarts, which stores have linked as each peer, and which are clones of it (ADR 97).
  *
  * An id in the store would not tell them apart, because a dump has it, too. But each run of a store has a new *feed*,
  * and a hello lists the feeds of the earlier runs. So a store that was noted in one run is recognized in the later ones.
@@ -23,7 +23,7 @@ interface RegionFeeds {
   /** The feeds of the stores that have linked, in the order in which we learned of them. */
   readonly linked: readonly FeedId[]
   /** The feeds that have run beside the real region, and their later runs. */
-  readonly copies: readonly FeedId[]
+  readonly clones: readonly FeedId[]
 }
 
 /** Appends the new feeds to a list. A full list keeps its first feed, which the oldest backups name. */
@@ -43,18 +43,18 @@ export class KnownStores {
     const memo = context.store.memos.peers
     const reader = new ByteReader(memo.stored, 'STORE_CORRUPT')
     const readFeeds = () => Array.from({ length: reader.uint(reader.left) }, () => reader.hex(FEED_BYTES))
-    while (reader.left > 0) this.#regions.set(reader.text(reader.left), { linked: readFeeds(), copies: readFeeds() })
+    while (reader.left > 0) this.#regions.set(reader.text(reader.left), { linked: readFeeds(), clones: readFeeds() })
     this.#context = context
     this.#saved = memo.stored
     memo.encode = () => this.#encode()
   }
 
   #of(region: string): RegionFeeds {
-    return this.#regions.get(region) ?? { linked: [], copies: [] }
+    return this.#regions.get(region) ?? { linked: [], clones: [] }
   }
 
-  isCopy(region: string, run: StoreRun): boolean {
-    return feedsOf(run).some((feed) => this.#of(region).copies.includes(feed))
+  isClone(region: string, run: StoreRun): boolean {
+    return feedsOf(run).some((feed) => this.#of(region).clones.includes(feed))
   }
 
   /** True if the region has linked before, and this store shares no run with it: it has started empty. */
@@ -94,17 +94,17 @@ export class KnownStores {
   }
 
   addLinked(region: string, run: StoreRun): void {
-    const { linked, copies } = this.#of(region)
+    const { linked, clones } = this.#of(region)
     const feeds = feedsOf(run)
-    const otherCopies = copies.filter((feed) => !feeds.includes(feed))
-    this.#regions.set(region, { linked: withFeeds(linked, feeds), copies: otherCopies })
+    const otherClones = clones.filter((feed) => !feeds.includes(feed))
+    this.#regions.set(region, { linked: withFeeds(linked, feeds), clones: otherClones })
     this.#save()
   }
 
-  /** Notes only the copy's current feed, because its earlier ones may be those of the real region. */
-  addCopy(region: string, { feed }: StoreRun): void {
-    const { linked, copies } = this.#of(region)
-    this.#regions.set(region, { linked: linked.filter((other) => other !== feed), copies: withFeeds(copies, [feed]) })
+  /** Notes only the clone's current feed, because its earlier ones may be those of the real region. */
+  addClone(region: string, { feed }: StoreRun): void {
+    const { linked, clones } = this.#of(region)
+    this.#regions.set(region, { linked: linked.filter((other) => other !== feed), clones: withFeeds(clones, [feed]) })
     this.#save()
   }
 
@@ -114,9 +114,9 @@ export class KnownStores {
 
   #encode(): Uint8Array {
     const writer = new ByteWriter()
-    for (const [region, { linked, copies }] of this.#regions) {
+    for (const [region, { linked, clones }] of this.#regions) {
       writer.text(region)
-      for (const feeds of [linked, copies]) {
+      for (const feeds of [linked, clones]) {
         writer.uint(feeds.length)
         for (const feed of feeds) writer.hex(feed)
       }
@@ -124,7 +124,7 @@ export class KnownStores {
     return writer.finish()
   }
 
-  /** Stores any changes, one write at a time. After a failure, the next connection of a peer or a copy tries again. */
+  /** Stores any changes, one write at a time. After a failure, the next connection of a peer or a clone tries again. */
   #save(): void {
     const content = this.#encode()
     if (this.#saving || (this.#saved && Buffer.compare(content, this.#saved) === 0)) return

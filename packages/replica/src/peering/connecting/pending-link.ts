@@ -25,7 +25,7 @@ export interface ConnectionEnd {
   /** The kind of network failure, if the transport reported one. */
   readonly fault?: ConnectionFault | undefined
   readonly why: string
-  /** True if we have refused the store at the other end, which may be a copy. That says nothing about the region. */
+  /** True if we have refused the store at the other end, which may be a clone. That says nothing about the region. */
   readonly isStoreRefused?: boolean
 }
 

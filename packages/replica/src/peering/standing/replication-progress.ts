@@ -137,8 +137,8 @@ export class ReplicationProgress {
     const owner = holder === this.#ownFeed ? this.#context.settings.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
-    // A copy of the peer's directory, running under another region name, may have listed this feed as its ancestor. The
-    // feed is evidently in use, so it is not retired.
+    // A clone of the peer's directory, running under another region name, may have listed this feed as its ancestor.
+    // The feed is evidently in use, so it is not retired.
     for (const feeds of this.#retiredFeeds.values()) feeds.delete(holder)
     for (const [feed, holderState] of this.#holders) if (holderState.region === region) this.#holders.delete(feed)
     if (this.#holders.size >= this.#maxFeeds) this.#evictHolder()

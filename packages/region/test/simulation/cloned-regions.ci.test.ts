@@ -1,4 +1,4 @@
-/** A copy of `eu`, as in staging, claims its name at `us`. Each region has two shards. */
+/** A clone of `eu`, as in staging, claims its name at `us`. Each region has two shards. */
 import type { RegionOptions } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
@@ -33,7 +33,7 @@ const start = async (address: string | null, usOptions: Options = {}) => {
   const eu = await openEu('eu-1', 'db-eu')
   const us = await openUs('us-1')
   expect(await delivered(eu, us)).toBe(1)
-  world.copyDatabase('db-eu', 'db-dump')
+  world.cloneDatabase('db-eu', 'db-dump')
   expect(await delivered(eu, us)).toBe(1)
   return { world, eu, us, openEu, openUs, delivered }
 }

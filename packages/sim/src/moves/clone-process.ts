@@ -1,5 +1,5 @@
 /**
- * A simulated process that runs a copy of a region's data, as an operator might to rehearse a move. mishaps.ts uses it
+ * A simulated process that runs a clone of a region's data, as an operator might to rehearse a move. mishaps.ts uses it
  * to occupy the target of a real move. It has no peers and no users, and the checkers ignore it.
  */
 import { hostRegion } from '@sojourn/region'
@@ -9,15 +9,15 @@ import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world/world.js'
 import type { LocationPlan } from './plan.js'
 
-/** The copy needs its own port, because it shares the machine of the region's first process. */
+/** The clone needs its own port, because it shares the machine of the region's first process. */
 const PORT = 7_301
 
-export class CopyProcess extends RegionProcess {
+export class CloneProcess extends RegionProcess {
   #isStoppedForGood = false
 
   constructor(site: Site, world: World, { shards, location, movedFrom }: LocationPlan) {
     super(0, 'app', site.processes[0]!.hostMachine, world, site)
-    // The copy has no sinks, so its options differ from those of the processes that a copied database still lists.
+    // The clone has no sinks, so its options differ from those of the processes that a copied database still lists.
     for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expectedFaultCodes.add(code)
     const engineOf = (number: number) => ({
       ...site.locations[number]!.engineFor(this.running!, false, () => () => {}),
@@ -41,7 +41,7 @@ export class CopyProcess extends RegionProcess {
   }
 
   override report(message: string): void {
-    super.report(`with the copy: ${message}`)
+    super.report(`with the clone: ${message}`)
   }
 
   override start(): void {
