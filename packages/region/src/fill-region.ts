@@ -9,7 +9,7 @@ import {
   systemClock,
   systemRandom,
 } from '@sojourn/core/internal'
-import { copiesIn, type FillOptions, fillStore, levelEngine, reshard } from '@sojourn/store'
+import { backupsIn, type FillOptions, fillStore, levelEngine, reshard } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
@@ -20,7 +20,7 @@ import { refuseMistypedAddress } from './storage-location.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string
-  /** The number of shards in the copy. */
+  /** The number of shards in the backup. */
   readonly shards: number
   /** The number of shards of the new region. Default: the same. */
   readonly newShards?: number | undefined
@@ -30,7 +30,7 @@ export interface FillRegionOptions extends FillOptions {
   readonly takenAt: number
   /** True to write that note in a directory, too. A database always gets it. */
   readonly isNoted?: boolean | undefined
-  /** True to remove the note when the copy is complete, although this revives sessions that have ended since. */
+  /** True to remove the note when the restore is complete, although this revives sessions that have ended since. */
   readonly servesAtOnce?: boolean | undefined
 }
 
@@ -61,7 +61,7 @@ const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
 /**
  * Like `fillStore`, for a region of several shards, or in a database. A database is always flagged as restored.
  * @example await fillRegion('./data/eu', rows, { region: 'eu', shards: 4, takenAt, around: (engine) => engine })
- * @param rows the copies of all shards, in the order of their numbers
+ * @param rows the backups of all shards, in the order of their numbers
  * @returns the number of rows
  * @throws STORE_CORRUPT if a shard is missing, and the errors of `fillStore`
  */
@@ -98,12 +98,12 @@ export const fillRegion = async (
     let rowCount = 0
     let filled = 0
     if (newShards === shards) {
-      for await (const copy of copiesIn(rows)) {
+      for await (const backup of backupsIn(rows)) {
         if (filled++ === shards) break
-        rowCount += await fillStore(await engineOf(filled - 1), name, copy, options)
+        rowCount += await fillStore(await engineOf(filled - 1), name, backup, options)
       }
       if (filled !== shards)
-        throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
+        throw new SojournError('STORE_CORRUPT', `the backup has another number of shards than ${shards}`)
     } else
       rowCount = await reshard(rows, {
         ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },

@@ -378,7 +378,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   }
 
   /**
-   * Streams a copy of the store's rows, for `fillStore` of @sojourn/store.
+   * Streams a backup of the store, for `fillStore` of @sojourn/store.
    * @throws STORE_CORRUPT at the end if records are missing
    */
   rows(): AsyncIterable<readonly Row[]> {

@@ -4,9 +4,9 @@
  */
 /// <reference types="node" preserve="true" />
 
+export { backupOfRecords, type EncodedRecord, recordsIn } from './backup/records.js'
+export { backupsIn, endsBackup, type FillOptions, fillStore } from './backup/snapshot.js'
 export type { Fsync, RecordStoreOptions } from './context.js'
-export { copyOfRecords, type EncodedRecord, recordsIn } from './copies/record-copy.js'
-export { copiesIn, endsCopy, type FillOptions, fillStore } from './copies/snapshot.js'
 export { holdsSessions, refuseServerDirectory, shardsAt, shardsFileOf } from './directory/layout.js'
 export { type DirectoryLock, lockDirectory } from './directory/lock.js'
 export { makePrivateDirectory } from './directory/private-directory.js'

@@ -28,8 +28,8 @@ import {
   readView,
   SojournError,
 } from '@sojourn/core/internal'
+import { snapshotRows } from './backup/snapshot.js'
 import type { RecordStoreOptions } from './context.js'
-import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
@@ -490,7 +490,7 @@ export class RecordStore {
     return { ...identity, ...this.progress, head: this.#journaledThrough, checkpoint }
   }
 
-  /** Yields a copy of the store for `fillStore`, with all commits from before the iteration started. */
+  /** Yields a backup of the store for `fillStore`, with all commits from before the iteration started. */
   rows(): AsyncIterable<readonly Row[]> {
     return snapshotRows(this, this.#options.clock, () => this.#admit({ isAdmitted: true }))
   }

@@ -333,7 +333,7 @@ it('[CLI-2] `sojourn verify` reports whether the regions agree, and lists the re
 })
 
 describe('[BACKUP-2] sojourn backup', () => {
-  it('`sojourn backup` copies a running region, and restore rejects a damaged copy or an existing target', async () => {
+  it('`sojourn backup` copies a running region, and restore rejects a damaged backup or an existing target', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)

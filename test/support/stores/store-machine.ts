@@ -97,7 +97,7 @@ export class StoreMachine {
     return this.process
   }
 
-  /** Fills the store's empty location with a copy of another store. */
+  /** Fills the store's empty location with a backup of another store. */
   async fill(rows: readonly (readonly Row[])[]): Promise<void> {
     const process = this.#newProcess()
     await this.settled(fillStore(process.ports.storage, '/', streamed(rows)))

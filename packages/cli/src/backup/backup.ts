@@ -13,7 +13,7 @@ import { usageError } from '../flags/flags.js'
 import { countBytes, formatMegabytes, formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
 import type { AgeRecipients } from './age.js'
-import { encryptedCopy, plainCopy } from './backup-copy.js'
+import { ageEncoding, plainEncoding } from './backup-encoding.js'
 
 export interface BackupOptions {
   /** The file to create. It must not exist. */
@@ -54,7 +54,7 @@ export const backUp = async (
   const tempFile = `${file}.part`
   // The file contains sessions, so only its owner may read it. A leftover file may have other permissions.
   rmSync(tempFile, { force: true })
-  const copy = recipients ? encryptedCopy(recipients) : plainCopy
+  const encoding = recipients ? ageEncoding(recipients) : plainEncoding
   const progress = out.progress()
   const fileStream = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
   const onWriteError = rethrowIoError(`${tempFile} cannot be written`)
@@ -67,14 +67,14 @@ export const backUp = async (
       corrupt: skipsCorrupt ? 'skip' : undefined,
     })
     const onCopied = (bytes: number) => progress.report(() => `${file}: ${formatMegabytes(bytes)} copied`)
-    await pipeline(backupStream, (stream) => copy.toFileContent(countBytes(stream, onCopied)), fileStream)
+    await pipeline(backupStream, (stream) => encoding.toFileContent(countBytes(stream, onCopied)), fileStream)
       .catch((error) => rethrowBackupFailure(client, error))
       .catch(onWriteError)
     const corrupt = skipsCorrupt ? await countCorrupt(client) : 0
     await client.close()
     const onReadBack = (bytes: number) =>
       progress.report(() => `${file}: ${formatPercent(bytes, fileStream.bytesWritten)} read back`)
-    const { header, rows } = await copy
+    const { header, rows } = await encoding
       .verify(readWithProgress(tempFile, onReadBack))
       .catch(rethrowIoError(`${tempFile} cannot be read back`))
     renameSync(tempFile, file)

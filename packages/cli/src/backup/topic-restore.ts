@@ -17,7 +17,7 @@ import {
   systemClock,
 } from '@sojourn/core/internal'
 import { readKafka } from '@sojourn/events'
-import { copyOfRecords, type EncodedRecord } from '@sojourn/store'
+import { backupOfRecords, type EncodedRecord } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
 import { isDatabase } from '../flags/location-flags.js'
 import type { Output } from '../terminal/output.js'
@@ -52,7 +52,7 @@ const mergeEvent = (
 const toBackupRows = async function* (records: Iterable<EncodedRecord>, shards: number) {
   const byShard = Array.from({ length: shards }, (): EncodedRecord[] => [])
   for (const record of records) byShard[shardOf(record[0], shards)]!.push(record)
-  for (const shardRecords of byShard) yield* copyOfRecords(shardRecords)
+  for (const shardRecords of byShard) yield* backupOfRecords(shardRecords)
 }
 
 export const restoreTopic = async (url: string, target: RestoreTarget, out: Output): Promise<void> => {

@@ -12,7 +12,7 @@ import { ringOf } from '#support/stores/encrypted.js'
 import { BackupCipher } from '../../../server/src/backup/cipher.js'
 import { checkBackup, encodeBackup } from '../../../server/src/backup/format.js'
 import { decryptIfAge, loadIdentities, loadRecipients } from '../../src/backup/age.js'
-import { encryptedCopy } from '../../src/backup/backup-copy.js'
+import { ageEncoding } from '../../src/backup/backup-encoding.js'
 
 const ABOUT = { region: 'eu', takenAt: 1_700_000_000_000, version: '0.1.0' }
 
@@ -151,18 +151,18 @@ describe('[CRYPT-8] age files', () => {
 describe('[CRYPT-8] backups with age', () => {
   it('an age backup is verified without its private key, and contains the rows that the region sent', async () => {
     const { recipients, identities } = await keyPair()
-    const copy = encryptedCopy(recipients)
-    const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
-    expect(await copy.verify(chunksOf(file))).toEqual({ header: ABOUT, rows: 3 })
+    const encoding = ageEncoding(recipients)
+    const file = await all(encoding.toFileContent(encodeBackup(ABOUT, rows())))
+    expect(await encoding.verify(chunksOf(file))).toEqual({ header: ABOUT, rows: 3 })
     expect((await checkBackup(decryptIfAge(chunksOf(file), identities))).rows).toBe(3)
   })
 
   it('an age backup fails verification if the bytes read back from disk differ', async () => {
     const { recipients } = await keyPair()
-    const copy = encryptedCopy(recipients)
-    const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
+    const encoding = ageEncoding(recipients)
+    const file = await all(encoding.toFileContent(encodeBackup(ABOUT, rows())))
     file[70_000]! ^= 1
-    await expect(copy.verify(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
+    await expect(encoding.verify(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
   it('an age backup fails if the stream from the region is truncated, altered or interrupted', async () => {
@@ -172,7 +172,7 @@ describe('[CRYPT-8] backups with age', () => {
     altered[50_000]! ^= 1
     const early = Buffer.concat([Buffer.from('sojourn-backup 9\n'), Buffer.alloc(1_000_000)])
     for (const bytes of [altered, backup.subarray(0, -1), backup.subarray(0, 40_000), early])
-      await expect(all(encryptedCopy(recipients).toFileContent(chunksOf(bytes)))).rejects.toMatchObject({
+      await expect(all(ageEncoding(recipients).toFileContent(chunksOf(bytes)))).rejects.toMatchObject({
         code: expect.stringMatching(/^STORE_(CORRUPT|FORMAT)$/),
       })
     const fault = new Error('socket hang up')
@@ -180,7 +180,7 @@ describe('[CRYPT-8] backups with age', () => {
       yield backup.subarray(0, 40_000)
       throw fault
     }
-    await expect(all(encryptedCopy(recipients).toFileContent(failing()))).rejects.toBe(fault)
+    await expect(all(ageEncoding(recipients).toFileContent(failing()))).rejects.toBe(fault)
   })
 
   it('an age backup that cannot be written fails with the disk error, and closes the stream from the region', async () => {
@@ -199,7 +199,7 @@ describe('[CRYPT-8] backups with age', () => {
         end()
       }
     }
-    const copied = pipeline(endless(), (from) => encryptedCopy(recipients).toFileContent(from), disk)
+    const copied = pipeline(endless(), (from) => ageEncoding(recipients).toFileContent(from), disk)
     await expect(copied).rejects.toBe(full)
     await ended
   })
@@ -208,7 +208,7 @@ describe('[CRYPT-8] backups with age', () => {
     const { recipients } = await keyPair()
     const seal = await BackupCipher.create(ringOf('a'), systemRandom, ABOUT)
     const sent = encodeBackup(ABOUT, rows(), seal)
-    await expect(all(encryptedCopy(recipients).toFileContent(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(all(ageEncoding(recipients).toFileContent(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 })
 

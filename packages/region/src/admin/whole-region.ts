@@ -1,7 +1,7 @@
 /** Routes an operator's calls to all shards or processes of a region, and answers such calls from other processes. */
 import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
-import { endsCopy } from '@sojourn/store'
+import { endsBackup } from '@sojourn/store'
 import { askForReports, type OwnerReport, REPORT_REQUEST } from '../health/owner-reports.js'
 import { unmatchedOptions } from '../owner-options.js'
 import type { Region } from '../region.js'
@@ -15,7 +15,7 @@ import { SHARD_CALLS } from './shard-calls.js'
 /** How long a call waits for a shard that is changing its owner. */
 const HANDOVER_WAIT_MS = 10_000
 /** How often a backup starts a shard again, if the shard keeps changing its owner. */
-const MAX_COPY_ATTEMPTS = 5
+const MAX_BACKUP_ATTEMPTS = 5
 
 /** Calls by their names. Arguments and results are sent as JSON. */
 interface Calls {
@@ -211,24 +211,24 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
   /** Yields one shard's rows. If the shard changes its owner meanwhile, the new owner starts again. */
   async *#rowsOf(shard: number, shardCount: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
-    const startCopy = async (owner: Member | undefined) => ({
+    const startBackup = async (owner: Member | undefined) => ({
       [shard]: await prefetchFirst(
         owner ? this.#remoteRows(owner, shard, shardCount) : this.#localRows(shard, shardCount),
       ),
     })
     for (let attempt = 1; ; attempt++) {
-      const copy = (await this.#askOwners([shard], shardCount, startCopy)).get(shard)!
+      const backup = (await this.#askOwners([shard], shardCount, startBackup)).get(shard)!
       let delayedRows: readonly Row[] = []
       try {
-        for await (const rows of copy) {
+        for await (const rows of backup) {
           yield delayedRows
           delayedRows = rows
         }
       } catch (error) {
-        if (attempt < MAX_COPY_ATTEMPTS && (isOwnerGone(error) || isSojournError(error, 'STORE_FAILED'))) continue
-        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(delayedRows))) throw error
+        if (attempt < MAX_BACKUP_ATTEMPTS && (isOwnerGone(error) || isSojournError(error, 'STORE_FAILED'))) continue
+        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsBackup(delayedRows))) throw error
       }
-      // The last batch has the state row, which marks a copy as complete. So it is delayed until that is certain.
+      // The last batch has the state row, which marks a backup as complete. So it is delayed until that is certain.
       return yield delayedRows
     }
   }

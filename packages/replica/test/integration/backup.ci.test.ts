@@ -7,9 +7,9 @@ import { fillStore, levelEngine } from '@sojourn/store'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { contents, openRegions } from '#support/regions/region.js'
 
-type Rows = Awaited<ReturnType<typeof copyOf>>
+type Rows = Awaited<ReturnType<typeof backupOf>>
 
-const copyOf = async (replica: Replica) => {
+const backupOf = async (replica: Replica) => {
   const chunks = []
   for await (const chunk of replica.rows()) chunks.push(chunk)
   return chunks
@@ -20,7 +20,7 @@ const streamed = async function* (rows: Rows) {
 }
 
 const emptyPlace = async (): Promise<string> => {
-  const directory = await mkdtemp(join(tmpdir(), 'sojourn-copy-'))
+  const directory = await mkdtemp(join(tmpdir(), 'sojourn-backup-'))
   onTestFinished(() => rm(directory, { recursive: true, force: true }))
   return join(directory, 'store')
 }
@@ -31,7 +31,7 @@ describe('[FAULT-3] backup and restore', () => {
     const ids = await Promise.all(Array.from({ length: 300 }, async () => (await regions.a.create({ n: 0 })).id))
     await regions.settled()
     // Writes made during the backup may or may not be in it.
-    const copying = copyOf(regions.a)
+    const copying = backupOf(regions.a)
     await Promise.all(ids.map((id) => regions.a.increment(id, '/n')))
     const rows = await copying
     for (const id of ids.slice(0, 100)) await regions.a.end(id)
@@ -55,7 +55,7 @@ describe('[FAULT-3] backup and restore', () => {
   test('a region restored without peers has the sessions from the time of the backup', async () => {
     const replica = await openReplica({ region: 'a', location: ':memory:' })
     const { id } = await replica.create({ n: 1 })
-    const rows = await copyOf(replica)
+    const rows = await backupOf(replica)
     await replica.increment(id, '/n')
     await replica.close()
     const location = await emptyPlace()

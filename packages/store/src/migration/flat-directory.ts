@@ -7,7 +7,7 @@
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
-import { writeAllRows } from '../copies/snapshot.js'
+import { writeAllRows } from '../backup/snapshot.js'
 import { makePrivateDirectory } from '../directory/private-directory.js'
 import { syncDirectory } from '../directory/small-files.js'
 import { LevelRows } from '../engines/level-rows.js'

@@ -35,8 +35,8 @@ export interface MigrationProgress {
   readonly corrupt: number
 }
 
-/** Returns true if the first rows of a copy are from version 0.1.0, whose feed and state rows precede all records. */
-export const isFlatCopy = ([first]: readonly Row[]): boolean =>
+/** Returns true if the first rows of a backup are from version 0.1.0, whose feed and state rows precede all records. */
+export const isFlatBackup = ([first]: readonly Row[]): boolean =>
   first !== undefined && (isFeedRow(first[0]) || isStateRow(first[0]))
 
 /**
@@ -64,7 +64,7 @@ export const migrateRows = async function* (
         migrated.push([new Uint8Array(rowKey), row ?? CORRUPT_ROW])
         progress.records++
         if (row === undefined) progress.corrupt++
-      } else if (!isExpiryRow(rowKey)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
+      } else if (!isExpiryRow(rowKey)) throw new SojournError('STORE_FORMAT', 'the backup has an unknown row')
     }
     if (migrated.length === 0) continue
     yield migrated

@@ -20,7 +20,7 @@ import {
   SojournError,
   type Storage,
 } from '@sojourn/core/internal'
-import { checkedRows, copiesIn, refuseUnlessEmpty } from '../copies/snapshot.js'
+import { backupsIn, checkedRows, refuseUnlessEmpty } from '../backup/snapshot.js'
 import {
   decodeRecordRow,
   encodeRecordRow,
@@ -35,7 +35,7 @@ import {
 const MAX_QUEUED_BYTES = 4 * 1024 * 1024
 
 export interface ReshardOptions {
-  /** The number of shards in the copy and in the new region: two different powers of two. */
+  /** The number of shards in the backup and in the new region: two different powers of two. */
   readonly from: number
   readonly to: number
   /** Returns the shard of a key in the new region. */
@@ -74,9 +74,9 @@ class ShardRange {
     await refuseUnlessEmpty(storage, this.#options.name)
   }
 
-  /** Distributes the copy of one old shard. */
-  async distribute(copy: AsyncIterable<readonly Row[]>): Promise<void> {
-    for await (const rows of checkedRows(copy, this.#isJoining || this.#options.isForeign)) {
+  /** Distributes the backup of one old shard. */
+  async distribute(backup: AsyncIterable<readonly Row[]>): Promise<void> {
+    for await (const rows of checkedRows(backup, this.#isJoining || this.#options.isForeign)) {
       for (const [rowKey, value] of rows)
         if (isRecordRow(rowKey)) this.#distributeRecord(rowKey, value)
         else this.#queueWrite(this.#shards.keys(), rowKey, value)
@@ -120,7 +120,7 @@ class ShardRange {
   #queueWrite(shards: Iterable<number>, key: Uint8Array, value: Uint8Array): void {
     for (const shard of shards) {
       const writes = this.#shards.get(shard)?.writes
-      if (writes === undefined) throw new SojournError('STORE_CORRUPT', 'the copy has a record in the wrong shard')
+      if (writes === undefined) throw new SojournError('STORE_CORRUPT', 'the backup has a record in the wrong shard')
       writes.push({ type: 'put', key, value })
       this.#queuedBytes += value.length
       this.#rowsWritten++
@@ -153,17 +153,18 @@ class ShardRange {
 }
 
 /**
- * Fills the new shards from the copies of the old ones.
+ * Fills the new shards from the backups of the old ones.
  * @example await reshard(rows, { from: 16, to: 4, shardOf: (key) => shardOf(key, 4), open, name, isForeign: false })
- * @param rows the copies of all shards, in the order of their numbers
+ * @param rows the backups of all shards, in the order of their numbers
  * @returns the number of rows
  * @throws STORE_CORRUPT if a shard is missing, and the errors of `fillStore`
  */
 export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: ReshardOptions): Promise<number> => {
   const { from, to } = options
   const rangeCount = Math.min(from, to)
-  const copies = copiesIn(rows)
-  const shardCountError = () => new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${from}`)
+  const backups = backupsIn(rows)
+  const shardCountError = () =>
+    new SojournError('STORE_CORRUPT', `the backup has another number of shards than ${from}`)
   let count = 0
   try {
     for (let rangeIndex = 0; rangeIndex < rangeCount; rangeIndex++) {
@@ -171,18 +172,18 @@ export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: Resh
       try {
         for (let index = 0; index < to / rangeCount; index++) await range.open((rangeIndex * to) / rangeCount + index)
         for (let index = 0; index < from / rangeCount; index++) {
-          const copy = await copies.next()
-          if (copy.done) throw shardCountError()
-          await range.distribute(copy.value)
+          const backup = await backups.next()
+          if (backup.done) throw shardCountError()
+          await range.distribute(backup.value)
         }
         count += await range.finish()
       } finally {
         await range.close()
       }
     }
-    if (!(await copies.next()).done) throw shardCountError()
+    if (!(await backups.next()).done) throw shardCountError()
     return count
   } finally {
-    await copies.return(undefined)
+    await backups.return(undefined)
   }
 }

@@ -64,7 +64,7 @@ export interface StoreState extends Incarnation, StoreProgress {
   /** True if the store was closed cleanly, so that no entry follows {@link checkpoint}. */
   readonly isClosed?: boolean
   /**
-   * The marks of the entries that are kept for peers. Undefined in a copy of the store, which has another journal.
+   * The marks of the entries that are kept for peers. Undefined in a restored store, which has another journal.
    *
    * They come last in the row. Earlier versions do not read that far, and leave them out when they write the row, so
    * the marks never outlive the entries that such a version drops.

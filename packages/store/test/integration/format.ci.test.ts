@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { openRegion, visitRegion } from '@sojourn/region'
 import { decodeBackup } from '@sojourn/server/parts'
-import { copyOfRecords, EncryptedEngine, fillStore, levelEngine, recordsIn } from '@sojourn/store'
+import { backupOfRecords, EncryptedEngine, fillStore, levelEngine, recordsIn } from '@sojourn/store'
 import { afterEach, describe, expect, test } from 'vitest'
 import { closeOpened, open, refuses, temporary } from '#support/regions/replica.js'
 import { until } from '#support/until.js'
@@ -128,7 +128,7 @@ describe('storage format 5', () => {
     expect((await open({ location })).status().format).toEqual({ current: 5, reasons: [] })
   })
 
-  test('[FORMAT-3] a store keeps format 5 after a crash, a close and a rekey, and so do its copies', async () => {
+  test('[FORMAT-3] a store keeps format 5 after a crash, a close and a rekey, and so do its backups', async () => {
     const keys = { first: Buffer.alloc(32, 1), second: Buffer.alloc(32, 2) }
     const encryption = { keys: { second: keys.second }, active: 'second' }
     const [location, crashed] = [await temporary(), await temporary()]
@@ -154,7 +154,7 @@ describe('storage format 5', () => {
       const records = []
       for await (const rows of replica.rows()) records.push(...recordsIn(rows))
       const location = await temporary()
-      await fillStore(levelEngine, location, copyOfRecords(records), { isForeign: true })
+      await fillStore(levelEngine, location, backupOfRecords(records), { isForeign: true })
       expect(await formatAt(location)).toBe(maxFormat)
     },
   )

@@ -12,14 +12,14 @@ import type { AgeRecipients } from './age.js'
 type Bytes = AsyncIterable<Uint8Array>
 type BackupSummary = Awaited<ReturnType<typeof checkBackup>>
 
-export interface BackupCopy {
+export interface BackupEncoding {
   /** Turns the stream from the region into the content of the file. */
   toFileContent(source: Bytes): Bytes
   /** Verifies the file after it was written. @throws STORE_CORRUPT */
   verify(file: Bytes): Promise<BackupSummary>
 }
 
-export const plainCopy: BackupCopy = {
+export const plainEncoding: BackupEncoding = {
   toFileContent: (source) => source,
   verify: (file) => checkBackup(file, 'closed'),
 }
@@ -46,7 +46,7 @@ const checkWhileCopying = async function* (source: Bytes, onChecked: (summary: B
  * Encrypts the backup. This process cannot decrypt the result, so it verifies the plain stream while it writes, and
  * later compares the file's checksum with that of the written bytes.
  */
-export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
+export const ageEncoding = (recipients: AgeRecipients): BackupEncoding => {
   const writtenHash = createHash('sha256')
   let summary: BackupSummary | undefined
   return {

@@ -1,12 +1,12 @@
 /**
- * Backup and restore at the level of rows. A *copy* of a store is a stream of rows: one for each record, and last the
- * *state row* (see `opening/state.ts`). `snapshotRows` copies a running store, and `fillStore` restores a copy.
+ * Backup and restore at the level of rows. A *backup* of a store is a stream of rows: one for each record, and last the
+ * *state row* (see `opening/state.ts`). `snapshotRows` backs up a running store, and `fillStore` restores it.
  */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import { hasRows } from '../engines/complete.js'
 import type { IndexView } from '../index/index-view.js'
-import { isFlatCopy, migrateRows } from '../migration/flat-rows.js'
+import { isFlatBackup, migrateRows } from '../migration/flat-rows.js'
 import { decodeFormatRow, formatRows, type StoreFormat } from '../opening/format.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import type { JournaledRead } from '../records/reader.js'
@@ -22,14 +22,14 @@ export interface SnapshotSource {
   journaled(key: SessionKey): MaybePromise<JournaledRead>
 }
 
-/** Records per chunk. The copy yields to the event loop between chunks. */
+/** Records per chunk. The backup yields to the event loop between chunks. */
 const ROWS_PER_CHUNK = 256
 
 /**
  * Yields the existing records, then those that changed meanwhile, and finally the store's state as of the start. So the
- * copy has every commit from before it began, and its state claims no replication progress that its records lack.
+ * backup has every commit from before it began, and its state claims no replication progress that its records lack.
  * @param checkOpen throws if the store is closed, in which case another owner may have replaced its rows
- * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
+ * @throws STORE_CORRUPT after the state, if corrupt records are missing from the backup
  */
 export const snapshotRows = async function* (
   store: SnapshotSource,
@@ -40,7 +40,7 @@ export const snapshotRows = async function* (
   const state = { ...store.stateAt(0), head: store.committed }
   const cursor = store.index.openFeed(store.committed)
   try {
-    // The format comes first, so that an earlier version refuses the copy before it has written anything.
+    // The format comes first, so that an earlier version refuses the backup before it has written anything.
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
@@ -50,24 +50,24 @@ export const snapshotRows = async function* (
     for (;;) {
       const changed = store.index.nextKeys(cursor, ROWS_PER_CHUNK)
       if (changed.length > 0) yield await readRecordRows(store, changed, corruptKeys)
-      // Stop at the first partial chunk. Later changes may be left out, because they are newer than the copy's state.
+      // Stop at the first partial chunk. Later changes may be left out, because they are newer than the backup's state.
       if (changed.length < ROWS_PER_CHUNK) break
     }
     if (corruptKeys.size > 0) checkOpen()
     const format = store.format.current
     yield [...(format === state.format ? [] : formatRows(format)), [STATE_KEY, encodeState({ ...state, format })]]
     if (corruptKeys.size > 0)
-      throw new SojournError('STORE_CORRUPT', `the copy lacks corrupt records: ${corruptKeys.size}`)
+      throw new SojournError('STORE_CORRUPT', `the backup lacks corrupt records: ${corruptKeys.size}`)
   } finally {
     store.index.closeFeed(cursor)
   }
 }
 
 /**
- * Returns true if these are the last rows of a store's copy.
- * @example for await (const rows of replica.rows()) isComplete = endsCopy(rows)
+ * Returns true if these are the last rows of a store's backup.
+ * @example for await (const rows of replica.rows()) isComplete = endsBackup(rows)
  */
-export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
+export const endsBackup = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
 
 /** Reads the rows of `keys`. Adds unreadable keys to `corruptKeys`, and removes those that were repaired since. */
 const readRecordRows = async (
@@ -101,9 +101,9 @@ export interface FillOptions {
 }
 
 /**
- * Fills a new store with the rows of a copy (see `RecordStore.rows`), and converts rows of version 0.1.0. Once opened,
- * the store fetches the later writes from its peers. Checksums of records are verified only then.
- * @example await fillStore(levelEngine, './data/copy', replica.rows(), { region: 'eu' })
+ * Fills a new store with the rows of a backup (see `RecordStore.rows`), and converts rows of version 0.1.0. Once
+ * opened, the store fetches the later writes from its peers. Checksums of records are verified only then.
+ * @example await fillStore(levelEngine, './data/restored', replica.rows(), { region: 'eu' })
  * @returns the number of rows
  * @throws INVALID_OPTION if there already is a store; STORE_FORMAT for an unknown row; STORE_LOCKED, STORE_FAILED
  */
@@ -142,15 +142,15 @@ export const refuseUnlessEmpty = async ({ rows }: Storage, location: string): Pr
   if (await hasRows(rows)) throw new SojournError('INVALID_OPTION', message, { option: 'location' })
 }
 
-/** Validates the rows of a copy, and yields those that belong in the new store. @throws STORE_FORMAT */
+/** Validates the rows of a backup, and yields those that belong in the new store. @throws STORE_FORMAT */
 export const checkedRows = async function* (
   rows: AsyncIterable<readonly Row[]>,
   isForeign: boolean,
 ): AsyncGenerator<readonly Row[]> {
   for await (const chunk of upgradeRows(rows))
     yield chunk.filter(([key, value]) => {
-      if (!isBackupRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
-      if (Buffer.compare(key, FORMAT_KEY) === 0) decodeFormatRow(value, 'the copy')
+      if (!isBackupRowKey(key)) throw new SojournError('STORE_FORMAT', 'the backup has an unknown row')
+      if (Buffer.compare(key, FORMAT_KEY) === 0) decodeFormatRow(value, 'the backup')
       return !isForeign || Buffer.compare(key, STATE_KEY) !== 0
     })
 }
@@ -165,7 +165,7 @@ const upgradeRows = async function* (rows: AsyncIterable<readonly Row[]>): Async
       yield first.value
       yield* { [Symbol.asyncIterator]: () => source }
     })()
-    yield* isFlatCopy(first.value) ? migrateRows(allChunks) : allChunks
+    yield* isFlatBackup(first.value) ? migrateRows(allChunks) : allChunks
   } finally {
     // If the consumer stops early, the remaining rows were never read, so the source must be closed here.
     await source.return?.()
@@ -173,10 +173,10 @@ const upgradeRows = async function* (rows: AsyncIterable<readonly Row[]>): Async
 }
 
 /**
- * Splits a stream of concatenated copies at their state rows. Read each copy to its end before taking the next.
- * @example for await (const copy of copiesIn(rows)) await fillStore(levelEngine, nextLocation(), copy)
+ * Splits a stream of concatenated backups at their state rows. Read each backup to its end before taking the next.
+ * @example for await (const backup of backupsIn(rows)) await fillStore(levelEngine, nextLocation(), backup)
  */
-export const copiesIn = async function* (
+export const backupsIn = async function* (
   rows: AsyncIterable<readonly Row[]>,
 ): AsyncGenerator<AsyncIterable<readonly Row[]>> {
   const source = rows[Symbol.asyncIterator]()
@@ -190,7 +190,7 @@ export const copiesIn = async function* (
     }
     return true
   }
-  const nextCopy = async function* (): AsyncGenerator<readonly Row[]> {
+  const nextBackup = async function* (): AsyncGenerator<readonly Row[]> {
     while (await hasMore()) {
       const stateAt = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0)
       const end = stateAt < 0 ? chunk.length : stateAt + 1
@@ -200,7 +200,7 @@ export const copiesIn = async function* (
     }
   }
   try {
-    while (await hasMore()) yield nextCopy()
+    while (await hasMore()) yield nextBackup()
   } finally {
     await source.return?.()
   }

@@ -1,6 +1,6 @@
 /**
- * Converts between plain records and a *copy*, the stream of rows that makes up a backup (see `snapshot.ts`). With it,
- * a server publishes its records to a Kafka topic, and `sojourn restore` rebuilds a store from that topic.
+ * Converts between plain records and a backup, which is a stream of rows (see `snapshot.ts`). With it, a server
+ * publishes its records to a Kafka topic, and `sojourn restore` rebuilds a store from that topic.
  */
 import {
   decodeRecord,
@@ -27,7 +27,7 @@ export type EncodedRecord = readonly [key: SessionKey, encoded: Uint8Array]
 const ROWS_PER_CHUNK = 256
 
 /**
- * Extracts the records from the rows of a copy.
+ * Extracts the records from the rows of a backup.
  * @example for await (const rows of replica.rows()) count += recordsIn(rows).length
  * @throws STORE_CORRUPT
  */
@@ -36,16 +36,16 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
     .filter(([rowKey]) => isRecordRow(rowKey))
     .map(([rowKey, value]) => {
       const row = decodeRecordRow(rowKey, value)
-      if (row === undefined) throw new SojournError('STORE_CORRUPT', 'a row of the copy fails its checksum')
+      if (row === undefined) throw new SojournError('STORE_CORRUPT', 'a row of the backup fails its checksum')
       return [keyOfRecordRow(rowKey), row.encoded]
     })
 
 /**
- * Builds a copy from records, numbered in the given order. Its state row is empty and only marks the end, so the copy
- * must be restored with `isForeign`.
- * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
+ * Builds a backup from records, numbered in the given order. Its state row is empty and only marks the end, so the
+ * backup must be restored with `isForeign`.
+ * @example await fillStore(levelEngine, './data/eu', backupOfRecords(records), { isForeign: true })
  */
-export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
+export const backupOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
   const needsNewestFormat = ([, encoded]: EncodedRecord) =>
     documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
   if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
