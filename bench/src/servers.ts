@@ -37,7 +37,7 @@ const listening = (name: string, server: ChildProcess, port: number): Promise<vo
       .finally(() => socket.destroy())
   })
 
-/** As durable as Sojourn's default. A replica gets its first copy at once, not after five seconds. */
+/** As durable as Sojourn's default. A replica gets its initial sync at once, not after five seconds. */
 const REDIS_SETTINGS = [
   '--save',
   '',

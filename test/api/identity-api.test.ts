@@ -69,7 +69,7 @@ describe('handles and ids', () => {
   })
 
   it.each(['endOldest', 'refuse'] as const)(
-    '[SUBJ-3] with %s, a session and its copy are one device',
+    '[SUBJ-3] with %s, a session and its successor are one device',
     async (atLimit) => {
       const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit } })
       const logIn = (subject: string, firstHandle?: string) => {
@@ -78,7 +78,7 @@ describe('handles and ids', () => {
       }
       const phone = await logIn('ada')
       const laptop = await logIn('ada')
-      const copy = await logIn('ada', laptop.handle)
+      const successor = await logIn('ada', laptop.handle)
       // The limit is checked in the background, in the order of the logins. So wait until it has acted for another user.
       const oldest = await logIn('bob')
       await logIn('bob')
@@ -87,9 +87,13 @@ describe('handles and ids', () => {
       await eu.end(laptop.id, { reason: 'rotated' })
       expect((await listed(eu, 'ada')).map(({ handle, firstHandle }) => [handle, firstHandle])).toEqual([
         [phone.handle, undefined],
-        [copy.handle, laptop.handle],
+        [successor.handle, laptop.handle],
       ])
-      const states: SessionHandles[] = [copy, (await eu.get(copy.id))!, await eu.update(copy.id, { n: 1 })]
+      const states: SessionHandles[] = [
+        successor,
+        (await eu.get(successor.id))!,
+        await eu.update(successor.id, { n: 1 }),
+      ]
       for (const { firstHandle } of states) expect(firstHandle).toBe(laptop.handle)
     },
   )

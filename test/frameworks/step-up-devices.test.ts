@@ -1,4 +1,4 @@
-/** A session and the copy that a step-up makes of it are one device, for the limit of sessions and for logouts. */
+/** A session and its successor after a step-up are one device, for the limit of sessions and for logouts. */
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AnyData } from '@sojourn/core'
@@ -79,7 +79,7 @@ describe.each(Object.entries(MOUNTS))('a step-up that copies the session, in %s'
     it.each([
       { before: [], meanwhile: ['gold'] },
       { before: ['gold'], meanwhile: ['platinum', 'diamond'] },
-    ])('ends the copy, but no other device: %j', async ({ before, meanwhile }) => {
+    ])('ends the successor, but no other device: %j', async ({ before, meanwhile }) => {
       const { laptop, visit, logOutAround, levels } = await twoDevices()
       for (const acr of before) await visit(laptop, `/as/${acr}`)
       await logOutAround(how, async () => {

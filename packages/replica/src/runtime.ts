@@ -54,7 +54,7 @@ export class Runtime implements ReplicaContext {
   /** Anti-entropy: finds the records that differ between regions. */
   readonly digests: Digests
   readonly #scrub: Scrub
-  /** Replaces corrupt records with copies from peers. */
+  /** Replaces corrupt records with the peers' records. */
   readonly healing: Healing
   readonly subjects: Subjects
   readonly logins: Logins

@@ -299,8 +299,8 @@ const messages = union({
   copy: [31, { request: uint, through: uint, record: bytes }],
 
   /**
-   * The sequence from which the sender's feed is a complete copy for a new region. It is 0 until this message says
-   * otherwise, and missing while the sender is restored, or is being filled by another peer.
+   * The sequence from which the sender's feed completes the initial sync of a new region. It is 0 until this message
+   * says otherwise, and missing while the sender is restored, or is being filled by another peer.
    */
   complete: [32, { at: optional(uint) }],
 
@@ -347,7 +347,7 @@ export type Acks = MessageOfType<'acks'>
 export type Heartbeat = MessageOfType<'heartbeat'>
 export type VersionQuery = MessageOfType<'ask'>
 export type VersionReply = MessageOfType<'tell'>
-export type RecordCopy = MessageOfType<'copy'>
+export type RecordReply = MessageOfType<'copy'>
 export type RecordRequest = MessageOfType<'want'>
 export type Records = MessageOfType<'records'>
 export type DeliveryReport = MessageOfType<'delivered'>

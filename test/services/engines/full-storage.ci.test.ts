@@ -63,7 +63,7 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
       const openUs = () => open({ ...inUs, peers: { eu: `ws://127.0.0.1:${listen.port}` } })
       const before = await openUs()
       const users = await forAllUsers(() => eu.create({}))
-      await until(async () => (await before.count()) === USERS, 'the first copy')
+      await until(async () => (await before.count()) === USERS, 'the initial sync')
       await before.close()
 
       // PostgreSQL cannot tell its free space, so it refuses writes for a moment before history goes.
@@ -136,7 +136,7 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     const peers = { eu: `ws://127.0.0.1:${listen.port}` }
     await using us = await open({ ...common, region: 'us', location: usRedis.url, peers })
     const [kept, ended] = [await eu.create({}), await eu.create({})]
-    await until(() => us.get(ended.id), 'the first copy')
+    await until(() => us.get(ended.id), 'the initial sync')
     const [replica] = us.replicas.values()
     replica!.isolate()
     const drafts = 6 * USERS

@@ -19,7 +19,9 @@ export interface SentContext {
    * such a logout, here or in a linked region, the call fails with SESSION_NOT_FOUND (ADR 90).
    */
   readonly hasSuccessor?: boolean | undefined
-  /** For `create`: the session is a step-up's copy, on the device that this handle identifies (first-handle.ts). */
+  /**
+   * For `create`: the session is a step-up's successor, on the device that this handle identifies (first-handle.ts).
+   */
   readonly firstHandle?: string | undefined
   /**
    * For `create` with a chosen id and a subject: if the id has a session that has not ended, the call gives it a new

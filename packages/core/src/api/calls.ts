@@ -168,7 +168,7 @@ const ROWS = {
       writeId: WRITE_ID_FIELD,
       merge: MERGE_OPTION,
       batch: BATCH_FIELD,
-      // An older server counts the copy as another device. From this version on, answers have first handles, too.
+      // An older server counts the successor as another device. From this version on, answers have first handles, too.
       firstHandle: sentContext('hex', HANDLE_RULE, omittedBefore(15, 'firstHandles')),
       // An older server fails with SESSION_EXISTS, and the caller takes another id.
       reopens: sentContext('flag', FLAG_RULE, omittedBefore(16, 'reopenedKeys')),

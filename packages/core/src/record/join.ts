@@ -1,5 +1,5 @@
 /**
- * Joins two copies of a session's record into one. The join is associative, commutative and idempotent, so regions
+ * Joins two replicas of a session's record into one. The join is associative, commutative and idempotent, so regions
  * converge in whatever order they exchange records.
  */
 
@@ -22,7 +22,7 @@ import { compareStamps } from './stamp.js'
 
 /**
  * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later horizon (the time
- * until which a record is kept), so that it outlives every live copy.
+ * until which a record is kept), so that it outlives every live replica.
  */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {

@@ -1,7 +1,7 @@
 /**
  * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline
  * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end (`End`). Each has a horizon, the time until
- * which the record must be kept so that a stale copy in another region cannot revive the session. Points in time are
+ * which the record must be kept so that a stale replica in another region cannot revive the session. Points in time are
  * milliseconds since the epoch.
  */
 import type { ActorId } from '../document/automerge/op.js'
@@ -29,7 +29,7 @@ export interface LifetimeLimit {
   /** Only a login extends it. In a merge, the deadline of the later login wins, otherwise the smaller one. */
   readonly deadline: number
   /**
-   * The time after which no region can have a live copy, including copies that an unknown login has extended. A
+   * The time after which no region can have a live replica, including those that an unknown login has extended. A
    * tombstone is kept until then. In a merge, the larger value wins.
    */
   readonly horizon: number

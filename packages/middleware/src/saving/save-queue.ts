@@ -33,7 +33,7 @@ export interface SessionToEnd {
   readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
   /**
-   * Set if a step-up has copied this session, so that the copy must not outlive a logout of it. It is called if a
+   * Set if a step-up has copied this session, so that the successor must not outlive a logout of it. It is called if a
    * logout has ended this session first.
    */
   readonly onLoggedOut?: (() => Promise<void>) | undefined

@@ -256,7 +256,7 @@ export class Saver {
   /**
    * Stores a new session.
    * @param first the data to create it with, which may include the changes of other requests
-   * @param predecessor the session that it is a copy of, if any
+   * @param predecessor the session that it replaces, if any
    */
   async #create(
     next: Snapshot,
@@ -272,7 +272,7 @@ export class Saver {
     const sessions = types.isPromise(opening) ? await opening : opening
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
     const options = { idleTimeout, atomic, ...login, id }
-    // A copy of the same user's session names its device, so that it counts once toward the limit, and logouts find it.
+    // A successor with the same user names its device, so that it counts once toward the limit, and logouts find it.
     if (login && predecessor?.subject === login.subject)
       addContext(options, { firstHandle: deviceHandleOf(predecessor) })
     try {

@@ -17,10 +17,10 @@ export const endDevice = async (sessions: ResilientSessions, login: DeviceLogin)
     (await retryIfResponseLost(() => sessions.endHandle(handle, { reason: 'logout' }))).ended > 0
   if (await endIfLive(login)) return
   for (let lookup = 0; lookup < MAX_DEVICE_LOOKUPS; lookup++) {
-    const copies: SessionHandles[] = []
+    const successors: SessionHandles[] = []
     for await (const session of sessions.sessionsOf(login.subject!))
-      if (session.firstHandle === deviceHandleOf(login)) copies.push(session)
-    // If a copy was still live, a step-up that is copying it in turn notices this logout by itself.
-    if ((await Promise.all(copies.map(endIfLive))).every(Boolean)) return
+      if (session.firstHandle === deviceHandleOf(login)) successors.push(session)
+    // If a successor was still live, a step-up that is copying it in turn notices this logout by itself.
+    if ((await Promise.all(successors.map(endIfLive))).every(Boolean)) return
   }
 }

@@ -90,7 +90,7 @@ class HostWait {
     // The target drops if the peer has lost its store and started again.
     const target = Math.min(previous, held + copied + toReceive)
     this.#targets.set(name, held >= target ? 'reached' : target)
-    // An unfinished copy counts down, but only its end makes the commits ours.
+    // An unfinished scan counts down, but only its end makes the commits ours.
     return held >= target ? undefined : { ...link, toReceive: Math.max(1, target - held - copied) }
   }
 }

@@ -17,8 +17,8 @@ import { refusalOf, type ShardProgress, withPhase } from './reasons.js'
 import { ServiceRecord } from './service-record.js'
 
 /**
- * The name of the note which says that the region's first copy of its peers' sessions is unfinished. Without it, a
- * restart would take a half-filled region for a complete one.
+ * The name of the note which says that the region's initial sync is unfinished. Without it, a restart would take a
+ * half-filled region for a complete one.
  */
 const FILLING_NOTE = 'filling'
 
@@ -166,7 +166,7 @@ export class RegionPhase {
     if (this.#name === 'starting' || this.#name === 'serving') {
       this.#past = longestPast([this.#past, ...[...this.#statuses.values()].map(({ past }) => past)])
       for (const standings of this.#ownStandings) standings.learnPast(this.#past)
-      if (this.#lacksFirstCopy) {
+      if (this.#needsInitialSync) {
         await storage.notes?.write(FILLING_NOTE, '1')
         this.#name = 'filling'
       }
@@ -193,7 +193,7 @@ export class RegionPhase {
   }
 
   /** An empty region that is refused counts, too. Otherwise, one stray session and a restart would make it healthy. */
-  get #lacksFirstCopy(): boolean {
+  get #needsInitialSync(): boolean {
     if (this.#past === 'empty' && this.#refusedLinks.length > 0) return true
     return this.#past !== 'filled' && this.#shards?.some(({ phase }) => phase === 'filling') === true
   }

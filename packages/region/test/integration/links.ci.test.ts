@@ -188,7 +188,7 @@ it.each([
   },
 )
 
-it('[CATCH-23] a region whose first copy was interrupted stays unhealthy after a restart without its peer', async () => {
+it('[CATCH-23] a region whose initial sync was interrupted stays unhealthy after a restart without its peer', async () => {
   const links = { heartbeat: 100, timeout: 1_000 }
   const options = { region: 'us', location: await temporary(), secret: SECRET, listen: { port: 0 }, links }
   const first = await openRegion({ ...options, peers: { eu: null } })
@@ -200,5 +200,5 @@ it('[CATCH-23] a region whose first copy was interrupted stays unhealthy after a
   expect([us.health().isHealthy, await us.isCaughtUp()]).toEqual([false, false])
   const peers = { us: `ws://127.0.0.1:${us.address!.port}` }
   await using _eu = await openRegion({ ...options, region: 'eu', location: await temporary(), peers })
-  await until(async () => us.health().isHealthy && !(await us.storage.notes!.read('filling')), 'the copy')
+  await until(async () => us.health().isHealthy && !(await us.storage.notes!.read('filling')), 'the initial sync')
 })

@@ -1,8 +1,8 @@
 /**
- * Replaces corrupt records with copies from peers (ADR 45), in two steps:
- * 1. The record is requested from all peers, and the first copy makes it readable again.
- * 2. That copy may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have answered
- *    a read of it, which *confirms* it.
+ * Replaces corrupt records with the peers' records (ADR 45), in two steps:
+ * 1. The record is requested from all peers, and the first answer makes it readable again.
+ * 2. That answer may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have
+ *    answered a read of it, which *confirms* it.
  */
 import { type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'

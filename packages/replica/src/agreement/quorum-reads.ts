@@ -1,14 +1,14 @@
 /**
- * Asks other regions for their copy of one record, merges their copies into the store, and counts the responses in a
- * *tally* until a quorum is reached. Quorum reads, the healing of corrupt records, and the logout of a session that is
- * unknown here all use it.
+ * Asks other regions for one record, merges their answers into the store, and counts the responses in a *tally* until a
+ * quorum is reached. Quorum reads, the healing of corrupt records, and the logout of a session that is unknown here all
+ * use it.
  *
- * A record is *unverified* if it was corrupt and has been replaced by a copy that may be stale. Its region counts
- * toward the quorum only after all regions have responded, because only then can none have a newer copy.
+ * A record is *unverified* if it was corrupt and has been replaced by a peer's record that may be stale. Its region
+ * counts toward the quorum only after all regions have responded, because only then can none have a newer state.
  */
 import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
 import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
-import type { RecordCopy, Records, VersionReply } from '@sojourn/wire'
+import type { RecordReply, Records, VersionReply } from '@sojourn/wire'
 import { tooManyWaiting } from '../options.js'
 import type { Peer } from '../peering/peer.js'
 import { mergeAnswer, type RepairContext, versionOf } from './record-repair.js'
@@ -167,7 +167,7 @@ export class QuorumReads {
    * Handles a response. Late responses are applied too, because they may reveal that a region lags. Once the peer's
    * record is in the journal, resolves with our record if the peer needs it.
    */
-  async handleResponse(peer: Peer, reply: VersionReply | RecordCopy): Promise<Records | undefined> {
+  async handleResponse(peer: Peer, reply: VersionReply | RecordReply): Promise<Records | undefined> {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
@@ -178,7 +178,7 @@ export class QuorumReads {
     let updateTally = withFailure
     question.mergesInFlight++
     try {
-      // A peer that answers `corrupt` and still sends a record has an unverified copy.
+      // A peer that answers `corrupt` and still sends a record has not verified it yet.
       const state = reply.type === 'copy' || reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
         state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)

@@ -6,7 +6,7 @@
 import type { SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
-import type { RecordCopy, Records, VersionQuery, VersionReply } from '@sojourn/wire'
+import type { RecordReply, Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer } from '../peering/peer.js'
 import type { Intake } from '../peering/receiving/intake.js'
@@ -41,25 +41,30 @@ export const answerQuestion = async (
 }
 
 /** Merges a record as a part of the peer's feed that has come early, so that our own feed does not carry it back. */
-const mergeCopy = async (intake: Intake, { region, feed }: Peer, key: SessionKey, { record, through }: RecordCopy) => {
+const mergeRecord = async (
+  intake: Intake,
+  { region, feed }: Peer,
+  key: SessionKey,
+  { record, through }: RecordReply,
+) => {
   const origin = { feed, sequence: through }
   const { writes } = await intake.applyItems({ region, items: [recordItem(key, record)], origin, arrival: 'ahead' })
   await Promise.all(writes)
 }
 
-/** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
+/** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's record lacks anything. */
 export const mergeAnswer = async (
   { store, settings, intake, totals }: RepairContext,
   peer: Peer,
   key: SessionKey,
-  reply: VersionReply | RecordCopy,
+  reply: VersionReply | RecordReply,
 ): Promise<Records | undefined> => {
   if (reply.type === 'tell' && reply.what === 'same') return undefined
   let theirVersion: string | undefined
   if (reply.record) {
     theirVersion = recordVersion(decodeRecord(reply.record, settings.limits))
     const versionBefore = versionOf(await store.journaled(key))
-    if (reply.type === 'copy') await mergeCopy(intake, peer, key, reply)
+    if (reply.type === 'copy') await mergeRecord(intake, peer, key, reply)
     else await intake.mergeRecords([{ key, record: reply.record }], peer.region)
     if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
   }

@@ -81,7 +81,7 @@ export class Reads {
     if (options?.after !== undefined) await this.#awaitWrite(key, options.after, options)
   }
 
-  /** Merges the copies of a record from `need` regions. @throws QUORUM_UNMET, STORE_FENCED */
+  /** Merges the replicas of a record from `need` regions. @throws QUORUM_UNMET, STORE_FENCED */
   async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
     const { settings, clock, reads, links } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)

@@ -15,7 +15,7 @@ import { acceptsKind, type Selection, select, selectionOf } from './selection.js
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
 const REUSE_PERIOD_MS = 1_000
-/** A new store remembers this many expired sessions, which should outlast its first copy. */
+/** A new store remembers this many expired sessions, which should outlast its initial sync. */
 const MAX_EXPIRED_KEYS = 10_000
 
 export class Recorder {

@@ -125,7 +125,7 @@ describe('majority reads', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] a majority read writes nothing when all copies are equal', async () => {
+  it('[QUO-4] a majority read writes nothing when all replicas are equal', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 0 })
     await regions.settled()

@@ -379,7 +379,7 @@ const join = async (sink: EventSink) => {
   return { ...regions, joiner }
 }
 
-it('[EVENT-14] a first copy that outlasts `purgeGrace` sends no events', async () => {
+it('[EVENT-14] an initial sync that outlasts `purgeGrace` sends no events', async () => {
   const sink = memorySink()
   const { world, eu, pass } = await join(sink)
   await pass(10_000)
@@ -389,7 +389,7 @@ it('[EVENT-14] a first copy that outlasts `purgeGrace` sends no events', async (
   expect(sink.kinds()).toEqual([])
 })
 
-it('[EVENT-14] a region that crashes during its first copy does not repeat old logouts', async () => {
+it('[EVENT-14] a region that crashes during its initial sync does not repeat old logouts', async () => {
   const sink = memorySink()
   const { world, eu, pass, joiner } = await join(sink)
   for (let step = 0; step < 200 && (joiner.replica?.runtime.store.index.size ?? 0) < 5; step++) await pass(50)

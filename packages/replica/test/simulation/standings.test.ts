@@ -266,7 +266,7 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
   })
 })
 
-describe.each(['endOldest', 'refuse'])('[SUBJ-3] a copy of a session in two regions, at a limit with %s', (atLimit) => {
+describe.each(['endOldest', 'refuse'])('[SUBJ-3] a step-up in two regions, at a limit with %s', (atLimit) => {
   it.each([
     ['ends its predecessor after a round trip', true],
     ['never ends its predecessor', false],
@@ -276,14 +276,14 @@ describe.each(['endOldest', 'refuse'])('[SUBJ-3] a copy of a session in two regi
     await time.advance(500)
     const laptop = await done(eu.create({}, { subject: 'ada' }))
     await time.advance(500)
-    const copy = await done(eu.create({}, withContext({ subject: 'ada' }, { firstHandle: laptop.handle })))
+    const successor = await done(eu.create({}, withContext({ subject: 'ada' }, { firstHandle: laptop.handle })))
     if (endsPredecessor)
       expect(await done(eu.end(laptop.id, withContext({ reason: 'rotated' } as const, { hasSuccessor: true })))).toBe(
         true,
       )
     await time.advance(3_000)
     for (const replica of [eu, us]) {
-      const areLive = await done(Promise.all([phone, laptop, copy].map(({ handle }) => replica.isLive(handle))))
+      const areLive = await done(Promise.all([phone, laptop, successor].map(({ handle }) => replica.isLive(handle))))
       expect(areLive).toEqual([true, false, true])
     }
   })

@@ -8,7 +8,7 @@ const HOUR = 3_600_000
 const KEY = '00c0ffee'.repeat(4) as SessionKey
 const PEER = { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() } as never
 
-/** Our copy of the record, and the peer's progress on our feed. */
+/** Our record, and the peer's progress on our feed. */
 const ours: { high: number; sequence: number; deadline: number; isDue: boolean; held: number } = {} as never
 let isHere = true
 let hasPeersCommits = true

@@ -51,8 +51,8 @@ describe('[HEALTH-1] the phase of a shard', () => {
       'serving',
       'announced us: filling us; absent us: filling us; reached ap: filling us; reached us: serving',
     ],
-    ['continues an interrupted copy from any peer', 'filling', 'absent us: filling us ap; reached ap: serving'],
-    ['goes on with its start after the copy', 'filling', 'reached ap: starting us'],
+    ['continues an interrupted initial sync from any peer', 'filling', 'absent us: filling us ap; reached ap: serving'],
+    ['goes on with its start after the initial sync', 'filling', 'reached ap: starting us'],
     ['gives up the sessions of a removed peer', 'serving', 'announced us: filling us; removed us: serving'],
     ['does not fill in a region that is filled', 'serving', 'announced us: filling us; filled: serving'],
     [

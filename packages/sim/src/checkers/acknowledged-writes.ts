@@ -1,6 +1,6 @@
 /**
  * Checks that no acknowledged write is lost [KEEP-1]. After the regions have settled, each must show every write,
- * unless the simulated faults destroyed all the copies that the write's consistency level required.
+ * unless the simulated faults destroyed all the replicas that the write's consistency level required.
  */
 import {
   findDataMismatches,

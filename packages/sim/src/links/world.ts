@@ -63,7 +63,7 @@ class LinkWorld {
     const world = this.#world
     const { time, trace, network, plan } = world
     trace.report('world', JSON.stringify(this.#setting))
-    // The first copy is not under test, so it takes a fast network.
+    // The initial sync is not under test, so it takes a fast network.
     const setBandwidth = (bytesPerMs: number) => {
       for (const way of Object.keys(plan.wires)) {
         const [from, to] = way.split('>') as [string, string]

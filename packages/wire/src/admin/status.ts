@@ -79,7 +79,7 @@ const link = struct({
   toReceiveBytes: maybe(count),
   /** Age of the oldest of those commits in milliseconds; undefined until the peer has reported its feed. */
   receiveLag: maybe(finiteNumber),
-  /** Commits after `held` that an unfinished copy of the peer's records has passed. They are not in `toReceive`. */
+  /** Commits after `held` that an unfinished scan of the peer's records has passed. They are not in `toReceive`. */
   copied: maybe(count),
   /** The number of the peer's last commit that is stored here; undefined without a link. */
   held: maybe(count),
@@ -136,7 +136,7 @@ const replica = struct({
   isolated: flag,
   /** Only in `serving` should it get users. The others wait for peers. Undefined for earlier versions. */
   phase: maybe(oneOf('restored', 'filling', 'starting', 'serving')),
-  /** Only an `empty` or `new` replica waits for a first copy. Undefined for earlier versions. */
+  /** Only an `empty` or `new` replica waits for an initial sync. Undefined for earlier versions. */
   past: maybe(past),
   /** False until it has received the sessions of every peer that has answered. Undefined for earlier versions. */
   isCaughtUp: maybe(flag),

@@ -147,7 +147,7 @@ export class SideMessages {
         link.peerHead.setBacklogKeys(new BacklogKeys(message.keys))
         break
       case 'complete':
-        link.peerHead.copyTarget = message.at ?? Number.POSITIVE_INFINITY
+        link.peerHead.initialSyncTarget = message.at ?? Number.POSITIVE_INFINITY
         break
       case 'vouch':
         link.vouching.received(message.region, message.at)
@@ -182,13 +182,13 @@ export class SideMessages {
     if (link.isLevel && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
   }
 
-  /** Answers a peer that is catching up. If its backlog has not touched the record, our copy can only be the older one. */
+  /** Answers a peer that is catching up. If its backlog has not touched the record, ours can only be the older one. */
   async #answerLookup(question: RecordQuestion): Promise<void> {
     if ((await this.#backlogKeys)?.mayHave(question.key) !== false) return this.#answer(question)
     this.#options.link.send({ type: 'tell', request: question.request, what: 'same', record: undefined })
   }
 
-  /** Answers a question with our copy of a record. */
+  /** Answers a question with our record. */
   async #answer(question: RecordQuestion): Promise<void> {
     const { settings, store } = this.#context
     const { link, lanes } = this.#options
@@ -199,11 +199,11 @@ export class SideMessages {
     const isTooLate = reply.record && lanes.waitingBytes > settings.limits.maxBufferedBytes / 2
     if (isTooLate) return
     const { request, what, record } = reply
-    const isCopy = record && what === 'record' && question.type !== 'ask' && link.can('keys')
-    link.send(isCopy ? { type: 'copy', request, through: store.committed, record } : reply, record && 'answers')
+    const isRecordReply = record && what === 'record' && question.type !== 'ask' && link.can('keys')
+    link.send(isRecordReply ? { type: 'copy', request, through: store.committed, record } : reply, record && 'answers')
   }
 
-  /** Exchanges the records whose versions differ from the peer's list: asks for its copies, and sends ours. */
+  /** Exchanges the records whose versions differ from the peer's list: asks for the peer's, and sends ours. */
   async #repairDifferences(message: Versions): Promise<void> {
     const { digests, totals, settings } = this.#context
     const { link, supply } = this.#options

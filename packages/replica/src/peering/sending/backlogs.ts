@@ -11,7 +11,7 @@ import type { ReplicaContext } from '../../context.js'
 import type { ReplicationProgress } from '../standing/replication-progress.js'
 
 /**
- * A copy of whole records, for a peer that lacks commits which the journal no longer has. Its end is fixed when it
+ * A transfer of whole records, for a peer that lacks commits which the journal no longer has. Its end is fixed when it
  * begins, or it would never reach the end of a busy feed (ADR 81).
  */
 export interface Scan {

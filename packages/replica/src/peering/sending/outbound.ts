@@ -392,7 +392,7 @@ export class Outbound {
         const journaled = this.#tryLeaveOut(sequence, store.index.originOf(key)) ? undefined : store.journaled(key)
         const stored = journaled instanceof Promise ? await journaled : journaled
         if (this.#state !== reading) return
-        // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
+        // Skip corrupt records. Once a peer has repaired them, they are committed and sent again.
         if (stored?.state === 'held') this.#addItem(recordItem(key, stored.encoded))
         this.#position = sequence
         if (this.#itemBytes < this.#options.lanes.frameBytes || sequence === end) continue

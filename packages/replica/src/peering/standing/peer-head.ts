@@ -24,8 +24,8 @@ export class PeerHead {
    * because it is never reached while the peer keeps writing.
    */
   target: number | undefined
-  /** The sequence that completes a first copy from this peer. Infinite while the peer lacks data itself. */
-  copyTarget = 0
+  /** The sequence that completes an initial sync from this peer. Infinite while the peer lacks data itself. */
+  initialSyncTarget = 0
   #latest: Announcement | undefined
   /** The announcement that we are waiting to reach. Those between it and the latest one are not kept. */
   #awaited: Announcement | undefined
@@ -111,8 +111,8 @@ export class PeerHead {
     return !this.isCompleteAt(this.refusedUntil)
   }
 
-  get hasCompleteCopy(): boolean {
-    return this.hasCaughtUp && this.#receivedThrough >= this.copyTarget
+  get isInitialSyncDone(): boolean {
+    return this.hasCaughtUp && this.#receivedThrough >= this.initialSyncTarget
   }
 
   /** True if this replica has everything that the peer had sent or committed before a time (monotonic). */

@@ -202,7 +202,7 @@ export class Standings {
     return this.#hasBeenFilled && this.#levelWith.size + this.#context.store.recovered.progress.vector.length > 0
   }
 
-  get #needsFirstCopy(): boolean {
+  get #needsInitialSync(): boolean {
     return !this.#hasBeenFilled && this.#phase.name !== 'restored'
   }
 
@@ -315,7 +315,7 @@ export class Standings {
     if (peer?.link !== link || peer.standing.name !== 'behind') return
     peer.announcement = link.peerHead
     // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
-    const hasMore = !link.peerHead.hasCompleteCopy && link.peerHead.target! > peer.ownHeadAtFirstLink!
+    const hasMore = !link.peerHead.isInitialSyncDone && link.peerHead.target! > peer.ownHeadAtFirstLink!
     if (hasMore && !this.#hasBeenFilled) this.#changePhase({ name: 'announced', peer: peer.region })
     this.onProgress()
   }
@@ -337,8 +337,8 @@ export class Standings {
     for (const peer of this.#peers.values()) {
       const { link, announcement, received, region } = peer
       if (peer.standing.name === 'behind' && link!.hasCaughtUp) this.#changeStanding(peer, { name: 'reached' })
-      // A first copy from a restored or half-filled peer would lack logouts or logins.
-      if (announcement?.hasCaughtUp && (announcement.hasCompleteCopy || !this.#needsFirstCopy)) {
+      // An initial sync from a restored or half-filled peer would lack logouts or logins.
+      if (announcement?.hasCaughtUp && (announcement.isInitialSyncDone || !this.#needsInitialSync)) {
         peer.announcement = undefined
         // The stored progress also says whether the shard has been filled.
         if (!this.#levelWith.has(region)) this.#context.store.scheduleProgressEntry()

@@ -45,7 +45,8 @@ export class Vouching {
   offer({ peer, heartbeat, peerHead }: TimedLink, through: number): void {
     const { clock, store } = this.#context
     const link = this.#link
-    const isWanted = link.can('delays') || (link.peerHead.copyTarget === Number.POSITIVE_INFINITY && link.can('vouch'))
+    const isWanted =
+      link.can('delays') || (link.peerHead.initialSyncTarget === Number.POSITIVE_INFINITY && link.can('vouch'))
     if (!isWanted || this.#vouchedFor.has(peer)) return
     if (through > (this.#offeredThrough.get(peer) ?? through) && link.can('delays'))
       link.send({ type: 'relaying', region: peer.region })
