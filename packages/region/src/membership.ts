@@ -252,7 +252,7 @@ export class Membership {
         ...{ shard, shards: count, archive: settings.archive, formatHost: nonOwners },
         skipsLinkWait: isCutOff || reserved?.isStarting === false,
         windows: links.windows,
-        start: { ...forShard, isHandover, siblings: otherShards.map(({ standings }) => standings.handoffState) },
+        start: { ...forShard, isHandover, siblings: otherShards.map(({ syncTracker }) => syncTracker.handoffState) },
         peerWaitMs: host.readiness?.peerWaitMs,
         returnWaitMs,
         onPhaseChange: onShardChange,

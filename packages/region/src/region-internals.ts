@@ -86,7 +86,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
       desired.apply(ownShard)
-      if (ownShard.standings.isFilling) settings.clock.soon(phase.onShardChange)
+      if (ownShard.syncTracker.isFilling) settings.clock.soon(phase.onShardChange)
     }
     const ownerDelay = new OwnerDelay(settings.clock, {
       onSample: (seconds) => this.probes.onOwnerDelay?.(seconds),

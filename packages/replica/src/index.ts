@@ -107,8 +107,8 @@ export { SendWindows } from './peering/sending/send-window.js'
 /** @internal */
 export { UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 /** @internal */
-export type { ShardStart } from './peering/standing/handoff-state.js'
-export { longestPast } from './peering/standing/phase.js'
+export type { ShardStart } from './peering/sync/handoff-state.js'
+export { longestPast } from './peering/sync/phase.js'
 /** @internal */
 export { warnOfRelativeLocation } from './relative-location.js'
 export { Replica } from './replica.js'

@@ -298,7 +298,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** False after opening, until the replica has the sessions of every peer that has answered. */
   async isCaughtUp(): Promise<boolean> {
-    return this.#runtime.links.standings.isCaughtUp
+    return this.#runtime.links.syncTracker.isCaughtUp
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {

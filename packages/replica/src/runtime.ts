@@ -24,8 +24,8 @@ import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
 import { hasUnsentLogouts, UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
-import { encodeHandoffState, FILLED_WITH_NOTHING, initialHandoffState } from './peering/standing/handoff-state.js'
-import { ReplicationProgress } from './peering/standing/replication-progress.js'
+import { encodeHandoffState, FILLED_WITH_NOTHING, initialHandoffState } from './peering/sync/handoff-state.js'
+import { ReplicationProgress } from './peering/sync/replication-progress.js'
 import { Reaper } from './reaper.js'
 import { endAutomatically } from './subjects/automatic-ends.js'
 import { ForeignLogins } from './subjects/foreign-logins.js'
@@ -160,14 +160,14 @@ export class Runtime implements ReplicaContext {
     runtime.reaper.start()
     runtime.#scrub.start()
     runtime.#certificateWatch.start()
-    runtime.links.standings.start()
+    runtime.links.syncTracker.start()
     runtime.links.dialAll()
     return runtime
   }
 
   get storedVector() {
     const entries = this.progress.vectorEntries()
-    return entries.length === 0 && this.links.standings.wasFilledByPeers ? FILLED_WITH_NOTHING : entries
+    return entries.length === 0 && this.links.syncTracker.wasFilledByPeers ? FILLED_WITH_NOTHING : entries
   }
 
   addPeer(region: string, url: string | null): void {
@@ -299,7 +299,7 @@ export class Runtime implements ReplicaContext {
     await this.links.flush()
     await this.outbox.close()
     const { start, peers } = this.settings
-    if (start && peers.size > 0) this.handoffState = encodeHandoffState(this.links.standings.handoffState)
+    if (start && peers.size > 0) this.handoffState = encodeHandoffState(this.links.syncTracker.handoffState)
     await this.links.close()
     this.#checkLogouts()
     this.writes.close()

@@ -57,13 +57,13 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
     const link = links.get(region)
     const history = links.historyOf(region)
     const status = link?.status ?? statusWithoutLink(runtime, region)
-    return { ...status, behind: status.unacked, ...history, ...links.standings.statusOf(region) }
+    return { ...status, behind: status.unacked, ...history, ...links.syncTracker.statusOf(region) }
   }
   return {
     region: settings.region,
     replica: store.actor,
     isolated: links.isIsolated,
-    ...links.standings.status,
+    ...links.syncTracker.status,
     isRefusingWrites: store.isRefusing || undefined,
     takenAt: links.peersRefusingOurName,
     ...store.counts,

@@ -102,7 +102,7 @@ export class RegionPhase {
       },
       takeEndedOutageMs: () => this.#membership().shards.leases.takeEndedOutageMs(),
       onAway: () => {
-        for (const standings of this.#ownStandings) standings.onAway()
+        for (const tracker of this.#syncTrackers) tracker.onAway()
       },
       onReturn: (awayMs) => this.#onReturn(awayMs),
     })
@@ -120,7 +120,7 @@ export class RegionPhase {
     const { peers, onReturn } = this.#context
     this.#awayMs = awayMs
     onReturn()
-    for (const standings of this.#ownStandings) standings.onReturn()
+    for (const tracker of this.#syncTrackers) tracker.onReturn()
     if (peers().length === 0) return
     if (this.#name === 'serving') this.#name = 'starting'
     this.#return = { awayMs, hasReadRecord: false }
@@ -139,13 +139,13 @@ export class RegionPhase {
     return this.#context.settings.links.transportOptions.connectTimeoutMs
   }
 
-  get #ownStandings() {
-    return this.#membership().shards.all.map(({ standings }) => standings)
+  get #syncTrackers() {
+    return this.#membership().shards.all.map(({ syncTracker }) => syncTracker)
   }
 
   /** A region that has begun alone serves, until a peer turns out to have the sessions that it lacks. */
   get #isServing(): boolean {
-    return this.#name === 'serving' && !this.#ownStandings.some(({ isFilling }) => isFilling)
+    return this.#name === 'serving' && !this.#syncTrackers.some(({ isFilling }) => isFilling)
   }
 
   async #poll(): Promise<void> {
@@ -165,7 +165,7 @@ export class RegionPhase {
     const { storage } = this.#membership().shards
     if (this.#name === 'starting' || this.#name === 'serving') {
       this.#past = longestPast([this.#past, ...[...this.#statuses.values()].map(({ past }) => past)])
-      for (const standings of this.#ownStandings) standings.learnPast(this.#past)
+      for (const tracker of this.#syncTrackers) tracker.learnPast(this.#past)
       if (this.#needsInitialSync) {
         await storage.notes?.write(FILLING_NOTE, '1')
         this.#name = 'filling'

@@ -20,7 +20,7 @@ export class OwnShard {
   readonly number: number
   readonly replica: Replica
   /** Knows whether the replica is behind its peers. It can still be read while the replica closes. */
-  readonly standings: Replica['runtime']['links']['standings']
+  readonly syncTracker: Replica['runtime']['links']['syncTracker']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']
   readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials'>
@@ -32,7 +32,7 @@ export class OwnShard {
   constructor(number: number, replica: Replica, states: ShardStates, grants: Grants) {
     this.number = number
     this.replica = replica
-    this.standings = replica.runtime.links.standings
+    this.syncTracker = replica.runtime.links.syncTracker
     this.clock = replica.runtime.clock
     this.store = replica.runtime.store
     this.#links = replica.runtime.links
@@ -53,7 +53,7 @@ export class OwnShard {
 
   /** Says whether a peer's writes arrive, directly or through a relay. Undefined while the shard is finding that out. */
   presenceOf(peer: string): 'present' | 'absent' | undefined {
-    const { standing, isAwaited } = this.standings.statusOf(peer)
+    const { standing, isAwaited } = this.syncTracker.statusOf(peer)
     if (standing === 'level' || this.#links.relayOf(peer) !== undefined) return 'present'
     return standing === 'alone' && !isAwaited ? 'absent' : undefined
   }

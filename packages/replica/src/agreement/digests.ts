@@ -15,7 +15,7 @@ import { RANGE_BITS, type VersionSum } from '@sojourn/store'
 import type { Digest, Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer, PeerLink } from '../peering/peer.js'
-import type { ReplicationProgress } from '../peering/standing/replication-progress.js'
+import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
 
 /** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */

@@ -42,7 +42,7 @@ interface Question {
 }
 
 interface ReadsContext extends RepairContext {
-  readonly links: RepairContext['links'] & { readonly standings: { isOutOfReach(region: string): boolean } }
+  readonly links: RepairContext['links'] & { readonly syncTracker: { isOutOfReach(region: string): boolean } }
 }
 
 export class QuorumReads {
@@ -84,7 +84,7 @@ export class QuorumReads {
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peerRegion of peers.keys()) {
-      const linkedPeer = links.standings.isOutOfReach(peerRegion) ? undefined : links.get(peerRegion)?.peer
+      const linkedPeer = links.syncTracker.isOutOfReach(peerRegion) ? undefined : links.get(peerRegion)?.peer
       if (linkedPeer && (typeof level !== 'object' || level.region === peerRegion)) unanswered.add(linkedPeer)
       else unlinked.push(peerRegion)
     }

@@ -1,5 +1,5 @@
 /**
- * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/standing/`). Each call then first
+ * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/sync/`). Each call then first
  * does a *lookup*: it fetches its session from that peer, if the backlog may change it (ADR 95). Once is enough, because
  * later logouts overtake the backlog.
  */
@@ -7,8 +7,8 @@ import type { Duration, SessionKey } from '@sojourn/core/internal'
 import { deferred, pause, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
-import { LINK_WAIT_MS } from '../peering/standing/link-waits.js'
-import type { Standings } from '../peering/standing/standings.js'
+import { LINK_WAIT_MS } from '../peering/sync/link-waits.js'
+import type { SyncTracker } from '../peering/sync/sync-tracker.js'
 import type { Runtime } from '../runtime.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
 
@@ -35,7 +35,7 @@ interface Lookup {
 export class CatchUp {
   readonly #runtime: Runtime
   readonly #clock: Runtime['clock']
-  readonly #standings: Standings
+  readonly #syncTracker: SyncTracker
   /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
   readonly #unresponsiveSince = new WeakMap<Link, number>()
   /** Ends each lookup's wait for a link. */
@@ -50,24 +50,24 @@ export class CatchUp {
   constructor(runtime: Runtime) {
     this.#runtime = runtime
     this.#clock = runtime.clock
-    this.#standings = runtime.links.standings
+    this.#syncTracker = runtime.links.syncTracker
   }
 
   /** True if calls need no lookup. */
   get isComplete(): boolean {
-    return this.#standings.isSettled
+    return this.#syncTracker.isSettled
   }
 
   /** True if the replica has no link, and has stopped waiting for one. */
   get isCutOff(): boolean {
-    return this.#standings.ageMs >= LINK_WAIT_MS && this.#runtime.links.size === 0
+    return this.#syncTracker.ageMs >= LINK_WAIT_MS && this.#runtime.links.size === 0
   }
 
   /** True in the first seconds, while calls may be waiting for other regions, or behind a call that did. */
   get isStarting(): boolean {
     const hasWaitingCalls =
       this.#lookupCount > 0 || this.#clock.monotonic() < this.#lastLookupEndedAt + FOLLOWING_CALLS_MS
-    return (!this.isComplete || hasWaitingCalls) && this.#standings.ageMs < LINK_WAIT_MS + MAX_ASK_MS
+    return (!this.isComplete || hasWaitingCalls) && this.#syncTracker.ageMs < LINK_WAIT_MS + MAX_ASK_MS
   }
 
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
@@ -89,9 +89,9 @@ export class CatchUp {
   get #needsLookup(): boolean {
     // Without peers, only an operator can end the sessions of a restored store, so that refuses nothing but reads.
     if (this.isComplete || this.#runtime.settings.peers.size === 0) return false
-    this.#standings.noticePause()
-    this.#standings.checkMayServe()
-    return this.#standings.waits.isAwaitingLink || this.#standings.linksBehind.some(this.isResponsive)
+    this.#syncTracker.noticePause()
+    this.#syncTracker.checkMayServe()
+    return this.#syncTracker.waits.isAwaitingLink || this.#syncTracker.linksBehind.some(this.isResponsive)
   }
 
   /**
@@ -111,7 +111,7 @@ export class CatchUp {
 
   /** Returns the lookups that later calls may reuse. A new link voids all, because its peer was not asked. */
   #recentLookups(): Map<SessionKey, Lookup> {
-    const { linksOpened } = this.#standings.waits
+    const { linksOpened } = this.#syncTracker.waits
     if (this.#recent.linksOpened !== linksOpened) this.#recent = { lookups: new Map(), linksOpened }
     const { lookups } = this.#recent
     for (const [key, { startedAt }] of lookups) {
@@ -154,14 +154,14 @@ export class CatchUp {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
-      await this.#standings.waits.waitForLink()
-      const links = this.#standings.linksBehind.filter(
+      await this.#syncTracker.waits.waitForLink()
+      const links = this.#syncTracker.linksBehind.filter(
         (link) => this.isResponsive(link) && !asked.has(link) && link.peerHead.mayLack(key),
       )
       if (links.length === 0) return
       for (const link of links) asked.add(link)
       await Promise.all(links.map((link) => this.#whileResponsive(link, this.#fetchFrom(link, key))))
-    } while (this.#standings.ageMs < LINK_WAIT_MS)
+    } while (this.#syncTracker.ageMs < LINK_WAIT_MS)
   }
 
   /** Waits for an answer until the link has missed any question. Otherwise, calls in a row would each wait for it. */

@@ -37,7 +37,7 @@ export class Reads {
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
     const { ids, order } = this.#commits
     if (options?.after === UNKNOWN_WRITE && this.#runtime.settings.peers.size === 0) return undefined
-    this.#runtime.links.standings.checkMayServe()
+    this.#runtime.links.syncTracker.checkMayServe()
     const cached = ids.get(id)
     const resolved = cached ?? hashId(id)
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
@@ -86,7 +86,7 @@ export class Reads {
     const { settings, clock, reads, links } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
     let tally!: QuorumTally
-    const isMet = await links.standings.waits.askUntil(deadline, async () => {
+    const isMet = await links.syncTracker.waits.askUntil(deadline, async () => {
       tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), contextOf(options).caller)
       return verdictOf(tally) === 'met'
     })
@@ -111,7 +111,7 @@ export class Reads {
     const startedAt = clock.monotonic()
     const deadline = startedAt + 2 * linkWaitMs
     let tally!: QuorumTally
-    const isFetched = await links.standings.waits.askUntil(startedAt + linkWaitMs, async () => {
+    const isFetched = await links.syncTracker.waits.askUntil(startedAt + linkWaitMs, async () => {
       const timeoutMs = Math.min(allowedMs, Math.max(0, deadline - clock.monotonic()))
       tally = await reads.askRegions(key, 'linked', timeoutMs, contextOf(options).caller)
       return (

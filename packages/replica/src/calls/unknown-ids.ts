@@ -44,7 +44,7 @@ export class UnknownIds {
   /** Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error. */
   async opensAfterAsking(id: ResolvedId): Promise<boolean> {
     const state = await this.#stateOf(id)
-    if (state !== 'unknown' || this.#runtime.links.standings.isAlone) return state === 'open'
+    if (state !== 'unknown' || this.#runtime.links.syncTracker.isAlone) return state === 'open'
     const now = this.#runtime.clock.monotonic()
     const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
@@ -84,7 +84,7 @@ export class UnknownIds {
 
   /** Returns the questions whose answers still hold. A new link voids all, because its peer was not asked. */
   #recentQuestions(now: number) {
-    const { linksOpened } = this.#runtime.links.standings.waits
+    const { linksOpened } = this.#runtime.links.syncTracker.waits
     if (this.#linksOpened !== linksOpened) this.#questions.clear()
     this.#linksOpened = linksOpened
     for (const [name, { askedAt }] of this.#questions) {
@@ -114,7 +114,7 @@ export class UnknownIds {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()
     const known = deferred()
-    await links.standings.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
+    await links.syncTracker.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
       const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
       const asking = unasked.map(async (link) => {
         if (await this.#catchUp.ask(link, id.key)) answered.add(link.peer.region)

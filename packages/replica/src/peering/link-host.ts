@@ -13,7 +13,7 @@ import type { FormatGate } from './connecting/format-gate.js'
 import type { Intake } from './receiving/intake.js'
 import type { Backlogs } from './sending/backlogs.js'
 import type { FrameCache } from './sending/segments.js'
-import type { ReplicationProgress } from './standing/replication-progress.js'
+import type { ReplicationProgress } from './sync/replication-progress.js'
 
 /** The parts of a replica that its links use. */
 export interface LinkContext extends ReplicaContext {
@@ -31,7 +31,7 @@ export interface LinkHost<Link> {
   readonly frameCache: FrameCache
   readonly format: FormatGate
   readonly split: SplitGate
-  readonly standings: {
+  readonly syncTracker: {
     onHeartbeat(link: Link): void
     onUnstored(link: Link): void
     isCompleteFor(region: string): boolean

@@ -39,10 +39,10 @@ import { Lanes, PartJoiner } from './sending/lanes.js'
 import { Outbound } from './sending/outbound.js'
 import { Overtaking, storeAhead } from './sending/overtaking.js'
 import { RecordSupply } from './sending/record-supply.js'
-import { LinkLag } from './standing/link-lag.js'
-import { PeerHead } from './standing/peer-head.js'
-import { AckReporter } from './standing/replication-progress.js'
-import { Vouching } from './standing/vouching.js'
+import { LinkLag } from './sync/link-lag.js'
+import { PeerHead } from './sync/peer-head.js'
+import { AckReporter } from './sync/replication-progress.js'
+import { Vouching } from './sync/vouching.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
 export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
@@ -474,7 +474,7 @@ export class Link {
     const { region, feed: holder } = this.peer
     this.#handleAcks(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.peerHead.announce(message.head)
-    this.#host.standings.onHeartbeat(this)
+    this.#host.syncTracker.onHeartbeat(this)
     this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
     this.#sideMessages.compareSum(message)
@@ -489,7 +489,7 @@ export class Link {
     if (!isSojournError(error, 'STORE_FAILED') || !store.isRefusing || !this.can('lanes')) return false
     if (this.awaitsStorage || this.#isClosed) return true
     this.peerHead.refusedUntil = Number.POSITIVE_INFINITY
-    this.#host.standings.onUnstored(this)
+    this.#host.syncTracker.onUnstored(this)
     this.#host.chooseSources()
     const text = `the storage refuses the writes of ${quoted(this.peer.region)}, so this region serves older data, and asks that peer for logouts. Free some space, or repair the storage`
     reportFault(new SojournError('STORE_FAILED', text, { cause: error }))

@@ -20,9 +20,9 @@ import { settleAcknowledgements } from './receiving/inbound.js'
 import { linksToPause } from './receiving/sources.js'
 import { StallDetector } from './receiving/stalls.js'
 import { FrameCache } from './sending/segments.js'
-import type { HandoffState } from './standing/handoff-state.js'
-import { relayOf } from './standing/relays.js'
-import { Standings } from './standing/standings.js'
+import type { HandoffState } from './sync/handoff-state.js'
+import { relayOf } from './sync/relays.js'
+import { SyncTracker } from './sync/sync-tracker.js'
 
 interface LinksContext extends LinkContext {
   readonly succession: Succession
@@ -62,7 +62,7 @@ export class Links implements LinkHost<Link> {
   readonly #history = new LinkHistory()
   readonly #admission: LinkAdmission
   readonly #stalls: StallDetector
-  readonly standings: Standings
+  readonly syncTracker: SyncTracker
   readonly format: FormatGate
   readonly split: SplitGate
   readonly frameCache = new FrameCache()
@@ -76,8 +76,8 @@ export class Links implements LinkHost<Link> {
     const { settings, clock } = context
     this.#context = context
     this.#onChange = onChange
-    this.standings = new Standings(context, this, handoffState)
-    this.format = new FormatGate(context, this.standings)
+    this.syncTracker = new SyncTracker(context, this, handoffState)
+    this.format = new FormatGate(context, this.syncTracker)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
     this.#admission = new LinkAdmission(context, (region) => this.#probe(region))
@@ -92,7 +92,7 @@ export class Links implements LinkHost<Link> {
   settleAcks(): void {
     const inbounds = [...this.#links.values()].map((link) => link.inbound)
     settleAcknowledgements(inbounds, this.#context.progress)
-    this.standings.onProgress()
+    this.syncTracker.onProgress()
     this.#stalls.watchBlockedAcks()
     if (inbounds.some(({ isPaused }) => isPaused)) this.chooseSources()
   }
@@ -135,7 +135,7 @@ export class Links implements LinkHost<Link> {
   /** Adds a region or changes its address. An existing link is kept. */
   add(region: string, url: string | null): void {
     this.#dropDialer(region)
-    this.standings.add(region)
+    this.syncTracker.add(region)
     this.#admission.onAddressChanged(region)
     this.#dialers.add(region, url)
     this.#dialers.dial(region)
@@ -143,7 +143,7 @@ export class Links implements LinkHost<Link> {
 
   remove(region: string): void {
     this.#dropDialer(region)
-    this.standings.remove(region)
+    this.syncTracker.remove(region)
     this.#history.forget(region)
     this.#context.backlogs.forget(region)
     this.#admission.forget(region)
@@ -273,7 +273,7 @@ export class Links implements LinkHost<Link> {
     const isFlushed = () => {
       const laterCommits = store.committed - last
       if (laterCommits < 0 && store.pendingCommits > 0) return false
-      const isAwaited = ({ isLive, peer }: Link) => isLive && !this.standings.isOutOfReach(peer.region)
+      const isAwaited = ({ isLive, peer }: Link) => isLive && !this.syncTracker.isOutOfReach(peer.region)
       return [...this].every((link) => !isAwaited(link) || link.status.unacked <= Math.max(0, laterCommits))
     }
     while (!isFlushed() && clock.monotonic() < deadline) await sleep(clock, FLUSH_POLL_MS, /* keepsAlive */ true)
@@ -281,7 +281,7 @@ export class Links implements LinkHost<Link> {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    this.standings.close()
+    this.syncTracker.close()
     this.#stalls.close()
     this.format.close()
     this.#closeAll(new SojournError('LINK_CLOSED', 'the replica closes'))
@@ -396,7 +396,7 @@ export class Links implements LinkHost<Link> {
         new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
       )
     const failure = this.#recordFailure({ region, code: failureCode, fault, why })
-    this.standings.onHandshakeFailed(region)
+    this.syncTracker.onHandshakeFailed(region)
     this.#onChange({ region, state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 
@@ -443,7 +443,7 @@ export class Links implements LinkHost<Link> {
       )
     }
     this.#links.set(region, link)
-    this.standings.onLinked(link)
+    this.syncTracker.onLinked(link)
     if (!current) this.#onChange({ region, state: 'up' })
     link.start()
     if (current) {
@@ -467,7 +467,7 @@ export class Links implements LinkHost<Link> {
     for (const other of this.#links.values()) other.linksChanged({ mustResend: true })
     if (hasBeenAccepted(link)) this.#history.of(region).isOurNameTaken = false
     const { reason } = this.#recordFailure({ region, code, fault, why })
-    this.standings.onLinkLost(link)
+    this.syncTracker.onLinkLost(link)
     this.#onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.

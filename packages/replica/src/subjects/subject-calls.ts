@@ -139,7 +139,7 @@ export class SubjectCalls {
     const { subjects, reads, links, settings, clock } = this.#runtime
     if (await subjects.knowsProviderSession(providerSession, subject)) return true
     const deadline = clock.monotonic() + settings.timeoutMs
-    await links.standings.waits.askUntil(deadline, async () => {
+    await links.syncTracker.waits.askUntil(deadline, async () => {
       const timeoutMs = Math.max(0, deadline - clock.monotonic())
       const { answered } = await reads.askRegions(cutoffKey(providerSession), 'linked', timeoutMs)
       return answered.length === settings.members || subjects.knowsProviderSession(providerSession, subject)

@@ -1,7 +1,7 @@
 /** Tests which feeds the version vector keeps and which it evicts. */
 import type { VectorEntry } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { ReplicationProgress } from '../../src/peering/standing/replication-progress.js'
+import { ReplicationProgress } from '../../src/peering/sync/replication-progress.js'
 
 const feedOf = (n: number) => n.toString(16).padStart(32, '0')
 const OWN = feedOf(0xffff)

@@ -24,14 +24,14 @@ import { GracePeriod } from './grace-period.js'
 const MIN_LINK_VERSION = LINK_DIALECT.capabilities.format
 const CHECK_INTERVAL_MS = 1_000
 
-/** The part of `Standings` that is needed here. */
-interface GateStandings {
+/** The part of `SyncTracker` that is needed here. */
+interface GateSyncTracker {
   readonly hasMetNobody: boolean
 }
 
 export class FormatGate {
   readonly #context: ReplicaContext
-  readonly #standings: GateStandings
+  readonly #syncTracker: GateSyncTracker
   readonly #task: Task
   /** The latest format that the peer of a link allows. */
   readonly #allowedByPeer = new WeakMap<PeerLink, number>()
@@ -42,9 +42,9 @@ export class FormatGate {
   #isSwitchUnsaved = false
   #saving: Promise<void> | undefined
 
-  constructor(context: ReplicaContext, standings: GateStandings) {
+  constructor(context: ReplicaContext, syncTracker: GateSyncTracker) {
     this.#context = context
-    this.#standings = standings
+    this.#syncTracker = syncTracker
     this.#task = new Task(context.clock)
     this.#gracePeriod = new GracePeriod(context)
   }
@@ -87,7 +87,7 @@ export class FormatGate {
 
   /** True if the store is new, and has stopped waiting for its peers, none of which has answered. */
   get #beginsAlone(): boolean {
-    return this.#context.store.recovered.head === 0 && this.#standings.hasMetNobody
+    return this.#context.store.recovered.head === 0 && this.#syncTracker.hasMetNobody
   }
 
   /** The reasons why the store cannot switch yet: one in this region, or otherwise one for each peer that blocks it. */

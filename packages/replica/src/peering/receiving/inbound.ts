@@ -13,7 +13,7 @@ import { andThen, SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
 import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
-import type { ReplicationProgress } from '../standing/replication-progress.js'
+import type { ReplicationProgress } from '../sync/replication-progress.js'
 import type { AppliedItems } from './intake.js'
 
 /** An acknowledgement of the feed through `through`, which waits for the conditions below. */

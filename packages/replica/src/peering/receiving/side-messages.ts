@@ -16,9 +16,9 @@ import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
 import type { Lanes } from '../sending/lanes.js'
 import { KEY_WIRE_BYTES, type RecordSupply } from '../sending/record-supply.js'
-import { BacklogKeys, listBacklog } from '../standing/backlog-keys.js'
-import type { PeerHead } from '../standing/peer-head.js'
-import type { Vouching } from '../standing/vouching.js'
+import { BacklogKeys, listBacklog } from '../sync/backlog-keys.js'
+import type { PeerHead } from '../sync/peer-head.js'
+import type { Vouching } from '../sync/vouching.js'
 import type { Inbound } from './inbound.js'
 
 /** A list of keys up to this size passes the data of other shards, as a question does. */
@@ -39,7 +39,7 @@ interface CarryingLink extends PeerLink {
 export interface SideMessagesOptions {
   readonly link: CarryingLink
   readonly host: Pick<LinkHost<unknown>, 'format' | 'split'> & {
-    readonly standings: { isCompleteFor(region: string): boolean }
+    readonly syncTracker: { isCompleteFor(region: string): boolean }
   }
   readonly lanes: Lanes
   readonly supply: RecordSupply
@@ -89,7 +89,7 @@ export class SideMessages {
   /** Tells the peer when we stop or begin to be a complete source for a new region. Call it before each heartbeat. */
   reportCompleteness(): void {
     const { link, host } = this.#options
-    const isComplete = host.standings.isCompleteFor(link.peer.region)
+    const isComplete = host.syncTracker.isCompleteFor(link.peer.region)
     if (isComplete === this.#wasComplete || !link.can('keys')) return
     this.#wasComplete = isComplete
     link.send({ type: 'complete', at: isComplete ? this.#context.store.committed : undefined })

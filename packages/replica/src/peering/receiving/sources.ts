@@ -11,7 +11,7 @@
  * wait for our confirmation (`overtaking.ts`).
  */
 import type { FeedId } from '@sojourn/core/internal'
-import type { ReplicationProgress } from '../standing/replication-progress.js'
+import type { ReplicationProgress } from '../sync/replication-progress.js'
 
 /** A link, with the facts that the choice needs. */
 export interface SourceCandidate {

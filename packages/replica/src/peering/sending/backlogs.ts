@@ -8,7 +8,7 @@
 import type { FeedId, VectorEntry } from '@sojourn/core/internal'
 import type { FeedSnapshot } from '@sojourn/store'
 import type { ReplicaContext } from '../../context.js'
-import type { ReplicationProgress } from '../standing/replication-progress.js'
+import type { ReplicationProgress } from '../sync/replication-progress.js'
 
 /**
  * A transfer of whole records, for a peer that lacks commits which the journal no longer has. Its end is fixed when it

@@ -1,5 +1,5 @@
 /**
- * The *standing* of a shard with one peer, as a pure state machine (ADR 9). It says whether calls must ask that peer,
+ * The *sync state* of a shard with one peer, as a pure state machine (ADR 9). It says whether calls must ask that peer,
  * and whether anything may wait for it.
  *
  *                 linked            reached
@@ -16,7 +16,7 @@
  */
 
 /** All times are on the monotonic clock. */
-export type Standing =
+export type SyncState =
   /** There is no link, but one may come until `until`. `stallsAt` is set if the last link ended in a catch-up. */
   | { readonly name: 'expected'; readonly until: number; readonly stallsAt?: number | undefined }
   /**
@@ -26,7 +26,7 @@ export type Standing =
   | { readonly name: 'behind'; readonly stallsAt: number; readonly isMute: boolean }
   | { readonly name: 'level' | 'alone' }
 
-export type StandingEvent =
+export type SyncEvent =
   /** `progressed`: more of the peer's commits have arrived. */
   | { readonly name: 'linked' | 'progressed' | 'reached' | 'lost' | 'tick' }
   /** Our storage has refused commits of the linked peer, so the shard is behind, even if it was level. */
@@ -34,48 +34,48 @@ export type StandingEvent =
   /** The shard has not run for this time, which counts toward no wait. */
   | { readonly name: 'paused'; readonly ms: number }
 
-const ALONE: Standing = { name: 'alone' }
+const ALONE: SyncState = { name: 'alone' }
 
-const stallsAtOf = (standing: Standing): number | undefined => ('stallsAt' in standing ? standing.stallsAt : undefined)
+const stallsAtOf = (state: SyncState): number | undefined => ('stallsAt' in state ? state.stallsAt : undefined)
 
-const isStalled = (standing: Standing, now: number): boolean => (stallsAtOf(standing) ?? Infinity) <= now
+const isStalled = (state: SyncState, now: number): boolean => (stallsAtOf(state) ?? Infinity) <= now
 
 /** Returns the time from which the peer counts as absent, unless something happens. */
-export const absentFrom = (standing: Standing): number => {
-  if (standing.name === 'alone') return -Infinity
-  return Math.min(standing.name === 'expected' ? standing.until : Infinity, stallsAtOf(standing) ?? Infinity)
+export const absentFrom = (state: SyncState): number => {
+  if (state.name === 'alone') return -Infinity
+  return Math.min(state.name === 'expected' ? state.until : Infinity, stallsAtOf(state) ?? Infinity)
 }
 
 /** True if the peer can answer no question, and is not expected to soon. A stalled peer may still answer them. */
-export const isOutOfReach = (standing: Standing, now: number): boolean =>
-  standing.name === 'behind' ? standing.isMute : absentFrom(standing) <= now
+export const isOutOfReach = (state: SyncState, now: number): boolean =>
+  state.name === 'behind' ? state.isMute : absentFrom(state) <= now
 
-/** Moves the times of a standing, for a pause or for another process's clock. */
-export const shifted = (standing: Standing, ms: number): Standing => {
-  if (standing.name === 'behind') return { ...standing, stallsAt: standing.stallsAt + ms }
-  if (standing.name !== 'expected') return standing
-  const { until, stallsAt } = standing
-  return { ...standing, until: until + ms, stallsAt: stallsAt === undefined ? undefined : stallsAt + ms }
+/** Moves the times of a sync state, for a pause or for another process's clock. */
+export const shifted = (state: SyncState, ms: number): SyncState => {
+  if (state.name === 'behind') return { ...state, stallsAt: state.stallsAt + ms }
+  if (state.name !== 'expected') return state
+  const { until, stallsAt } = state
+  return { ...state, until: until + ms, stallsAt: stallsAt === undefined ? undefined : stallsAt + ms }
 }
 
-/** Returns the standing after an event. @param timeoutMs the option `links.timeout` */
-export const nextStanding = (standing: Standing, event: StandingEvent, now: number, timeoutMs: number): Standing => {
+/** Returns the sync state after an event. @param timeoutMs the option `links.timeout` */
+export const nextSyncState = (state: SyncState, event: SyncEvent, now: number, timeoutMs: number): SyncState => {
   const deadline = now + timeoutMs
   switch (event.name) {
     case 'linked':
-      return { name: 'behind', stallsAt: stallsAtOf(standing) ?? deadline, isMute: isStalled(standing, now) }
+      return { name: 'behind', stallsAt: stallsAtOf(state) ?? deadline, isMute: isStalled(state, now) }
     case 'progressed':
-      return standing.name === 'behind' ? { name: 'behind', stallsAt: deadline, isMute: false } : standing
+      return state.name === 'behind' ? { name: 'behind', stallsAt: deadline, isMute: false } : state
     case 'reached':
-      return standing.name === 'behind' ? { name: 'level' } : standing
+      return state.name === 'behind' ? { name: 'level' } : state
     case 'unstored':
-      return { name: 'behind', stallsAt: stallsAtOf(standing) ?? deadline, isMute: false }
+      return { name: 'behind', stallsAt: stallsAtOf(state) ?? deadline, isMute: false }
     case 'lost':
-      if (standing.name === 'expected' || standing.name === 'alone') return standing
-      return { name: 'expected', until: deadline, stallsAt: stallsAtOf(standing) }
+      if (state.name === 'expected' || state.name === 'alone') return state
+      return { name: 'expected', until: deadline, stallsAt: stallsAtOf(state) }
     case 'paused':
-      return shifted(standing, event.ms)
+      return shifted(state, event.ms)
     case 'tick':
-      return standing.name === 'expected' && standing.until <= now ? ALONE : standing
+      return state.name === 'expected' && state.until <= now ? ALONE : state
   }
 }

@@ -47,7 +47,7 @@ const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => 
   /** Makes enough sessions in eu to keep the link busy for seconds. */
   const crowd = () =>
     done(Promise.all(Array.from({ length: CROWD }, (_, n) => replica('eu').create({ text: `${n}`.repeat(100) }))))
-  const standing = () => replica('us').status().links.eu!.standing
+  const syncState = () => replica('us').status().links.eu!.standing
   return {
     time,
     network,
@@ -60,7 +60,7 @@ const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => 
     cut,
     heal,
     crowd,
-    standing,
+    syncState,
   }
 }
 
@@ -68,22 +68,22 @@ const presented = (replica: Replica, id: string) => readFromPeers((read) => repl
 
 describe('[CATCH-4] a gap in a link', () => {
   it('[CATCH-21] a region is behind until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
-    const { time, eu, us, done, cut, heal, crowd, standing } = await linked()
+    const { time, eu, us, done, cut, heal, crowd, syncState } = await linked()
     const ada = await done(eu.create({ n: 1 }))
     await time.advance(500)
-    const standings = [standing()]
+    const states = [syncState()]
     for (const ms of [1_000, 5_000]) {
       await cut('us', ms)
-      standings.push(standing())
+      states.push(syncState())
       expect(us.getNow(ada.id)).toMatchObject({ id: ada.id })
     }
     await crowd()
     await done(eu.update(ada.id, { n: 2 }))
     await heal()
     expect([(await done(us.get(ada.id)))?.data, await us.isCaughtUp()]).toEqual([{ n: 2 }, true])
-    standings.push(standing())
-    await time.advance(60_000, () => standing() === 'level')
-    expect([...standings, standing()]).toEqual(['level', 'behind', 'alone', 'behind', 'level'])
+    states.push(syncState())
+    await time.advance(60_000, () => syncState() === 'level')
+    expect([...states, syncState()]).toEqual(['level', 'behind', 'alone', 'behind', 'level'])
   })
 
   it('[QUO-1] a majority read waits for a link that has just been lost, but not once the region is alone', async () => {
@@ -291,7 +291,7 @@ describe.each(['endOldest', 'refuse'])('[SUBJ-3] a step-up in two regions, at a 
 
 describe('[CATCH-14] questions during a catch-up', () => {
   it('only a session that the backlog changes is asked for, once, and its later logout still arrives', async () => {
-    const { time, eu, us, done, timed, cut, heal, crowd, standing } = await linked()
+    const { time, eu, us, done, timed, cut, heal, crowd, syncState } = await linked()
     const [changed, own] = await done(Promise.all([eu.create({ n: 1 }), us.create({ n: 1 }, { subject: 'ada' })]))
     await time.advance(500)
     await cut()
@@ -307,7 +307,7 @@ describe('[CATCH-14] questions during a catch-up', () => {
     expect(pages).toEqual(['2 local', '2 asked', '2 local'])
     await done(eu.end(changed.id))
     await time.advance(1_000)
-    expect([await done(us.get(changed.id)), standing()]).toEqual([undefined, 'behind'])
+    expect([await done(us.get(changed.id)), syncState()]).toEqual([undefined, 'behind'])
   })
 
   it.each([

@@ -9,7 +9,7 @@
 import type { RecordStore } from '@sojourn/store'
 import type { ShardPast } from '@sojourn/wire'
 import { firstPhase, nextPhase, type Phase } from './phase.js'
-import { absentFrom, type Standing } from './standing.js'
+import { absentFrom, type SyncState } from './sync-state.js'
 
 /** Raise it when the handoff state changes its form. Other versions then ignore it, as after a crash. */
 const VERSION = 1
@@ -30,8 +30,8 @@ export interface HandoffState {
   readonly seenRunning: readonly string[]
   /** The peers with which the shard has been level since then. */
   readonly levelWith: readonly string[]
-  /** The standings once the links have closed. Their times count from the handoff. */
-  readonly standings: readonly (readonly [peer: string, standing: Standing])[]
+  /** The sync states once the links have closed. Their times count from the handoff. */
+  readonly standings: readonly (readonly [peer: string, state: SyncState])[]
 }
 
 /** @internal The knowledge of a region's process when it opens a shard. */
@@ -62,7 +62,7 @@ const decodeHandoffState = (text: string | undefined): HandoffState | undefined 
   return version === VERSION ? handoffState : undefined
 }
 
-/** Returns the facts with which a shard begins. A peer without a standing in them is expected, as at any start. */
+/** Returns the facts with which a shard begins. A peer without a sync state in them is expected, as at any start. */
 export const initialHandoffState = (
   store: RecordStore,
   peers: readonly string[],
@@ -80,7 +80,7 @@ export const initialHandoffState = (
   }
   const wasFilled = store.recovered.progress.vector.length > 0 || store.index.size > 0
   const isAbsentIn = (peer: string, { standings }: HandoffState) =>
-    standings.some(([name, standing]) => name === peer && absentFrom(standing) <= 0)
+    standings.some(([name, state]) => name === peer && absentFrom(state) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
     waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, ms + closedMs]),

@@ -8,14 +8,14 @@ import { type FeedId, pause } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../../context.js'
 import { tooManyWaiting } from '../../options.js'
 import type { Link } from '../link.js'
-import { absentFrom, isOutOfReach, type Standing } from './standing.js'
+import { absentFrom, isOutOfReach, type SyncState } from './sync-state.js'
 
 /** How long calls wait for a link after a start or a pause. */
 export const LINK_WAIT_MS = 2_000
 
-/** A peer, as `Standings` knows it. */
+/** A peer, as `SyncTracker` knows it. */
 export interface AwaitedPeer {
-  standing: Standing
+  syncState: SyncState
   link: Link | undefined
   /** The time until which every call waits for a link. */
   callsWaitUntil: number
@@ -53,9 +53,10 @@ export class LinkWaits {
   get #firstLinkMs(): number {
     const { knownFeeds } = this
     let until = -Infinity
-    for (const { link, standing, callsWaitUntil } of this.#options.peers())
+    for (const { link, syncState, callsWaitUntil } of this.#options.peers())
       if (link?.isClosed !== false) until = Math.max(until, callsWaitUntil)
-      else if ((knownFeeds.size === 0 || knownFeeds.has(link.peer.feed)) && !isOutOfReach(standing, this.#now)) return 0
+      else if ((knownFeeds.size === 0 || knownFeeds.has(link.peer.feed)) && !isOutOfReach(syncState, this.#now))
+        return 0
     return Math.max(0, until - this.#now)
   }
 
@@ -91,7 +92,7 @@ export class LinkWaits {
 
   /** The time until which a missing link is expected. */
   get #expectedUntil(): number {
-    return Math.max(...[...this.#options.peers()].flatMap(({ link, standing }) => (link ? [] : absentFrom(standing))))
+    return Math.max(...[...this.#options.peers()].flatMap(({ link, syncState }) => (link ? [] : absentFrom(syncState))))
   }
 
   async #wait(remainingMs: () => number): Promise<void> {

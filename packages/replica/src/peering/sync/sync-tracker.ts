@@ -5,7 +5,8 @@
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
  * stop all others. Two state machines decide how long to wait, and this class feeds them the events of links and time:
  *
- * - The *standing* with each peer (`standing.ts`) says whether a call may be answered now. It changes with every cut.
+ * - The *sync state* with each peer (`sync-state.ts`) says whether a call may be answered now. It changes with every
+ *   cut.
  * - The *phase* (`phase.ts`) says whether the shard should get users. No cut takes that back, but its own absence does.
  */
 import type { FeedId } from '@sojourn/core/internal'
@@ -18,10 +19,10 @@ import type { HandoffState } from './handoff-state.js'
 import { type AwaitedPeer, LINK_WAIT_MS, LinkWaits } from './link-waits.js'
 import { awaitedIn, isCompleteFor, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
 import { ReturnWait } from './return-wait.js'
-import { absentFrom, isOutOfReach, nextStanding, type Standing, type StandingEvent, shifted } from './standing.js'
+import { absentFrom, isOutOfReach, nextSyncState, type SyncEvent, type SyncState, shifted } from './sync-state.js'
 
 /** The part of `Links` that is needed here. */
-interface StandingLinks {
+interface TrackedLinks {
   readonly isIsolated: boolean
   historyOf(region: string): { readonly lastError: LinkFailure | undefined }
   /** Gives up all links, and dials again at once. */
@@ -43,10 +44,10 @@ interface PeerState extends AwaitedPeer {
   ownHeadAtFirstLink: number | undefined
 }
 
-export class Standings {
+export class SyncTracker {
   readonly waits: LinkWaits
   readonly #context: ReplicaContext
-  readonly #links: StandingLinks
+  readonly #links: TrackedLinks
   readonly #peers = new Map<string, PeerState>()
   readonly #task: Task
   #phase: Phase
@@ -67,7 +68,7 @@ export class Standings {
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
-  constructor(context: ReplicaContext, links: StandingLinks, handoffState: HandoffState) {
+  constructor(context: ReplicaContext, links: TrackedLinks, handoffState: HandoffState) {
     const { settings, clock } = context
     const now = clock.monotonic()
     this.#context = context
@@ -84,20 +85,20 @@ export class Standings {
       peers: () => (links.isIsolated ? [] : this.#peers.values()),
       noticePause: () => this.noticePause(),
     })
-    const standings = new Map(handoffState.standings)
+    const syncStates = new Map(handoffState.standings)
     for (const region of settings.peers.keys()) {
-      const peer = this.#addState(region, standings.get(region))
+      const peer = this.#addState(region, syncStates.get(region))
       // Calls wait only for the rest of the time, if the previous owner had lost the link already.
-      const lostAt = absentFrom(peer.standing) - settings.linkTimeoutMs
-      if (!settings.skipsLinkWait && !isOutOfReach(peer.standing, now)) peer.callsWaitUntil = lostAt + LINK_WAIT_MS
+      const lostAt = absentFrom(peer.syncState) - settings.linkTimeoutMs
+      if (!settings.skipsLinkWait && !isOutOfReach(peer.syncState, now)) peer.callsWaitUntil = lostAt + LINK_WAIT_MS
     }
   }
 
-  /** @param standing its times count from now */
-  #addState(region: string, standing: Standing = { name: 'expected', until: this.#timeoutMs }): PeerState {
+  /** @param syncState its times count from now */
+  #addState(region: string, syncState: SyncState = { name: 'expected', until: this.#timeoutMs }): PeerState {
     const peer = {
       region,
-      standing: shifted(standing, this.#now),
+      syncState: shifted(syncState, this.#now),
       link: undefined,
       hasLinked: false,
       callsWaitUntil: -Infinity,
@@ -143,13 +144,13 @@ export class Standings {
     this.waits.wake()
   }
 
-  #changeStanding(peer: PeerState, event: StandingEvent): void {
+  #changeSyncState(peer: PeerState, event: SyncEvent): void {
     const now = this.#now
-    const wasOutOfReach = isOutOfReach(peer.standing, now)
-    peer.standing = nextStanding(peer.standing, event, now, this.#timeoutMs)
+    const wasOutOfReach = isOutOfReach(peer.syncState, now)
+    peer.syncState = nextSyncState(peer.syncState, event, now, this.#timeoutMs)
     this.#isSettled = false
-    if (peer.standing.name === 'level') peer.callsWaitUntil = -Infinity
-    if (wasOutOfReach && isAsked(peer.standing)) this.#invalidateCaches()
+    if (peer.syncState.name === 'level') peer.callsWaitUntil = -Infinity
+    if (wasOutOfReach && isAsked(peer.syncState)) this.#invalidateCaches()
   }
 
   #changePhase(event: PhaseEvent): void {
@@ -172,7 +173,7 @@ export class Standings {
     this.#ranAt = { wall: clock.wall(), monotonic: now }
     let nextAt = now + settings.heartbeatMs
     for (const peer of this.#peers.values()) {
-      this.#changeStanding(peer, { name: 'tick' })
+      this.#changeSyncState(peer, { name: 'tick' })
       if (!awaitedIn(this.#phase).includes(peer.region)) continue
       const waitEndsAt = this.#waitEndOf(peer)
       if (waitEndsAt <= now) this.#changePhase({ name: 'absent', peer: peer.region })
@@ -187,7 +188,7 @@ export class Standings {
     if (this.#isAway) return Infinity
     // Without any session, the shard would log out every user of a peer that evidently runs.
     if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
-    const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.standing) : this.#wokeAt + peerWaitMs
+    const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.syncState) : this.#wokeAt + peerWaitMs
     return Math.max(usualEnd, this.#returnWait.endOf(peer.region))
   }
 
@@ -273,7 +274,7 @@ export class Standings {
     this.#linkAnew('this process was away')
     for (const peer of this.#peers.values()) {
       peer.announcement = undefined
-      peer.standing = { name: 'expected', until: this.#now + this.#timeoutMs }
+      peer.syncState = { name: 'expected', until: this.#now + this.#timeoutMs }
     }
     this.#invalidateCaches()
     this.#tick()
@@ -284,7 +285,7 @@ export class Standings {
     const ms = this.#now - this.#ranAt.monotonic
     this.#returnWait.postpone(ms)
     for (const peer of this.#peers.values()) {
-      this.#changeStanding(peer, { name: 'paused', ms })
+      this.#changeSyncState(peer, { name: 'paused', ms })
       peer.callsWaitUntil += ms
     }
   }
@@ -303,7 +304,7 @@ export class Standings {
     peer.ownHeadAtFirstLink ??= this.#context.store.committed
     if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
     this.#seenRunning.add(region)
-    this.#changeStanding(peer, { name: 'linked' })
+    this.#changeSyncState(peer, { name: 'linked' })
     this.#changePhase({ name: 'linked', peer: region })
     this.waits.onLinked()
   }
@@ -312,7 +313,7 @@ export class Standings {
   onHeartbeat(link: Link): void {
     this.#reviewVouching(link)
     const peer = this.#peers.get(link.peer.region)
-    if (peer?.link !== link || peer.standing.name !== 'behind') return
+    if (peer?.link !== link || peer.syncState.name !== 'behind') return
     peer.announcement = link.peerHead
     // If neither of two regions has been filled, only the one with fewer commits waits. Otherwise, both would.
     const hasMore = !link.peerHead.isInitialSyncDone && link.peerHead.target! > peer.ownHeadAtFirstLink!
@@ -336,7 +337,7 @@ export class Standings {
   onProgress(): void {
     for (const peer of this.#peers.values()) {
       const { link, announcement, received, region } = peer
-      if (peer.standing.name === 'behind' && link!.hasCaughtUp) this.#changeStanding(peer, { name: 'reached' })
+      if (peer.syncState.name === 'behind' && link!.hasCaughtUp) this.#changeSyncState(peer, { name: 'reached' })
       // An initial sync from a restored or half-filled peer would lack logouts or logins.
       if (announcement?.hasCaughtUp && (announcement.isInitialSyncDone || !this.#needsInitialSync)) {
         peer.announcement = undefined
@@ -345,12 +346,12 @@ export class Standings {
         this.#levelWith.add(region)
         this.#changePhase({ name: 'reached', peer: region })
       }
-      if (peer.standing.name !== 'behind' || link!.inbound.position <= received!.through) continue
+      if (peer.syncState.name !== 'behind' || link!.inbound.position <= received!.through) continue
       received!.through = link!.inbound.position
       // The past of a paused link comes over this one (`sources.ts`).
       for (const each of this.#peers.values()) {
         if (each !== peer && !each.link?.inbound.isPaused) continue
-        this.#changeStanding(each, { name: 'progressed' })
+        this.#changeSyncState(each, { name: 'progressed' })
         this.#returnWait.onProgress(each.region)
       }
     }
@@ -360,7 +361,7 @@ export class Standings {
   onUnstored(link: Link): void {
     const peer = this.#peers.get(link.peer.region)
     if (peer?.link !== link) return
-    this.#changeStanding(peer, { name: 'unstored' })
+    this.#changeSyncState(peer, { name: 'unstored' })
     this.#invalidateCaches()
   }
 
@@ -369,13 +370,13 @@ export class Standings {
     const peer = this.#peers.get(region)
     if (peer === undefined) return
     peer.link = undefined
-    this.#changeStanding(peer, { name: 'lost' })
+    this.#changeSyncState(peer, { name: 'lost' })
   }
 
   /** True if a question to this peer would get no answer, even if there is a link. */
   isOutOfReach(region: string): boolean {
     const peer = this.#peers.get(region)
-    return peer === undefined || isOutOfReach(peer.standing, this.#now)
+    return peer === undefined || isOutOfReach(peer.syncState, this.#now)
   }
 
   /** True if no peer can be asked, or is expected back. */
@@ -409,7 +410,7 @@ export class Standings {
 
   /** The links whose peers may have writes that this replica lacks, and can be asked for them. */
   get linksBehind(): Link[] {
-    return [...this.#peers.values()].flatMap(({ link, standing }) => (isAsked(standing) ? link! : []))
+    return [...this.#peers.values()].flatMap(({ link, syncState }) => (isAsked(syncState) ? link! : []))
   }
 
   /**
@@ -440,10 +441,10 @@ export class Standings {
   }
 
   statusOf(region: string): Pick<LinkStatus, 'standing' | 'isAwaited'> {
-    const standing = this.#peers.get(region)?.standing
-    const isAbsent = standing === undefined || absentFrom(standing) <= this.#now
+    const syncState = this.#peers.get(region)?.syncState
+    const isAbsent = syncState === undefined || absentFrom(syncState) <= this.#now
     return {
-      standing: isAbsent ? 'alone' : standing.name === 'level' ? 'level' : 'behind',
+      standing: isAbsent ? 'alone' : syncState.name === 'level' ? 'level' : 'behind',
       isAwaited: awaitedIn(this.#phase).includes(region),
     }
   }
@@ -452,8 +453,9 @@ export class Standings {
   get handoffState(): HandoffState {
     const { clock, settings } = this.#context
     const now = this.#now
-    const unlinked = (standing: Standing) => nextStanding(shifted(standing, -now), { name: 'lost' }, 0, this.#timeoutMs)
-    const standings = [...this.#peers].map(([region, { standing }]) => [region, unlinked(standing)] as const)
+    const unlinked = (syncState: SyncState) =>
+      nextSyncState(shifted(syncState, -now), { name: 'lost' }, 0, this.#timeoutMs)
+    const standings = [...this.#peers].map(([region, { syncState }]) => [region, unlinked(syncState)] as const)
     return {
       verifiedTime: clock.verifiedTime,
       // A command has not waited for any peer on behalf of users.
@@ -475,4 +477,4 @@ export class Standings {
 }
 
 /** True if calls must ask this peer first. */
-const isAsked = (standing: Standing): boolean => standing.name === 'behind' && !standing.isMute
+const isAsked = (syncState: SyncState): boolean => syncState.name === 'behind' && !syncState.isMute

@@ -1,18 +1,18 @@
 /** The two state machines that decide whether a shard has caught up. Each story lists events, and the state after each. */
 import { describe, expect, it } from 'vitest'
-import { awaitedIn, firstPhase, nextPhase, type Phase, type PhaseEvent } from '../../src/peering/standing/phase.js'
+import { awaitedIn, firstPhase, nextPhase, type Phase, type PhaseEvent } from '../../src/peering/sync/phase.js'
 import {
   absentFrom,
   isOutOfReach,
-  nextStanding,
-  type Standing,
-  type StandingEvent,
-} from '../../src/peering/standing/standing.js'
+  nextSyncState,
+  type SyncEvent,
+  type SyncState,
+} from '../../src/peering/sync/sync-state.js'
 
 const TIMEOUT = 5
 const stepsOf = (story: string) => story.split('; ').map((step) => step.split(': ') as [string, string])
 
-describe('[CATCH-4] [CATCH-21] the standing with a peer', () => {
+describe('[CATCH-4] [CATCH-21] the sync state with a peer', () => {
   it.each([
     ['is level after a catch-up', '1 linked: behind; 2 reached: level; 99 tick: level'],
     ['is alone after the timeout', '4 tick: expected; 5 tick: alone absent unasked; 6 linked: behind'],
@@ -30,12 +30,12 @@ describe('[CATCH-4] [CATCH-21] the standing with a peer', () => {
     ],
     ['does not count a pause', '61 paused: expected; 64 tick: expected; 65 tick: alone absent unasked'],
   ])('%s', (_title, story) => {
-    let standing: Standing = { name: 'expected', until: TIMEOUT }
+    let state: SyncState = { name: 'expected', until: TIMEOUT }
     for (const [step, expected] of stepsOf(story)) {
       const [time, name] = step.split(' ')
       const now = Number(time)
-      standing = nextStanding(standing, { name, ms: 60 } as StandingEvent, now, TIMEOUT)
-      const words = [standing.name, absentFrom(standing) <= now && 'absent', isOutOfReach(standing, now) && 'unasked']
+      state = nextSyncState(state, { name, ms: 60 } as SyncEvent, now, TIMEOUT)
+      const words = [state.name, absentFrom(state) <= now && 'absent', isOutOfReach(state, now) && 'unasked']
       expect(words.filter(Boolean).join(' '), step).toBe(expected)
     }
   })
