@@ -24,10 +24,10 @@ export interface Figure {
 export type Delays = { readonly [kind in 'logout' | 'question' | 'majority']?: Figure | undefined }
 
 /** The longest wait for a level link: 30 s for 20,000 sessions. */
-export const levelLimitMs = ({ plan }: Run): number => Math.max(3_000, 1.5 * plan.sessions)
+export const catchUpLimitMs = ({ plan }: Run): number => Math.max(3_000, 1.5 * plan.sessions)
 
 /** How long delays are sampled, and the longest wait for each. */
-const delayLimitMs = (run: Run): number => Math.max(2_000, levelLimitMs(run) / 3)
+const delayLimitMs = (run: Run): number => Math.max(2_000, catchUpLimitMs(run) / 3)
 
 export const timeUntil = async (limitMs: number, isSo: () => Promise<boolean>, stepMs = POLL_MS): Promise<Figure> => {
   const start = performance.now()
@@ -81,8 +81,8 @@ export class Scene {
     return (await this.#receiver.calls.call('count')) >= (await this.#sender.calls.call('count'))
   }
 
-  /** Under steady traffic, a link is level when it lacks at most a second's writes. */
-  #isLevel(): Promise<boolean> {
+  /** Under steady traffic, a link is in sync when it lacks at most a second's writes. */
+  #isInSync(): Promise<boolean> {
     return this.#lacksAtMost(WRITES_PER_SECOND)
   }
 
@@ -110,12 +110,12 @@ export class Scene {
     return bytes
   }
 
-  /** If the link does not get level in time, the bytes are counted to the end on an unlimited wire. */
+  /** If the link does not catch up in time, the bytes are counted to the end on an unlimited wire. */
   async recovery(): Promise<{ readonly time: Figure; readonly bytes: Figure }> {
     const before = await this.#missWrites()
-    const time = await timeUntil(levelLimitMs(this.#run), () => this.#isLevel())
+    const time = await timeUntil(catchUpLimitMs(this.#run), () => this.#isInSync())
     this.#wan.limit(UNLIMITED)
-    if (time.isLowerBound) await timeUntil(levelLimitMs(this.#run), () => this.#isLevel())
+    if (time.isLowerBound) await timeUntil(catchUpLimitMs(this.#run), () => this.#isInSync())
     return { time, bytes: { ...time, value: this.#wan.bytes() - before } }
   }
 
@@ -137,11 +137,11 @@ export class Scene {
     this.#wan.limit(JOIN_MBIT)
     await this.#sender.calls.call('startWriting', WRITES_PER_SECOND)
     const joined = this.#join()
-    const time = await timeUntil(2 * wireMs + 3_000, () => joined.then(() => this.#isLevel()), 5 * POLL_MS)
+    const time = await timeUntil(2 * wireMs + 3_000, () => joined.then(() => this.#isInSync()), 5 * POLL_MS)
     return { time, ratio: { ...time, value: time.value / wireMs } }
   }
 
-  /** Makes a logout, a question and a majority write twice a second while the link is behind. Returns the slowest. */
+  /** Makes a logout, a question and a majority write twice a second while the link is lagging. Returns the slowest. */
   async #sampleDelays(): Promise<Delays> {
     const limitMs = delayLimitMs(this.#run)
     const end = performance.now() + limitMs
@@ -155,7 +155,7 @@ export class Scene {
       sample.catch(() => {})
       samples.push(sample)
       await pause(SAMPLE_EVERY_MS)
-    } while (performance.now() < end && !(await this.#isLevel()))
+    } while (performance.now() < end && !(await this.#isInSync()))
     const all = await Promise.all(samples)
     const [logout, question, majority] = [0, 1, 2].map((kind) => slowest(all.map((sample) => sample[kind])))
     return { logout, question, majority }

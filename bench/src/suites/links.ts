@@ -1,8 +1,8 @@
-/** A link that is behind, after a cut or during a join: two regions of Sojourn, beside Redis with a replica. */
+/** A lagging link, after a cut or during a join: two regions of Sojourn, beside Redis with a replica. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { redisSender, type Sender, sojournSender } from '../link-pairs.js'
-import { type Delays, type Figure, JOIN_MBIT, levelLimitMs, Scene, THIN_MBIT, timeUntil } from '../link-scenes.js'
+import { catchUpLimitMs, type Delays, type Figure, JOIN_MBIT, Scene, THIN_MBIT, timeUntil } from '../link-scenes.js'
 import { ROOT } from '../machine.js'
 import type { LinkPart, Run } from '../plan.js'
 import { BESIDE, quantile, type Row, type Table } from '../results.js'
@@ -63,7 +63,7 @@ const copyOnLoopback = async (run: Run, sender: Sender, profiles?: string) => {
   const receiverBefore = await receiver.cpuMs()
   const joined = receiver.join(sender.port)
   const hasAll = () => joined.then(async () => (await receiver.calls.call('count')) >= count)
-  const time = await timeUntil(2 * levelLimitMs(run), hasAll)
+  const time = await timeUntil(2 * catchUpLimitMs(run), hasAll)
   const senderMs = ((await sender.cpuMs()) - senderBefore) / count
   const receiverMs = ((await receiver.cpuMs()) - receiverBefore) / count
   for (const [side, stop] of Object.entries(stops)) {

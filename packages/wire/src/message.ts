@@ -283,7 +283,7 @@ const messages = union({
     },
   ],
 
-  /** Follows a heartbeat while the receiver is behind, and once after that: the sender's estimate of what it lacks. */
+  /** Follows a heartbeat while the receiver is lagging, and once after that: the sender's estimate of what it lacks. */
   backlog: [27, { bytes: uint, lagMs: uint, isLagging: flag }],
 
   /** Like `ask`. The receiver first fetches the record from its peers that the sender has no link with. */

@@ -67,13 +67,13 @@ describe.each([
     }
     const expectLedger = async () => {
       const all = [...regions.values()]
-      const isLevel = () =>
+      const isInSync = () =>
         all.every((one) =>
           all.every(
             (other) => one === other || (one.status().vector[other.status().replica] ?? 0) >= other.status().head,
           ),
         )
-      await until(isLevel, 'all regions to hold all commits')
+      await until(isInSync, 'all regions to hold all commits')
       for (const region of all) {
         for (const [id, value] of ledger) expect((await region.get(id))?.data.value).toBe(value)
         expect(await contents(region)).toEqual(await contents(all[0]!))

@@ -150,7 +150,7 @@ export class SyncFinish {
   #spareIfRenewable({ id, data, remainingMs }: ImportedSession): void {
     const { exportedAt = Number.POSITIVE_INFINITY, clock } = this.#options
     const mark = this.#marks.get(sessionKey(id))
-    if (mark && clock.now() + remainingMs! > exportedAt && !this.#isBehind(mark, data))
+    if (mark && clock.now() + remainingMs! > exportedAt && !this.#isStale(mark, data))
       this.#missing.delete(sessionKey(id))
   }
 
@@ -158,7 +158,7 @@ export class SyncFinish {
   #forecast({ id, data }: ImportedSession): Outcome {
     this.#missing.delete(sessionKey(id))
     const mark = this.#marks.get(sessionKey(id))
-    if (mark !== undefined) return this.#isBehind(mark, data) ? 'changed' : 'existing'
+    if (mark !== undefined) return this.#isStale(mark, data) ? 'changed' : 'existing'
     const { isDryRun, limits, availableBytes } = this.#options
     if (isDryRun || availableBytes !== undefined) {
       const marked = this.#marked(data)
@@ -171,7 +171,7 @@ export class SyncFinish {
     return withMark(data, Math.floor(this.#options.clock.now()), this.#sourceName)
   }
 
-  #isBehind(mark: SyncMark, entry: ImportedSession['data']): boolean {
+  #isStale(mark: SyncMark, entry: ImportedSession['data']): boolean {
     return !this.#isAfterExport(mark) && isEntryAhead(mark, versionOfEntry(entry))
   }
 
@@ -212,14 +212,14 @@ export class SyncFinish {
       const found = await sessions.get(id)
       if (found && !sameValue(markOf(found.data), this.#marks.get(found.handle))) return 'existing'
       const copy = found ?? (await createCopy(sessions, marked, { id, subject, idleTimeout }))
-      const isBehind = this.#isBehind(markOf(copy.data), data)
-      const current = isBehind
+      const isStale = this.#isStale(markOf(copy.data), data)
+      const current = isStale
         ? await overwriteCopy(sessions, copy, marked, idleTimeout)
         : await this.#extend(copy, session)
       // An old instance may have logged a user in without changing the id.
-      if (isBehind && subject !== undefined) await boundToUser(current, sessions, { subject: () => subject })
+      if (isStale && subject !== undefined) await boundToUser(current, sessions, { subject: () => subject })
       if (!found) return 'imported'
-      return isBehind ? 'changed' : 'existing'
+      return isStale ? 'changed' : 'existing'
     } catch (error) {
       // In each of these cases, a request has come first.
       if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? 'existing' : 'ended'

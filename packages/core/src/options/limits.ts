@@ -43,7 +43,7 @@ export const LIMITS = {
   ),
   maxBacklogBytes: limit(
     256 * MB,
-    'Bytes of the journal kept for peers that are behind. Beyond it, the slowest one gets whole records',
+    'Bytes of the journal kept for lagging peers. Beyond it, the slowest one gets whole records',
   ),
   maxUnknownIdsPerSecond: limit(
     200,

@@ -3,7 +3,7 @@
  *
  * It stands between `SojournStore` and the region, so the saver logs users in and out as it always does. A write goes to
  * the previous store's *entry* first, and then to Sojourn's *copy*, whole. A read asks both in the opposite order, and
- * brings the one that is behind up to date. So a write that is cut off in the middle is completed by the next read.
+ * brings the stale one up to date. So a write that is cut off in the middle is completed by the next read.
  */
 import {
   andThen,
@@ -149,7 +149,7 @@ export class StoreSync implements StoreSource {
     }
   }
 
-  /** Brings the store that is behind up to date. Returns undefined if the entry is gone. */
+  /** Brings the stale store up to date. Returns undefined if the entry is gone. */
   async #reconcile(
     copy: Session,
     entry: Data | undefined,

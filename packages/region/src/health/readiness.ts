@@ -72,8 +72,8 @@ class HostWait {
     const isAwaited = (link: LinkStatus) =>
       (link.isAwaited ?? isLinkOpen(link)) && (peerWaitMs === undefined || isLinkOpen(link) || hasAnswered(link))
     return peers.flatMap((peer) => {
-      const behind = statuses.flatMap(({ links }, shard) => this.#ifBehind(`${shard} ${peer}`, links[peer]) ?? [])
-      const awaited = behind.filter((link) => awaitsAbsent || isAwaited(link))
+      const lagging = statuses.flatMap(({ links }, shard) => this.#ifLagging(`${shard} ${peer}`, links[peer]) ?? [])
+      const awaited = lagging.filter((link) => awaitsAbsent || isAwaited(link))
       return awaited.length > 0 ? describeWait(peer, awaited, awaitsAll ? 'restored' : 'starting') : []
     })
   }
@@ -82,7 +82,7 @@ class HostWait {
    * Returns the link with the commits that are left until its target, or undefined once it has reached that. The target
    * is fixed, because under continuous writes there are always commits in flight.
    */
-  #ifBehind(name: string, link: LinkStatus | undefined): LinkStatus | undefined {
+  #ifLagging(name: string, link: LinkStatus | undefined): LinkStatus | undefined {
     const previous = this.#targets.get(name) ?? Number.POSITIVE_INFINITY
     if (previous === 'reached') return undefined
     if (link?.toReceive === undefined || !isLinkOpen(link)) return link

@@ -1,7 +1,7 @@
 /**
- * Tells an app's operator about a link that is refused, or stays down or behind. A region keeps serving then, so nothing
- * else would show it. Each such period is printed once, after a minute, and so is its end. A refusal does not end by
- * itself, so it is printed earlier, and once for each cause.
+ * Tells an app's operator about a link that is refused, or stays down or lagging. A region keeps serving then, so
+ * nothing else would show it. Each such period is printed once, after a minute, and so is its end. A refusal does not
+ * end by itself, so it is printed earlier, and once for each cause.
  */
 import { type Clock, quoted, Task } from '@sojourn/core/internal'
 import { isRefusal, isWrongAnswer, type LinkChange } from '@sojourn/replica'
@@ -99,7 +99,7 @@ export class LinkNotices {
     if (!isKeepingUp(link) && lastedMs >= NOTICE_AFTER_MS)
       printOnce(
         'delay',
-        `has been down or behind for ${lasted}. ${describe(refusal && isLinkOpen(link) ? { ...link, state: 'down' } : link)}`,
+        `has been down or lagging for ${lasted}. ${describe(refusal && isLinkOpen(link) ? { ...link, state: 'down' } : link)}`,
       )
   }
 

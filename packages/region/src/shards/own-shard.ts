@@ -19,7 +19,7 @@ export interface ShardStates {
 export class OwnShard {
   readonly number: number
   readonly replica: Replica
-  /** Knows whether the replica is behind its peers. It can still be read while the replica closes. */
+  /** Knows whether the replica lags behind its peers. It can still be read while the replica closes. */
   readonly syncTracker: Replica['runtime']['links']['syncTracker']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']

@@ -6,7 +6,7 @@ import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 let world: VirtualProcesses
 afterEach(() => world.close())
 
-/** Two processes of a region whose only peer is down, so that it is behind for five seconds. */
+/** Two processes of a region whose only peer is down, so that it lags for five seconds. */
 const openTwo = async (shards: number) => {
   world = new VirtualProcesses('behind', { shards, secret: SECRET, peers: { us: null } })
   return [await world.open('first'), await world.open('second')] as const

@@ -28,13 +28,13 @@ const watchLink = () => {
   }
 }
 
-it('[LINK-5] a link that is down or behind for a minute is printed once, and so is its recovery', async () => {
+it('[LINK-5] a link that is down or lagging for a minute is printed once, and so is its recovery', async () => {
   const stay = watchLink()
   expect(await stay({ state: 'down' }, 50)).toEqual([])
   expect(await stay({ state: 'live' }, 600)).toEqual([])
   expect(await stay({ state: 'down' }, 40)).toEqual([])
   expect(await stay({ state: 'lagging', unackedBytes: 2_500_000 }, 600)).toEqual([
-    expect.stringContaining('"us" has been down or behind for 60 s. 2.5 MB wait to be sent'),
+    expect.stringContaining('"us" has been down or lagging for 60 s. 2.5 MB wait to be sent'),
   ])
   expect(await stay({ state: 'down' }, 600)).toEqual([])
   expect(await stay({ state: 'live' }, 600)).toEqual([expect.stringContaining('"us" has recovered after 124')])

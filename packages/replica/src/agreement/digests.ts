@@ -6,7 +6,7 @@
  * 3. For a small range, one region lists the version of each record instead.
  * 4. The other waits until the commits that were in flight have arrived, and exchanges the records that still differ.
  *
- * Regions compare only while their link is level. Behind a backlog, every record in it would look damaged.
+ * Regions compare only while their link is in sync. Behind a backlog, every record in it would look damaged.
  */
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'

@@ -1,5 +1,5 @@
 /**
- * Keeps a replica from serving stale sessions while it is behind a peer (see `peering/sync/`). Each call then first
+ * Keeps a replica from serving stale sessions while it lags behind a peer (see `peering/sync/`). Each call then first
  * does a *lookup*: it fetches its session from that peer, if the backlog may change it (ADR 95). Once is enough, because
  * later logouts overtake the backlog.
  */
@@ -91,7 +91,7 @@ export class CatchUp {
     if (this.isComplete || this.#runtime.settings.peers.size === 0) return false
     this.#syncTracker.noticePause()
     this.#syncTracker.checkMayServe()
-    return this.#syncTracker.waits.isAwaitingLink || this.#syncTracker.linksBehind.some(this.isResponsive)
+    return this.#syncTracker.waits.isAwaitingLink || this.#syncTracker.laggingLinks.some(this.isResponsive)
   }
 
   /**
@@ -149,13 +149,13 @@ export class CatchUp {
     return lookup
   }
 
-  /** Fetches one record from every peer that this replica is behind, after waiting for a first link. */
+  /** Fetches one record from every peer that this replica lags behind, after waiting for a first link. */
   async #fetch(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
       await this.#syncTracker.waits.waitForLink()
-      const links = this.#syncTracker.linksBehind.filter(
+      const links = this.#syncTracker.laggingLinks.filter(
         (link) => this.isResponsive(link) && !asked.has(link) && link.peerHead.mayLack(key),
       )
       if (links.length === 0) return

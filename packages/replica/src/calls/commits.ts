@@ -73,7 +73,7 @@ export class Commits {
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
-  /** While the replica is behind, makes the next calls on a session wait for its lookup. @throws UNAVAILABLE */
+  /** While the replica is lagging, makes the next calls on a session wait for its lookup. @throws UNAVAILABLE */
   fetchIfCatchingUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
     const lookup = this.catchUp.lookUp(key, options?.timeout)
     if (lookup) this.order.blockUntil(key, lookup)

@@ -125,13 +125,14 @@ export class Reads {
   }
 
   /**
-   * Call it when all regions have answered. A feed that none of them writes has ended, and if we are level with all, we
-   * have everything that is left of it. So one question serves all cookies from before a split, or from many deploys ago.
+   * Call it when all regions have answered. A feed that none of them writes has ended, and if we are in sync with all,
+   * we have everything that is left of it. So one question serves all cookies from before a split, or from many deploys
+   * ago.
    */
   #rememberIfEnded(feed: FeedId): void {
     const { links, settings, store } = this.#runtime
-    const levelLinks = [...links].filter((link) => link.hasCaughtUp && link.peer.feed !== feed)
-    if (feed === store.actor || levelLinks.length < settings.peers.size || settings.peers.size === 0) return
+    const linksInSync = [...links].filter((link) => link.hasCaughtUp && link.peer.feed !== feed)
+    if (feed === store.actor || linksInSync.length < settings.peers.size || settings.peers.size === 0) return
     if (this.#endedFeeds.size >= MAX_ENDED_FEEDS) this.#endedFeeds.clear()
     this.#endedFeeds.add(feed)
   }

@@ -202,8 +202,8 @@ export class Link {
   }
 
   /** True if each side has what the other has, except for the commits of the last moment. */
-  get isLevel(): boolean {
-    return this.#lag.isLevel
+  get isInSync(): boolean {
+    return this.#lag.isInSync
   }
 
   /** True if a write that waits for this peer needs about a round trip, and not the time of a catch-up. */

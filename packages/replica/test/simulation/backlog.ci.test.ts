@@ -1,4 +1,4 @@
-/** Tests in virtual time what a link costs and shows while it is behind, and what passes its backlog. */
+/** Tests in virtual time what a link costs and shows while it is lagging, and what passes its backlog. */
 import { eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import type { ReplicaOptions, Session } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
@@ -49,7 +49,7 @@ const open = async (names = ['eu', 'us'], each: Record<string, Options> = {}) =>
       inParallel(sessions.length, (index) => at(region).update(sessions[index]!.id, { n })),
     cut: (region = 'us') => network.cut(waysBetween([region], names), true),
     heal: () => network.unblockAll(),
-    /** Resolves with the bytes that all links carry until they are level. */
+    /** Resolves with the bytes that all links carry until they are in sync. */
     async settle() {
       const bytesBefore = network.totals.bytes
       expect(await world.waitForAgreement(200), world.describeDisagreement()).toBeDefined()
@@ -197,7 +197,7 @@ describe('the journal that is kept for a peer', () => {
 })
 
 describe('behind a backlog of half a minute', () => {
-  const behind = async (each?: Record<string, Options>) => {
+  const lagging = async (each?: Record<string, Options>) => {
     const setup = await open(undefined, each)
     const known = (await setup.logIn(1))[0]!
     await setup.settle()
@@ -207,7 +207,7 @@ describe('behind a backlog of half a minute', () => {
   }
 
   it('[CATCH-6] [QUO-1] writes at all, questions and logouts take a second or two', async () => {
-    const { at, run, time, known, waiting } = await behind()
+    const { at, run, time, known, waiting } = await lagging()
     expect(await time(at('eu').update(known.id, { n: 1 }, { write: 'all' }))).toBeLessThan(1_000)
     expect(await time(at('eu').update(waiting.id, { n: 1 }, { write: 'all', timeout: '5s' }))).toBeLessThan(2_000)
     expect((await run(at('us').get(waiting.id)))?.data.n).toBe(1)
@@ -218,14 +218,14 @@ describe('behind a backlog of half a minute', () => {
   })
 
   it('[CATCH-6] [QUO-5] a login at all that ends its predecessor waits for both records', async () => {
-    const { at, run, known } = await behind()
+    const { at, run, known } = await lagging()
     const { id } = await run(at('eu').elevate(known.id, { subject: 'somebody else', write: 'all' }))
     expect(at('us').status().tombstones).toBe(1)
     expect(await run(at('us').get(id))).toBeDefined()
   })
 
   it('[CATCH-6] the receipt of a logout says that the peer has it, and that is true', async () => {
-    const { at, run, known } = await behind()
+    const { at, run, known } = await lagging()
     const { regions } = await run(at('eu').endSubject('user 0'))
     expect(regions).toEqual({ eu: 'held', us: 'held' })
     expect(await at('us').get(known.id)).toBeUndefined()
@@ -236,7 +236,7 @@ describe('behind a backlog of half a minute', () => {
   })
 
   it('[CATCH-6] after a cut, its ends go first', async () => {
-    const { at, run, pass, cut, heal, known } = await behind()
+    const { at, run, pass, cut, heal, known } = await lagging()
     cut()
     await run(at('eu').end(known.id))
     await pass(5_000)
@@ -247,7 +247,7 @@ describe('behind a backlog of half a minute', () => {
   })
 
   it('[CATCH-8] no record is repaired, and the clocks show no skew', async () => {
-    const { at, pass, settle } = await behind()
+    const { at, pass, settle } = await lagging()
     await pass(10_000)
     for (const [name, peer] of [
       ['eu', 'us'],
@@ -259,7 +259,7 @@ describe('behind a backlog of half a minute', () => {
   })
 
   it('[LINK-3] both sides show the backlog in bytes and seconds, until it has ended', async () => {
-    const { at, pass, settle } = await behind()
+    const { at, pass, settle } = await lagging()
     await pass(10_000)
     const missingBytes = (401 - at('us').status().sessions) * RECORD_BYTES
     const near = (value: number) => expect.toSatisfy((actual: number) => Math.abs(actual / value - 1) < 0.2)
@@ -281,7 +281,7 @@ describe('behind a backlog of half a minute', () => {
     const stuck = memorySink({ data: ['/n'] })
     const sink = memorySink({ data: ['/n'] })
     const eventsOf = (each: typeof sink) => ({ events: { sinks: [each], takeoverAfter: 10_000 } })
-    const { world, at, run, pass, settle, waiting } = await behind({ eu: eventsOf(stuck), us: eventsOf(sink) })
+    const { world, at, run, pass, settle, waiting } = await lagging({ eu: eventsOf(stuck), us: eventsOf(sink) })
     stuck.state = 'down'
     const { id, handle } = await run(at('eu').create({ n: 1 }, { subject: 'ada' }))
     await run(at('eu').update(id, { n: 2 }))

@@ -60,12 +60,12 @@ const catchUp = async (travelEveryMs = Number.POSITIVE_INFINITY) => {
   network.unblockAll()
   await browse(() => links().every(({ state }) => state !== 'down'))
   seen.stayMs = []
-  const levelMs = await browse(() => links().every(({ state, lag }) => state === 'live' && lag < 1_000), true)
+  const catchUpMs = await browse(() => links().every(({ state, lag }) => state === 'live' && lag < 1_000), true)
   await time.advance(3_000)
   world.kill()
   expect(writtenPerMs / WRITTEN_PER_MS).toBeCloseTo(1, 1)
   const idealMs = (CUT_MS * writtenPerMs) / (BYTES_PER_MS - writtenPerMs)
-  return { ...seen, slowdown: levelMs / idealMs }
+  return { ...seen, slowdown: catchUpMs / idealMs }
 }
 
 it('[CATCH-14] users who stay in their region do not wait for a backlog, nor does it wait for them', async () => {

@@ -307,7 +307,7 @@ const NEW_RING = { keys: { next: Buffer.alloc(32, 2) }, active: 'next' }
 /** Makes sinks read the journal from the disk. */
 const ENCRYPTED = { encryption: OLD_RING, limits: { maxRecentBytes: 1 } }
 
-it('[CRYPT-9] a rekey waits for a sink that is behind', async () => {
+it('[CRYPT-9] a rekey waits for a lagging sink', async () => {
   const sink = memorySink()
   const { eu, run, pass } = await open({ eu: { ...ENCRYPTED, events: [sink] } })
   sink.state = 'down'

@@ -1,4 +1,4 @@
-/** Tests a region that is behind a peer after a gap in their link, and ids that have not arrived. */
+/** Tests a region that lags behind a peer after a gap in their link, and ids that have not arrived. */
 import { readFromPeers, withContext } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
@@ -67,7 +67,7 @@ const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => 
 const presented = (replica: Replica, id: string) => readFromPeers((read) => replica.getNow(id, read))
 
 describe('[CATCH-4] a gap in a link', () => {
-  it('[CATCH-21] a region is behind until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
+  it('[CATCH-21] a region is lagging until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
     const { time, eu, us, done, cut, heal, crowd, syncState } = await linked()
     const ada = await done(eu.create({ n: 1 }))
     await time.advance(500)

@@ -14,7 +14,7 @@ const stepsOf = (story: string) => story.split('; ').map((step) => step.split(':
 
 describe('[CATCH-4] [CATCH-21] the sync state with a peer', () => {
   it.each([
-    ['is level after a catch-up', '1 linked: behind; 2 reached: level; 99 tick: level'],
+    ['is in sync after a catch-up', '1 linked: behind; 2 reached: level; 99 tick: level'],
     ['is alone after the timeout', '4 tick: expected; 5 tick: alone absent unasked; 6 linked: behind'],
     ['expects a lost link back', '1 linked: behind; 1 reached: level; 9 lost: expected; 13 tick: expected'],
     ['waits while there is progress', '1 linked: behind; 5 progressed: behind; 9 progressed: behind; 13 tick: behind'],
@@ -43,7 +43,7 @@ describe('[CATCH-4] [CATCH-21] the sync state with a peer', () => {
 
 describe('[HEALTH-1] the phase of a shard', () => {
   it.each<[string, Phase['name'], string]>([
-    ['serves once each peer is level or absent', 'starting', 'reached us: starting ap; absent ap: serving'],
+    ['serves once each peer is in sync or absent', 'starting', 'reached us: starting ap; absent ap: serving'],
     ['awaits an absent peer only once', 'starting', 'absent us: starting ap; linked us: starting ap'],
     ['awaits no peer once it serves', 'serving', 'linked us: serving; added sa: serving; absent us: serving'],
     [

@@ -1,6 +1,6 @@
 /**
  * A world (one simulated run) whose links are too thin for a backlog. Users write steadily, which takes up to half of a
- * link, while one mishap puts the link behind. The other worlds let their users rest before they check anything, and so
+ * link, while one mishap makes the link lag. The other worlds let their users rest before they check anything, and so
  * cannot see a link that never recovers. This one checks its rules while the traffic goes on:
  * - The backlog ends, in about the time that its bytes need [CATCH-5].
  * - An end, a question and a write at `all` take a bounded time, whatever the backlog [CATCH-6].
@@ -78,7 +78,7 @@ class LinkWorld {
     setBandwidth(this.#setting.bytesPerMs)
     // The window must first forget the fast network (ADR 82).
     await this.#runTraffic(8_000)
-    await this.#awaitLevel(await this.#causeMishap())
+    await this.#awaitInSync(await this.#causeMishap())
     await this.#checkLedger()
     const crashes = world.unexpectedErrors.map((what) => ({ rule: 'crash', what }))
     world.kill()
@@ -92,7 +92,7 @@ class LinkWorld {
       this.#users.push({ id, handle, count: 0, isOut: false })
   }
 
-  /** Puts the link from eu to us behind, and returns the bytes that us then lacks. */
+  /** Makes the link from eu to us lag, and returns the bytes that us then lacks. */
   async #causeMishap(): Promise<number> {
     const { network, regions, faults, time, trace, plan } = this.#world
     const { mishap, sessions, recordBytes, cutMs, writesPerSecond } = this.#setting
@@ -156,15 +156,15 @@ class LinkWorld {
     await this.#world.time.advance(3_000)
   }
 
-  /** Goes on with the traffic until all links are level, which must not take much longer than the bytes need. */
-  async #awaitLevel(backlogBytes: number): Promise<void> {
+  /** Goes on with the traffic until all links are in sync, which must not take much longer than the bytes need. */
+  async #awaitInSync(backlogBytes: number): Promise<void> {
     const { time, network, trace, plan } = this.#world
     const { bytesPerMs, load, resetMs } = this.#setting
     // Probes, headers and the bytes that a reset loses take a part of what the writes leave.
     const allowedMs = RELINK_MS + (backlogBytes / (bytesPerMs * (1 - load))) * (resetMs ? 4 : 2.5)
     const startedAt = time.now
     let resetAt = startedAt
-    while (!this.#isLevel && time.now - startedAt < allowedMs) {
+    while (!this.#isInSync && time.now - startedAt < allowedMs) {
       await this.#runTraffic(PROBE_INTERVAL_MS)
       if (this.#areLinked) this.#probe()
       if (resetMs === undefined || time.now - resetAt < resetMs) continue
@@ -174,7 +174,7 @@ class LinkWorld {
     }
     const text = `${Math.round(backlogBytes)} bytes were missing, and ${Math.round(time.now - startedAt)} ms have passed`
     trace.report('world', `=== ${text}`)
-    if (!this.#isLevel) this.#violations.push({ rule: 'CATCH-5', what: `the links are not level: ${text}` })
+    if (!this.#isInSync) this.#violations.push({ rule: 'CATCH-5', what: `the links are not in sync: ${text}` })
   }
 
   get #links() {
@@ -187,7 +187,7 @@ class LinkWorld {
     return this.#links.every((link) => link?.state === 'live' || link?.state === 'lagging')
   }
 
-  get #isLevel(): boolean {
+  get #isInSync(): boolean {
     return this.#links.every((link) => link?.state === 'live' && link.lag < 1_000 + this.#setting.roundTripMs)
   }
 

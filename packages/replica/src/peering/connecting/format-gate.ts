@@ -81,8 +81,8 @@ export class FormatGate {
   #obstacleAt(link: PeerLink): string | undefined {
     const name = quoted(link.peer.region)
     if (!link.can('format')) return `${name} runs an earlier version, or has an earlier links.maxVersion`
-    const isBehind = (this.#allowedByPeer.get(link) ?? FORMATS.newest) < FORMATS.newest
-    return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
+    const hasOlderFormat = (this.#allowedByPeer.get(link) ?? FORMATS.newest) < FORMATS.newest
+    return hasOlderFormat ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
   }
 
   /** True if the store is new, and has stopped waiting for its peers, none of which has answered. */

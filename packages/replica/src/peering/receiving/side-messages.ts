@@ -31,7 +31,7 @@ interface CarryingLink extends PeerLink {
   readonly inbound: Pick<Inbound, 'onRecordsSupplied'>
   readonly peerHead: PeerHead
   readonly vouching: Vouching
-  readonly isLevel: boolean
+  readonly isInSync: boolean
   readonly isClosed: boolean
   send(message: Message, lane?: Lane): void
 }
@@ -127,8 +127,8 @@ export class SideMessages {
         this.#mergeRecords(message).catch(onError)
         break
       case 'digest':
-        // Do not respond to a peer that is behind, or has not read our earlier messages. It will compare again.
-        if (link.isLevel && lanes.isIdle('bulk')) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
+        // Do not respond to a lagging peer, or has not read our earlier messages. It will compare again.
+        if (link.isInSync && lanes.isIdle('bulk')) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
         break
       case 'versions':
         this.#repairDifferences(message).catch(onError)
@@ -174,12 +174,12 @@ export class SideMessages {
   }
 
   /**
-   * Compares the sum over all records in a heartbeat with ours, which may begin a repair. On a link that is behind, the
+   * Compares the sum over all records in a heartbeat with ours, which may begin a repair. On a lagging link, the
    * sums differ anyway, so they are ignored.
    */
   compareSum({ sum }: Heartbeat): void {
     const { link } = this.#options
-    if (link.isLevel && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
+    if (link.isInSync && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
   }
 
   /** Answers a peer that is catching up. If its backlog has not touched the record, ours can only be the older one. */

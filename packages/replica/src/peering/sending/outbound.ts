@@ -61,14 +61,14 @@ export interface FeedRequest {
 /**
  * The state of the sender.
  *
- *     behind ──▶ live                   the end of the feed is reached
- *     behind, live ──▶ reading          the tail does not reach back to the position
- *     reading ──▶ behind                the journal or the scan has been sent
- *     reading ──▶ retrying ──▶ behind   the store could not be read
- *     any ──▶ behind, paused            the peer has requested another position, or a pause
+ *     lagging ──▶ live                  the end of the feed is reached
+ *     lagging, live ──▶ reading         the tail does not reach back to the position
+ *     reading ──▶ lagging               the journal or the scan has been sent
+ *     reading ──▶ retrying ──▶ lagging  the store could not be read
+ *     any ──▶ lagging, paused           the peer has requested another position, or a pause
  */
 type SenderState =
-  | { readonly name: 'behind' | 'live' | 'paused' | 'closed' }
+  | { readonly name: 'lagging' | 'live' | 'paused' | 'closed' }
   | ReadingState
   | { readonly name: 'retrying'; readonly timer: Timer }
 
@@ -81,7 +81,7 @@ interface ReadingState {
 export class Outbound {
   readonly #context: LinkContext
   readonly #options: OutboundOptions
-  #state: SenderState = { name: 'behind' }
+  #state: SenderState = { name: 'lagging' }
   /** Everything up to this sequence was sent, is in `#items`, or was left out because the peer gets it elsewhere. */
   #position = 0
   /** The end of the last segment. */
@@ -180,7 +180,7 @@ export class Outbound {
     this.#unackedSegments = []
     this.#bytesAtPeer = 0
     backlog.pause(isPaused)
-    this.#enter({ name: isPaused ? 'paused' : 'behind' })
+    this.#enter({ name: isPaused ? 'paused' : 'lagging' })
   }
 
   /** Makes the next segment begin after a sequence, without the items collected so far. */
@@ -250,7 +250,7 @@ export class Outbound {
     for (;;) {
       const state = this.#state
       if (state.name === 'reading' && !this.#isFull) state.wake?.()
-      if (state.name !== 'live' && state.name !== 'behind') return
+      if (state.name !== 'live' && state.name !== 'lagging') return
       if (this.#position >= store.committed && !this.#isInScan) {
         this.#onAllSent()
         return
@@ -263,7 +263,7 @@ export class Outbound {
 
   /** Called when the position has reached the head of the feed. */
   #onAllSent(): void {
-    if (this.#state.name === 'behind') this.#enter({ name: 'live' })
+    if (this.#state.name === 'lagging') this.#enter({ name: 'live' })
     this.#setLive(true)
     if (this.#isFull) return
     // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
@@ -330,7 +330,7 @@ export class Outbound {
     try {
       if (this.#needsScan) await this.#sendScan(reading, this.#options.backlog.scanAfter(this.#position))
       else await this.#sendJournal(reading)
-      if (this.#state === reading) this.#enter({ name: 'behind' })
+      if (this.#state === reading) this.#enter({ name: 'lagging' })
       clock.soon(() => this.pump())
     } catch (error) {
       if (this.#state === reading) this.#retryLater()
@@ -355,7 +355,7 @@ export class Outbound {
     // Rewind, because the items that were read since the last segment were not sent.
     this.#rewindTo(this.#sentThrough)
     const timer = this.#context.clock.after(READ_RETRY_MS, () => {
-      this.#enter({ name: 'behind' })
+      this.#enter({ name: 'lagging' })
       this.pump()
     })
     this.#enter({ name: 'retrying', timer })
@@ -465,7 +465,7 @@ export class Outbound {
 
   /** Called with each heartbeat. Reports the entries left out since the last segment, so that the peer can ack them. */
   flushLeftOut(): void {
-    const isStreaming = (this.#state.name === 'live' || this.#state.name === 'behind') && !this.#isInScan
+    const isStreaming = (this.#state.name === 'live' || this.#state.name === 'lagging') && !this.#isInScan
     if (isStreaming && this.#position > this.#sentThrough) this.#sendSegment('live')
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The list of the records that a *backlog* changes: the commits that a peer lacks when a link opens (ADR 95).
  *
- * A region that is behind must not serve those records before it has asked for them. If it asked about every session,
+ * A lagging region must not serve those records before it has asked for them. If it asked about every session,
  * all its users would wait for a full link, although most have never left their region. So each side begins a link with
  * this list. It has four bytes of each key, and so may also match a few other records, which only costs a question.
  */

@@ -28,7 +28,7 @@ export interface HandoffState {
   readonly past: ShardPast
   /** The peers that have linked or refused since the region's start, and so may have sessions. */
   readonly seenRunning: readonly string[]
-  /** The peers with which the shard has been level since then. */
+  /** The peers with which the shard has been in sync since then. */
   readonly levelWith: readonly string[]
   /** The sync states once the links have closed. Their times count from the handoff. */
   readonly standings: readonly (readonly [peer: string, state: SyncState])[]

@@ -3,7 +3,7 @@
  *
  * - The *state*, `live` or `lagging`, is for operators. It tolerates a delay of `links.timeout`, so that a busy moment
  *   raises no alarm.
- * - {@link LinkLag.areAcksLate} and {@link LinkLag.isLevel} are for the replica, and tolerate little more than a round
+ * - {@link LinkLag.areAcksLate} and {@link LinkLag.isInSync} are for the replica, and tolerate little more than a round
  *   trip. They decide when commits overtake the backlog, and when digests can be compared.
  *
  * A receiver knows only how many commits it lacks, and not their size or age. So the sender tells it, in `backlog`
@@ -36,7 +36,7 @@ export class LinkLag {
   /** The state that the host was last told. */
   #reportedState: LagState | undefined
   /** True if our last `backlog` message told the peer that it lacks nothing. */
-  #hasReportedLevel = false
+  #hasReportedInSync = false
 
   constructor(context: Pick<ReplicaContext, 'settings'>, options: LinkLagOptions) {
     this.#context = context
@@ -65,7 +65,7 @@ export class LinkLag {
   }
 
   /** True if each side has what the other has, except for the commits of the last moment. */
-  get isLevel(): boolean {
+  get isInSync(): boolean {
     return !this.areAcksLate && this.#options.peerHead.waitedMs <= this.#context.settings.heartbeatMs + LATE_ACK_MS
   }
 
@@ -81,10 +81,10 @@ export class LinkLag {
     if (!link.can('lanes') || this.#isStarting) return
     const isLagging = this.#isSenderLagging
     const lacksNothing = !isLagging && !this.areAcksLate
-    if (lacksNothing && this.#hasReportedLevel) return
+    if (lacksNothing && this.#hasReportedInSync) return
     const bytes = lacksNothing ? 0 : outbound.unackedBytes
     const lagMs = lacksNothing ? 0 : Math.round(outbound.lagMs)
-    this.#hasReportedLevel = lacksNothing
+    this.#hasReportedInSync = lacksNothing
     link.send({ type: 'backlog', bytes, lagMs, isLagging })
   }
 

@@ -30,7 +30,9 @@ interface LinkWaitsOptions {
 export class LinkWaits {
   /** The number of links that have opened. It tells a caller whether asking again could help. */
   linksOpened = 0
-  /** The peers' feeds as of the start or the last pause. A peer with a new feed has restarted, and may be behind, too. */
+  /**
+   * The peers' feeds as of the start or the last pause. A peer with a new feed has restarted, and may be lagging, too.
+   */
   knownFeeds: ReadonlySet<FeedId>
   readonly #context: ReplicaContext
   readonly #options: LinkWaitsOptions

@@ -131,15 +131,15 @@ export class PeerHead {
   get status() {
     const held = this.#receivedThrough
     const head = this.#latest?.head
-    const isBehind = head !== undefined && held < head
+    const isLagging = head !== undefined && held < head
     // An unfinished scan counts as progress, but never as the last commit, so that `toReceive` stays above 0.
-    const copied = isBehind ? Math.min(this.#context.progress.scannedThrough(this.#feed), head - 1) - held : 0
+    const copied = isLagging ? Math.min(this.#context.progress.scannedThrough(this.#feed), head - 1) - held : 0
     return {
       held,
       copied,
       toReceive: head === undefined ? undefined : Math.max(0, head - held - copied),
-      toReceiveBytes: this.report && (isBehind ? this.report.bytes : 0),
-      receiveLag: head === undefined ? undefined : isBehind ? this.report?.lagMs || this.waitedMs : 0,
+      toReceiveBytes: this.report && (isLagging ? this.report.bytes : 0),
+      receiveLag: head === undefined ? undefined : isLagging ? this.report?.lagMs || this.waitedMs : 0,
     }
   }
 }

@@ -23,9 +23,9 @@ export type Phase =
 interface RunningPhase {
   /** `starting` exactly while a peer is awaited. */
   readonly name: 'starting' | 'serving'
-  /** The peers that have been neither level nor absent since the start. */
+  /** The peers that have been neither in sync nor absent since the start. */
   readonly awaited: readonly string[]
-  /** The peers that have linked during the start, and have not been level. They count only for `isCaughtUp`. */
+  /** The peers that have linked during the start, and have not been in sync. They count only for `isCaughtUp`. */
   readonly owed: readonly string[]
 }
 

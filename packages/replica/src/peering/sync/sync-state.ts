@@ -9,6 +9,8 @@
  *       ▼ tick                  │ linked
  *     alone ────────────────────┘
  *
+ * `behind` means lagging, and `level` means in sync. These names are stored, and the status shows them.
+ *
  * A refused connection is no event here. It never becomes a link, so its peer is absent like any other.
  *
  * A catch-up has *stalled* after `links.timeout` without progress. That time runs on across links. Otherwise, a peer
@@ -29,7 +31,7 @@ export type SyncState =
 export type SyncEvent =
   /** `progressed`: more of the peer's commits have arrived. */
   | { readonly name: 'linked' | 'progressed' | 'reached' | 'lost' | 'tick' }
-  /** Our storage has refused commits of the linked peer, so the shard is behind, even if it was level. */
+  /** Our storage has refused commits of the linked peer, so the shard is lagging, even if it was in sync. */
   | { readonly name: 'unstored' }
   /** The shard has not run for this time, which counts toward no wait. */
   | { readonly name: 'paused'; readonly ms: number }

@@ -1,5 +1,5 @@
 /**
- * Knows whether this replica is behind its peers (ADR 9).
+ * Knows whether this replica lags behind its peers (ADR 9).
  *
  * A replica answers from its own store. After a start or a *cut* (the loss of a link), that store may lack logouts, and
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
@@ -54,7 +54,7 @@ export class SyncTracker {
   #past: ShardPast
   /** See {@link HandoffState} for both. */
   readonly #seenRunning: Set<string>
-  readonly #levelWith: Set<string>
+  readonly #inSyncWith: Set<string>
   /**
    * The last moment at which the process is known to have run, on both clocks. A pause is measured by the wall clock,
    * because the monotonic one stands still while a machine is suspended.
@@ -77,7 +77,7 @@ export class SyncTracker {
     this.#phase = handoffState.phase
     this.#past = handoffState.past
     this.#seenRunning = new Set(handoffState.seenRunning)
-    this.#levelWith = new Set(handoffState.levelWith)
+    this.#inSyncWith = new Set(handoffState.levelWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
     this.#returnWait = new ReturnWait(context, handoffState.waitedMs)
@@ -137,7 +137,7 @@ export class SyncTracker {
   remove(region: string): void {
     this.#peers.delete(region)
     this.#seenRunning.delete(region)
-    this.#levelWith.delete(region)
+    this.#inSyncWith.delete(region)
     this.#changePhase({ name: 'removed', peer: region, wasLast: this.#peers.size === 0 })
     // Without peers, the waits of the start are over, even if others are added later.
     if (this.#peers.size === 0) this.#wokeAt = -Infinity
@@ -194,13 +194,13 @@ export class SyncTracker {
 
   /** True if the shard has started with sessions, has had those of a peer, or has seen that no peer has any. */
   get #hasBeenFilled(): boolean {
-    const { size } = this.#levelWith
+    const { size } = this.#inSyncWith
     return this.#past === 'filled' || (size > 0 && (this.#context.store.index.size > 0 || size >= this.#peers.size))
   }
 
-  /** True if the shard has been filled, and has been level with a peer in this run or an earlier one. */
+  /** True if the shard has been filled, and has been in sync with a peer in this run or an earlier one. */
   get wasFilledByPeers(): boolean {
-    return this.#hasBeenFilled && this.#levelWith.size + this.#context.store.recovered.progress.vector.length > 0
+    return this.#hasBeenFilled && this.#inSyncWith.size + this.#context.store.recovered.progress.vector.length > 0
   }
 
   get #needsInitialSync(): boolean {
@@ -342,8 +342,8 @@ export class SyncTracker {
       if (announcement?.hasCaughtUp && (announcement.isInitialSyncDone || !this.#needsInitialSync)) {
         peer.announcement = undefined
         // The stored progress also says whether the shard has been filled.
-        if (!this.#levelWith.has(region)) this.#context.store.scheduleProgressEntry()
-        this.#levelWith.add(region)
+        if (!this.#inSyncWith.has(region)) this.#context.store.scheduleProgressEntry()
+        this.#inSyncWith.add(region)
         this.#changePhase({ name: 'reached', peer: region })
       }
       if (peer.syncState.name !== 'behind' || link!.inbound.position <= received!.through) continue
@@ -398,7 +398,7 @@ export class SyncTracker {
   /** True if the local state may be served at once, and copied. Every call checks it, so it must stay cheap. */
   get isSettled(): boolean {
     if (this.#peers.size === 0) return this.#phase.name !== 'restored'
-    this.#isSettled ||= this.linksBehind.length === 0 && !this.#expectsFirstLink && this.#phase.name !== 'restored'
+    this.#isSettled ||= this.laggingLinks.length === 0 && !this.#expectsFirstLink && this.#phase.name !== 'restored'
     return this.#isSettled && !this.#wasPaused
   }
 
@@ -409,7 +409,7 @@ export class SyncTracker {
   }
 
   /** The links whose peers may have writes that this replica lacks, and can be asked for them. */
-  get linksBehind(): Link[] {
+  get laggingLinks(): Link[] {
     return [...this.#peers.values()].flatMap(({ link, syncState }) => (isAsked(syncState) ? link! : []))
   }
 
@@ -430,7 +430,7 @@ export class SyncTracker {
     return this.#phase.name === 'filling'
   }
 
-  /** True if the replica serves, and has been level with every peer that has linked during its start. */
+  /** True if the replica serves, and has been in sync with every peer that has linked during its start. */
   get isCaughtUp(): boolean {
     return this.#phase.name === 'serving' && this.#phase.owed.length === 0
   }
@@ -464,7 +464,7 @@ export class SyncTracker {
       phase: this.#phase,
       past: this.#past,
       seenRunning: [...this.#seenRunning],
-      levelWith: [...this.#levelWith],
+      levelWith: [...this.#inSyncWith],
       standings,
     }
   }

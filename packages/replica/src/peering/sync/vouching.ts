@@ -2,10 +2,10 @@
  * Lets a restored or returning region learn that it has the logouts of a peer that it reaches only through a third
  * region (ADR 104).
  *
- * Being level with that *relay* is not enough, because the relay may itself be behind the peer, or have a dead link to
- * it that has not timed out yet. So the relay *vouches* for the peer: it waits until it has all that the peer had after
- * the region linked, and then names the sequence of its own feed that includes it. Until then, it reports its progress.
- * A relay vouches whether it serves or not, so regions that return together never wait for each other.
+ * Being in sync with that *relay* is not enough, because the relay may itself be behind the peer, or have a dead link
+ * to it that has not timed out yet. So the relay *vouches* for the peer: it waits until it has all that the peer had
+ * after the region linked, and then names the sequence of its own feed that includes it. Until then, it reports its
+ * progress. A relay vouches whether it serves or not, so regions that return together never wait for each other.
  */
 import type { LinkHeartbeat } from '../connecting/heartbeat.js'
 import type { LinkContext } from '../link-host.js'
