@@ -26,7 +26,7 @@ type Region = Awaited<ReturnType<typeof regionOfTest>>['sessions']
 const waiting = (region: Region, count: number) =>
   until(() => region.status().turns?.waiting === count, `${count} waiting requests`)
 
-const released = (region: Region) => until(() => region.status().turns?.held === 0, 'the last turn to end')
+const released = (region: Region) => until(() => region.status().turns?.held === 0, 'the release of the last lock')
 
 const PARALLEL = 20
 

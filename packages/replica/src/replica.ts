@@ -71,8 +71,8 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  * replica.on('ended', ({ key, reason }) => console.log(key, reason))
  */
 export class Replica extends DeprecatedMembers implements SessionApi, SyncSessionCalls, AsyncDisposable {
-  /** @internal The session locks, which the client protocol calls turns. */
-  readonly turns: SessionLocks
+  /** @internal The locks of sessions. */
+  readonly locks: SessionLocks
   /** @internal The committed states of sessions, for the caches of other processes. */
   readonly states: HeldStates
   readonly #runtime: Runtime
@@ -95,7 +95,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     this.#reads = new Reads(runtime, this.#commits)
     this.#logins = new LoginCalls(runtime, this.#commits, this.#changes)
     this.#subjects = new SubjectCalls(runtime, this.#commits, this.#ends)
-    this.turns = new SessionLocks(runtime)
+    this.locks = new SessionLocks(runtime)
     this.states = new HeldStates(runtime, this.#commits.catchUp)
     if (runtime.settings.maxPerSubject !== undefined)
       this.#checkRecentLogins(runtime).catch((error: unknown) => this.#closing || runtime.reportFault(error))
@@ -272,10 +272,10 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return this.#ends.endAll(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
-  /** @internal Takes, renews or releases the lock of a session; see `TurnCalls`. */
+  /** @internal Takes, renews or releases the lock of a session; see `LockCalls`. */
   async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
     this.#checkedRuntime('turn', options)
-    return this.turns.ask(checkHandle(handle), options)
+    return this.locks.ask(checkHandle(handle), options)
   }
 
   /** @internal See `DeadIdCall`. */
@@ -293,7 +293,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** Returns the replica's state, counters and links. After `close`, it returns the last state. */
   status(): ReplicaStatus {
-    return { ...buildStatus(this.#runtime), turns: this.turns.status }
+    return { ...buildStatus(this.#runtime), turns: this.locks.status }
   }
 
   /** False after opening, until the replica has the sessions of every peer that has answered. */

@@ -9,7 +9,7 @@ const sessions = await openRegion({ region: 'eu', location: process.argv[2], pro
 const store = new SojournStore({ sessions })
 const middleware = session({ store, secret: 'a secret', resave: false, saveUninitialized: false })
 const app = express()
-app.get('/turns', (_req, res) => res.json(sessions.status().shards[0].replica?.turns ?? null))
+app.get('/locks', (_req, res) => res.json(sessions.status().shards[0].replica?.turns ?? null))
 app.use(store.lock(middleware, { timeout: '2m' }))
 app.get('/add/:item/:price', async (req, res) => {
   const cart = { ...req.session.cart, [req.params.item]: Number(req.params.price) }

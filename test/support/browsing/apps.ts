@@ -58,7 +58,7 @@ export interface Limits {
   readonly seesOnlyCookie?: true
   /** A request reads its session only when the saves of earlier responses are over. */
   readonly readsLate?: true
-  /** The requests of a session take turns. */
+  /** The requests of a session take its lock. */
   readonly lock?: boolean
 }
 

@@ -27,12 +27,12 @@ const userAfter = (exchange: Exchange): string | undefined => {
 }
 
 /** True if a request has waited with `lock` for the login or logout of another one, and sends the old cookie again. */
-const resendsAfterTurn = (late: Exchange, other: Exchange): boolean => {
+const resendsAfterLock = (late: Exchange, other: Exchange): boolean => {
   const step = identityStep(other)
   if (step === undefined || metOutage(other) || !(other.begunAt! < late.begunAt!)) return false
-  const hadTurn = !other.steps.slice(0, other.steps.indexOf(step)).some(isSave)
+  const hadLock = !other.steps.slice(0, other.steps.indexOf(step)).some(isSave)
   const isEnded = (id: string) => late.sentIds.includes(id) && other.sentIds.includes(id) && !other.setIds.includes(id)
-  return hadTurn && late.setIds.every(isEnded)
+  return hadLock && late.setIds.every(isEnded)
 }
 
 /** The values of the steps of one kind that outlast their request. */
@@ -88,7 +88,7 @@ class Browsing {
   #replacesBlindly(late: Exchange, other: Exchange): boolean {
     if (late === other || late.setIds.length === 0 || isBefore(late, other)) return false
     const { answersEarly, foreignCookies, seesOnlyCookie, lock } = this.#limits
-    if (lock && resendsAfterTurn(late, other)) return false
+    if (lock && resendsAfterLock(late, other)) return false
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
     const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
     if (!overlap(late, other) || !isLast) return false

@@ -237,7 +237,7 @@ class Play {
     return this.isStoreTroubled ? this.#callTroubled(make, isRepeated) : this.#counted(make())
   }
 
-  /** Only the first call for a turn meets delays and faults. The others depend on time, which stands still. */
+  /** Only the first call for a lock meets delays and faults. The others depend on time, which stands still. */
   readonly turn: LockCalls['turn'] = async (handle, options) => {
     const ask = () => this.#store.turn(handle, options)
     return options.step === 'take' && options.place === undefined ? (this.call(ask, true) as Promise<number>) : ask()

@@ -110,7 +110,7 @@ it('[TURN-4] a holder keeps its lock through a takeover that serves no lock call
 it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OVERLOADED if the queue is full', async () => {
   const { world, all, open, now } = await begin('bounds', { limits: { maxTurnsPerSession: 2, maxTurns: 4 } }, '1s')
   const [a, b] = all
-  const turns = () => a.region.status().shards[0]!.replica!.turns
+  const locks = () => a.region.status().shards[0]!.replica!.turns
   const holder = await open(b)
   const start = now()
   const failed = (visit: Promise<unknown>) => visit.catch((error: SojournError) => [error.code, now() - start, error])
@@ -119,12 +119,12 @@ it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OV
   await expect(open(b)).rejects.toMatchObject({ code: 'OVERLOADED', limit: 2, status: 503 })
   await open(a, undefined, (await a.region.create({})).id)
   await expect(open(a, undefined, (await a.region.create({})).id)).rejects.toMatchObject({ limit: 4 })
-  expect(turns()).toEqual({ held: 2, waiting: 2, refused: 2, expired: 0 })
+  expect(locks()).toEqual({ held: 2, waiting: 2, refused: 2, expired: 0 })
   const late = ['LOCK_TIMEOUT', expect.closeTo(1_000, -2), expect.objectContaining({ status: 503 })]
   expect(await Promise.all(waiters)).toEqual([late, late])
   await holder.close()
   await world.after(10)
-  expect(turns()).toMatchObject({ held: 1, waiting: 0 })
+  expect(locks()).toMatchObject({ held: 1, waiting: 0 })
 })
 
 it('[TURN-5] [TURN-9] an aborted request keeps its lock briefly, and can save later only if the session is unchanged', async () => {

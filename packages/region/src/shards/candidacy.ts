@@ -206,7 +206,9 @@ export class Candidacy {
     return isWrong
   }
 
-  /** An owner that suspects a taint needs the current view of all others, and cannot wait for their turns. */
+  /**
+   * An owner that suspects a taint needs the current view of all others, and cannot wait for the periodic handshakes.
+   */
   #askIfInDoubt(): void {
     if (!this.#hasShards) return
     const { all } = this.contacts

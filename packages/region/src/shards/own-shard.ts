@@ -99,7 +99,7 @@ export class OwnShard {
   /** Resolves when the open calls are answered, and no other process has a session in its cache. */
   async drain(): Promise<void> {
     this.#grants.revokeForHandover(this.number)
-    this.replica.turns.wake()
+    this.replica.locks.wake()
     await this.#calls.idle()
     // Those calls may have handed out new cache entries, which the next owner would not know about.
     await this.#grants.revokeForHandover(this.number)

@@ -23,7 +23,7 @@ const startWorker = async (location: string) => {
 it.each(['holder', 'owner'] as const)(
   '[TURN-1] [TURN-4] [TURN-9] waiting requests get the session lock in order after kill -9 of the %s',
   async (victim) => {
-    const location = await mkdtemp(join(tmpdir(), 'sojourn-turns-'))
+    const location = await mkdtemp(join(tmpdir(), 'sojourn-locks-'))
     onTestFinished(() => rm(location, { recursive: true }))
     const owner = await startWorker(location)
     const [holder, other] = [await startWorker(location), await startWorker(location)]
@@ -39,13 +39,13 @@ it.each(['holder', 'owner'] as const)(
       [other, 'e/16'],
     ] as const) {
       answers.push(browser.json('GET', `${worker.url}/add/${path}`))
-      await until(async () => (await browser.json('GET', `${owner.url}/turns`)).waiting === answers.length, 'the queue')
+      await until(async () => (await browser.json('GET', `${owner.url}/locks`)).waiting === answers.length, 'the queue')
     }
     await { holder, owner }[victim].kill()
     if (victim === 'owner') {
       const isRebuilt = async ({ url }: typeof other) => {
-        const turns = await browser.json('GET', `${url}/turns`)
-        return turns?.held === 1 && turns.waiting === 3
+        const locks = await browser.json('GET', `${url}/locks`)
+        return locks?.held === 1 && locks.waiting === 3
       }
       await until(async () => (await isRebuilt(holder)) || isRebuilt(other), 'the queue at the next owner')
       holder.child.send('go')

@@ -60,7 +60,7 @@ it.each(LOCKING)('[TURN-1] %s runs the requests of a session one at a time, in o
   expect((await get(9, (await get(8)).cookies.at(-1)!.split(';')[0])).body).toBe('89')
   first.go()
   expect((await Promise.all(answers)).at(-1)!.body).toBe('0124')
-  await until(() => sessions.status().turns?.held === 0, 'the last turn to end')
+  await until(() => sessions.status().turns?.held === 0, 'the release of the last lock')
 })
 
 interface Locking {
@@ -83,7 +83,7 @@ const MOUNTS = {
 const called = (session: AnyData, name: string) => new Promise((resolve) => session[name](resolve))
 
 describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
-  /** A browser with a session, whose request to `/slow` has the turn. */
+  /** A browser with a session, whose request to `/slow` has the lock. */
   const held = async (slowly: Handler, routes: Record<string, Handler> = {}, options: Locking = {}) => {
     const { sessions } = await regionOfTest()
     const [slow, middleware, requests] = [pause(), mount(sessions, options), [] as IncomingMessage[]]
@@ -148,7 +148,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     aborter.abort()
     await until(() => requests.at(-1)!.socket.destroyed, 'the abort')
     go()
-    await until(() => sessions.status().turns?.held === 0, 'the last turn to end')
+    await until(() => sessions.status().turns?.held === 0, 'the release of the last lock')
     expect(await get('/')).toEqual({})
   })
 
@@ -284,11 +284,11 @@ it.each(Object.entries(MOUNTS))(
     await browser.json('GET', `${url}/count`)
     const streamed = await browser.request('GET', `${url}/stream`)
     const second = browser.json('GET', `${url}/count`)
-    // With express-session, a stream keeps its turn for the rest of the lease.
+    // With express-session, a stream keeps its lock for the rest of the lease.
     await until(() => {
       if (sessions.status().turns?.waiting) clock.advance(100)
       return sessions.status().turns?.held === 0
-    }, 'the end of the turn')
+    }, 'the end of the lock')
     await second
     stream.go()
     expect(await streamed.text()).toBe('begun')
@@ -349,7 +349,7 @@ it('[WEB-2] with `guestsWhenAway`, an outage while waiting for the lock makes th
     Response.json({ ...data }),
   )
   const answerAfter = (code: 'UNAVAILABLE' | 'OVERLOADED') => {
-    vi.spyOn(sessions, 'turn').mockRejectedValueOnce(new SojournError(code, 'no turn'))
+    vi.spyOn(sessions, 'turn').mockRejectedValueOnce(new SojournError(code, 'no lock'))
     return handler(new Request('http://localhost', { headers }))
   }
   expect(await (await answerAfter('UNAVAILABLE')).json()).toEqual({})
