@@ -1,4 +1,4 @@
-/** The scenes of the suite `links`: a sender and a receiver on a wire, after a cut and during a join. */
+/** The scenes of the suite `links`: a sender and a receiver on a wire, after a network partition and during a join. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { holdsWithin } from '../../test/nemesis/dist/pause.js'
 import { bytesPerMsOf, UNLIMITED, Wan, waysBetween } from '../../test/nemesis/dist/wan.js'

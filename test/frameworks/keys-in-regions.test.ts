@@ -1,4 +1,4 @@
-/** The keys of Better Auth and unstorage when browsers are faster than links, during cuts, and over months. */
+/** The keys of Better Auth and unstorage when browsers are faster than links, during partitions, and over months. */
 import { randomUUID } from 'node:crypto'
 import { type SessionApi, withContext } from '@sojourn/core/internal'
 import { sessionCookie } from '@sojourn/identity'
@@ -34,7 +34,7 @@ const open = async (names: ('eu' | 'us')[] = ['eu', 'us'], limits = {}) => {
   const calls: string[] = []
   const eu = secondaryStorage({ sessions: recording(regions.eu, calls) })
   const us = secondaryStorage({ sessions: regions[names.at(-1)!] })
-  /** Runs calls during a cut, and waits until the regions agree again. */
+  /** Runs calls during a partition, and waits until the regions agree again. */
   const apart = async (run: () => Promise<unknown>) => {
     await regions.settled()
     await regions.cut('eu', 'us')
@@ -102,7 +102,7 @@ describe('[KV-2] a value that has not arrived', () => {
     expect(calls).not.toContain('ask')
   })
 
-  it.each([0, 60_000])('[KV-15] stays deleted after a cut, with a deletedFor of %i', async (deletedFor) => {
+  it.each([0, 60_000])('[KV-15] stays deleted after a partition, with a deletedFor of %i', async (deletedFor) => {
     const { regions, clock, apart } = await open()
     const [eu, us] = regions.all.map((sessions) => sojournDriver({ sessions, deletedFor, ttl: 600 }))
     await apart(async () => {
@@ -295,7 +295,7 @@ describe('[KV-6] beside version 0.4', () => {
     expect(await restarted.get(TOKEN)).toBe(null)
   })
 
-  it('a logout during a cut holds for its login, even after deletedFor', async () => {
+  it('a logout during a partition holds for its login, even after deletedFor', async () => {
     const { regions, eu, clock, apart, storeEarlier } = await open()
     await apart(async () => {
       await storeEarlier('sid', { text: '[1]' })

@@ -1,4 +1,4 @@
-/** @fastify/session and koa-session during a cut, with cookies that their region does not know. */
+/** @fastify/session and koa-session during a partition, with cookies that their region does not know. */
 import { afterEach, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, regionsOf } from '#support/adapters/express-app.js'

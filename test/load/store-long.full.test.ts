@@ -146,7 +146,7 @@ test(
         const until_ = left - WRITES / 20
         while (left > until_ && !isOver()) await tick()
         regions.heal('a', 'b')
-        // Catching up before the next cut depends on the load of this machine.
+        // Catching up before the next partition depends on the load of this machine.
         await until(() => regions.a.status().links.b!.state !== 'down', 'the link')
       }),
       writing,

@@ -1,4 +1,4 @@
-/** A lagging link, after a cut or during a join: two regions of Sojourn, beside Redis with a replica. */
+/** A lagging link, after a network partition or during a join: two regions of Sojourn, beside Redis with a replica. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { redisSender, type Sender, sojournSender } from '../link-pairs.js'

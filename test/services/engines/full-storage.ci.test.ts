@@ -127,7 +127,7 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
   })
 
-  it('[ROOM-2] [ROOM-6] two regions that fill during a cut use their reserves, serve, log out, and recover', async () => {
+  it('[ROOM-2] [ROOM-6] two regions that fill during a partition use their reserves, serve, log out, and recover', async () => {
     await using euRedis = await startService('redis')
     await using usRedis = await startService('redis')
     const listen = { host: '127.0.0.1', port: await freePort() }

@@ -95,7 +95,7 @@ describe('[MEM-5] removing a region', () => {
     expect(noticesAbout('logouts', sa)).toEqual([])
   })
 
-  it('close() does not warn of logouts that were confirmed well before a cut and a restart', async () => {
+  it('close() does not warn of logouts that were confirmed well before a partition and a restart', async () => {
     const { world, eu, sa, id } = await startWithLogin()
     await sa.region.end(id)
     await world.after(3_000)

@@ -61,8 +61,8 @@ export class Outbox {
   readonly #history: EventReader
   readonly #reports: PeerReports
   readonly #deliveries: Delivery[] = []
-  /** `linger` batches commits, `tick` saves positions, `cut` trims the journal, `watch` stops on-demand recording. */
-  readonly #timers: { [name in 'linger' | 'tick' | 'cut' | 'watch']?: Timer | undefined } = {}
+  /** `linger` batches commits, `tick` saves positions, `trim` trims the journal, `watch` stops on-demand recording. */
+  readonly #timers: { [name in 'linger' | 'tick' | 'trim' | 'watch']?: Timer | undefined } = {}
   /** Undefined without an archive. */
   purgeGate: PurgeGate | undefined
   /** The number of events that had been sent when the positions were last stored. */
@@ -100,7 +100,7 @@ export class Outbox {
     await store.readers.save(true)
     this.wake()
     this.#repeat('tick', Math.min(TICK_MS, events.takeoverAfterMs / 4), async () => this.#tick())
-    this.#repeat('cut', Math.max(TICK_MS, events.retainForMs / TRIMS_PER_RETENTION), async () => {
+    this.#repeat('trim', Math.max(TICK_MS, events.retainForMs / TRIMS_PER_RETENTION), async () => {
       historyReader.done(await this.#history.lastEntryBefore(ports.clock.now() - events.retainForMs))
       await store.readers.release(historyReader.through)
     })
@@ -110,7 +110,7 @@ export class Outbox {
     if (!this.#isClosed) this.#context.reportFault(error)
   }
 
-  #repeat(name: 'tick' | 'cut', pauseMs: number, work: () => Promise<void>): void {
+  #repeat(name: 'tick' | 'trim', pauseMs: number, work: () => Promise<void>): void {
     if (this.#isClosed) return
     this.#timers[name] = this.#context.clock.after(pauseMs, () => {
       work()

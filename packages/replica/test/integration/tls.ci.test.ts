@@ -116,7 +116,7 @@ describe('[TLS-1] TLS between embedded replicas', () => {
       await until(() => faults.some((each) => fault.test(each)), 'the fault')
     }
     eu.isolate()
-    await until(() => linkOf(us).state === 'down', 'the cut')
+    await until(() => linkOf(us).state === 'down', 'the partition')
     eu.rejoin()
     await until(() => areLinked(regions), 'the links with the old certificate')
   })

@@ -70,7 +70,7 @@ const open = async (names = ['eu', 'us'], each: Record<string, Options> = {}) =>
   }
 }
 
-describe('the cost of a cut', () => {
+describe('the cost of a partition', () => {
   it.each(['none', 'stop', 'kill'] as const)(
     '[CATCH-2] a peer beyond the tail gets deltas; restart of the sender: %s',
     async (restartBy) => {
@@ -235,7 +235,7 @@ describe('behind a backlog of half a minute', () => {
     expect(at('eu').status().links.us!.endsHeld).toBeGreaterThanOrEqual(head - 2)
   })
 
-  it('[CATCH-6] after a cut, its ends go first', async () => {
+  it('[CATCH-6] after a partition, its ends go first', async () => {
     const { at, run, pass, cut, heal, known } = await lagging()
     cut()
     await run(at('eu').end(known.id))

@@ -1,4 +1,4 @@
-/** Two busy regions after a cut of 30 s, on a link of 1 Mbit/s with a round trip of 80 ms. */
+/** Two busy regions after a partition of 30 s, on a link of 1 Mbit/s with a round trip of 80 ms. */
 import { Prng, RegionWorld } from '@sojourn/sim'
 import { expect, it } from 'vitest'
 import { calmPlan } from '#support/simulation/calm-plan.js'
@@ -7,7 +7,7 @@ const NAMES = ['eu', 'us'] as const
 const BYTES_PER_MS = 125
 /** In each region, 40 of the 60 requests a second write 1,300 bytes. */
 const WRITTEN_PER_MS = 52
-const CUT_MS = 30_000
+const PARTITION_MS = 30_000
 const TICK_MS = 50
 const USERS = 400
 
@@ -44,7 +44,7 @@ const catchUp = async (travelEveryMs = Number.POSITIVE_INFINITY) => {
   }
   const browse = async (isOver: (ms: number) => boolean, travels = false) => {
     let ms = 0
-    for (; !isOver(ms) && ms < 3 * CUT_MS; ms += TICK_MS) {
+    for (; !isOver(ms) && ms < 3 * PARTITION_MS; ms += TICK_MS) {
       for (const home of [0, 1]) for (const writes of [true, true, false]) void stay(home, writes)
       if (travels && (ms + TICK_MS) % travelEveryMs === 0) void travel()
       await time.advance(TICK_MS)
@@ -56,7 +56,7 @@ const catchUp = async (travelEveryMs = Number.POSITIVE_INFINITY) => {
   await browse((ms) => ms >= 5_000)
   const writtenPerMs = (links()[0]!.bytes.sent - sentBefore) / 5_000
   network.cut(['eu>us', 'us>eu'], true)
-  await browse((ms) => ms >= CUT_MS)
+  await browse((ms) => ms >= PARTITION_MS)
   network.unblockAll()
   await browse(() => links().every(({ state }) => state !== 'down'))
   seen.stayMs = []
@@ -64,7 +64,7 @@ const catchUp = async (travelEveryMs = Number.POSITIVE_INFINITY) => {
   await time.advance(3_000)
   world.kill()
   expect(writtenPerMs / WRITTEN_PER_MS).toBeCloseTo(1, 1)
-  const idealMs = (CUT_MS * writtenPerMs) / (BYTES_PER_MS - writtenPerMs)
+  const idealMs = (PARTITION_MS * writtenPerMs) / (BYTES_PER_MS - writtenPerMs)
   return { ...seen, slowdown: catchUpMs / idealMs }
 }
 

@@ -49,7 +49,7 @@ const start = async () => {
 }
 
 describe('[ROOM-6] a storage that refuses every write', () => {
-  it('[ROOM-7] two regions that fill during a cut serve all sessions but the logged-out ones, and recover', async () => {
+  it('[ROOM-7] two regions that fill during a partition serve all sessions but the logged-out ones, and recover', async () => {
     const { time, network, eu, us, done, login, read, fullParts } = await start()
     const [kept, changed, ended] = [await login(eu, 'ada'), await login(eu, 'bob'), await login(eu, 'cy')]
     await time.advance(500)
@@ -72,7 +72,7 @@ describe('[ROOM-6] a storage that refuses every write', () => {
     expect(eu.status().links.us).toMatchObject({ state: 'live', standing: 'level' })
   })
 
-  it('[ROOM-7] learns of each kind of logout while it refuses, and remembers them in a cut', async () => {
+  it('[ROOM-7] learns of each kind of logout while it refuses, and remembers them in a partition', async () => {
     const { time, network, eu, us, done, login, read, fullParts } = await start()
     const kept = await login(eu, 'ada')
     const logins: Login[] = []

@@ -36,7 +36,7 @@ const writeUnacknowledged = async () => {
     region.start()
     await time.advance(2_000)
   }
-  /** Heals the cut, and returns the bytes that `us` then sends to `eu`. */
+  /** Heals the partition, and returns the bytes that `us` then sends to `eu`. */
   const heal = async () => {
     const sent = () => replica('us').status().links.eu!.bytes.sent
     const before = sent()

@@ -190,7 +190,7 @@ describe('[CATCH-12] a logout with an id that has not arrived', () => {
     expect([await done(us.end(id, { write: 'all' })), await done(eu.get(id))]).toEqual([true, undefined])
   })
 
-  it.each(['login', 'rotation'] as const)('ends the session after a %s, across a cut and a restart', async (change) => {
+  it.each(['login', 'rotation'] as const)('ends the session after a %s, a partition and a restart', async (change) => {
     const { time, region, replica, eu, us, done, cut, heal } = await linked()
     const guest = await done(eu.create({}))
     await time.advance(500)

@@ -204,7 +204,7 @@ describe('[OAUTH-3] token revocation', () => {
     await using app = await openApp(eu)
     servers.link('eu').cut()
     servers.link('us').cut()
-    await until(() => us.status().replica.links.eu!.state === 'down', 'the cut')
+    await until(() => us.status().replica.links.eu!.state === 'down', 'the partition')
     const [one, two] = [await app.login(), await app.login()]
     for (const token of [one.jwt, two.session.id]) expect((await revoke(us, token)).status).toBe(200)
     servers.link('eu').heal()

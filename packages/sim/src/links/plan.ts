@@ -7,7 +7,7 @@ export const DELTA_BYTES = 260
 
 /**
  * The ways in which a link falls behind. `wave`: many users log in at once. `join`: a region starts empty. `cut beyond
- * the journal`: the sender's journal has dropped the commits of the cut.
+ * the journal`: the sender's journal has dropped the commits of the partition.
  */
 const MISHAPS = ['cut', 'cut and restart', 'cut and crash', 'cut beyond the journal', 'wave', 'join', 'pause'] as const
 

@@ -11,7 +11,7 @@ describe('simulated runs', () => {
     },
   )
 
-  it('[FORMAT-1] a region that starts empty during a cut switches alone, and joins its peers after their upgrade', async () => {
+  it('[FORMAT-1] a region that starts empty during a partition switches alone, and joins its peers after their upgrade', async () => {
     const base = planOf(1)
     const [held, emptied] = [base.regions[0]!, base.regions.at(-1)!]
     const ways = Object.keys(base.wires).filter((way) => way.split('>').includes(emptied))

@@ -54,7 +54,7 @@ export class LinkLag {
   get #isSenderLagging(): boolean {
     const { heartbeatMs, linkTimeoutMs } = this.#context.settings
     const { outbound, heartbeat } = this.#options
-    // After a cut, even a few commits are old. So their age counts only once the link has had time to send them.
+    // After a partition, even a few commits are old. So their age counts only once the link has had time to send them.
     return !outbound.isLive || (heartbeat.ageMs >= heartbeatMs && outbound.lagMs > linkTimeoutMs)
   }
 

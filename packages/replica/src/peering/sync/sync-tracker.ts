@@ -1,13 +1,13 @@
 /**
  * Knows whether this replica lags behind its peers (ADR 9).
  *
- * A replica answers from its own store. After a start or a *cut* (the loss of a link), that store may lack logouts, and
+ * A replica answers from its own store. After a start or a network partition, that store may lack logouts, and
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
  * stop all others. Two state machines decide how long to wait, and this class feeds them the events of links and time:
  *
  * - The *sync state* with each peer (`sync-state.ts`) says whether a call may be answered now. It changes with every
  *   cut.
- * - The *phase* (`phase.ts`) says whether the shard should get users. No cut takes that back, but its own absence does.
+ * - The *phase* (`phase.ts`) says whether the shard should get users. Only its own absence takes that back.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
