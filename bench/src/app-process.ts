@@ -1,4 +1,4 @@
-/** One process of the README's app, with a login and a page that only reads, on one of several stores. */
+/** One process of the README's app, with a login and a route that only reads, on one of several stores. */
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'

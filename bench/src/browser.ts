@@ -109,8 +109,8 @@ export class Browser {
   }
 
   /** Reads the session. False if the answer does not show the latest write. */
-  async read(port: number, pageMs = 0): Promise<boolean> {
-    return (await this.#viewsAt(port, pageMs > 0 ? `/read/${pageMs}` : '/read')) === this.#user.views
+  async read(port: number, handlerMs = 0): Promise<boolean> {
+    return (await this.#viewsAt(port, handlerMs > 0 ? `/read/${handlerMs}` : '/read')) === this.#user.views
   }
 
   /** Edits one line of the cart. False if the answer does not show the latest count of views. */
@@ -119,9 +119,9 @@ export class Browser {
   }
 
   /** Reads the session and counts a view. False if that did not build on the latest write. */
-  async write(port: number, pageMs = 0): Promise<boolean> {
+  async write(port: number, handlerMs = 0): Promise<boolean> {
     const expected = this.#user.views + 1
-    this.#user.views = await this.#viewsAt(port, pageMs > 0 ? `/write/${pageMs}` : '/')
+    this.#user.views = await this.#viewsAt(port, handlerMs > 0 ? `/write/${handlerMs}` : '/')
     return this.#user.views === expected
   }
 

@@ -13,8 +13,8 @@ const WRITE_SHARE = 0.2
 
 export interface Arrivals {
   readonly perSecond: number
-  /** Returns the time for which a page blocks its thread. @param roll from 0 to 1 */
-  readonly pageMs?: (roll: number) => number
+  /** Returns the time for which a handler blocks its thread. @param roll from 0 to 1 */
+  readonly handlerMs?: (roll: number) => number
 }
 
 export interface Visit {
@@ -50,7 +50,7 @@ export class Fleet {
    * Sends requests to the instances in turn until `scene` resolves. A seed gives every fleet the same ones.
    * @throws if a request fails, or a session is stale
    */
-  async visitDuring(scene: Promise<unknown>, { perSecond, pageMs }: Arrivals, seed = 0): Promise<Visit[]> {
+  async visitDuring(scene: Promise<unknown>, { perSecond, handlerMs }: Arrivals, seed = 0): Promise<Visit[]> {
     const random = new Prng(`visits ${seed}`)
     const visits: Promise<Visit | Error>[] = []
     const meanGapMs = 1_000 / (perSecond * this.#run.plan.sceneLoad)
@@ -58,7 +58,7 @@ export class Fleet {
     let dueAt = performance.now()
     do {
       const { port } = this.workers[visits.length % this.workers.length]!
-      visits.push(this.#visit(port, random.chance(WRITE_SHARE), pageMs?.(random.fraction())).catch((error) => error))
+      visits.push(this.#visit(port, random.chance(WRITE_SHARE), handlerMs?.(random.fraction())).catch((error) => error))
       dueAt += random.exponential(meanGapMs)
     } while (!(await Promise.race([isOver, pause(Math.max(0, dueAt - performance.now()))])))
     const outcomes = await Promise.all(visits)
@@ -67,11 +67,11 @@ export class Fleet {
     return outcomes as Visit[]
   }
 
-  async #visit(port: number, isWrite: boolean, pageMs = 0): Promise<Visit> {
+  async #visit(port: number, isWrite: boolean, handlerMs = 0): Promise<Visit> {
     const browser = this.#freeBrowsers.shift()
     if (browser === undefined) throw new Error(`all ${BROWSERS} users wait for an answer`)
     const sentAt = performance.now()
-    if (!(await browser[isWrite ? 'write' : 'read'](port, pageMs))) throw new Error('a session was stale or lost')
+    if (!(await browser[isWrite ? 'write' : 'read'](port, handlerMs))) throw new Error('a session was stale or lost')
     this.#freeBrowsers.push(browser)
     return { isWrite, ms: performance.now() - sentAt }
   }

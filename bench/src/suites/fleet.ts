@@ -1,4 +1,7 @@
-/** Fleets whose pages take time, on PostgreSQL: embedded and with servers, beside connect-pg-simple and connect-redis. */
+/**
+ * Fleets whose handlers take time, on PostgreSQL: embedded and with servers, beside connect-pg-simple and
+ * connect-redis.
+ */
 import { setTimeout as pause } from 'node:timers/promises'
 import { App, compareApps } from '../app.js'
 import type { AppStore } from '../app-process.js'
@@ -13,8 +16,8 @@ import { newDatabase, productionOn } from './production.js'
 
 const COLUMNS = ['connect-pg-simple', 'connect-redis', 'embedded', 'with servers']
 
-/** A page takes 10 ms, every tenth 80 ms, and every hundredth 400 ms. That keeps six instances 60 % busy. */
-const BUSY = { perSecond: 172, pageMs: (roll: number) => (roll < 0.01 ? 400 : roll < 0.11 ? 80 : 10) }
+/** A handler takes 10 ms, every tenth 80 ms, and every hundredth 400 ms. That keeps six instances 60 % busy. */
+const BUSY = { perSecond: 172, handlerMs: (roll: number) => (roll < 0.01 ? 400 : roll < 0.11 ? 80 : 10) }
 const BUSY_TURNS = 5
 /** The rate rises, because code that is not compiled yet cannot keep up with the last one. */
 const WARM_UP_RATES = [75, 150, 250]

@@ -98,7 +98,7 @@ export class Channel {
     this.#lastReceivedAt = this.#blameClock.monotonic()
     this.#batch = new FrameBatch({
       // Each HTTP request of an app runs in its own callback. Waiting for all of them lets their calls share a frame.
-      // A lone call leaves at once instead, because the next callback may be a slow page.
+      // A lone call leaves at once instead, because the next callback may be a slow request handler.
       later: (flush) => (this.pendingCalls > 1 ? clock.soon(flush) : clock.endOfTurn(flush)),
       initialBytes: 16 * 1024,
       targetBytes: limits.targetFrameBytes,

@@ -1,5 +1,6 @@
 /**
- * Measures how long the calls of other processes wait for this one, which answers only between its own pages (ADR 96).
+ * Measures how long the calls of other processes wait for this one, which answers only between its own request handlers
+ * (ADR 96).
  *
  * A caller cannot tell that wait from its own busy thread. But a timer here is late by just as much as a call that
  * arrives when it is due. So a timer takes samples at a fixed rate, for as long as calls arrive.
@@ -58,7 +59,7 @@ export class OwnerDelay {
     if (share <= BUSY_SHARE || this.#hasWarned) return
     this.#hasWarned = true
     this.#hooks.onBusy(
-      `this process runs shards, and is so busy that ${Math.round(100 * share)} % of the other processes' calls wait over ${LONG_WAIT_MS} ms for it. If it serves pages, set processes.runsShards to false, and let \`sojourn serve\` run the shards (docs/guide/fleet.md). Otherwise, give it more CPU`,
+      `this process runs shards, and is so busy that ${Math.round(100 * share)} % of the other processes' calls wait over ${LONG_WAIT_MS} ms for it. If it serves web requests, set processes.runsShards to false, and let \`sojourn serve\` run the shards (docs/guide/fleet.md). Otherwise, give it more CPU`,
     )
   }
 

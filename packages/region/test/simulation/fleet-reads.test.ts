@@ -60,13 +60,13 @@ describe('[FLEET-5] the cached rows of a database', () => {
 })
 
 it.each([
-  ['pages of 20 ms', [20, 13], 0, 0.006],
-  ['pages of 170 ms', [170, 113], 1, 0.051],
+  ['handlers of 20 ms', [20, 13], 0, 0.006],
+  ['handlers of 170 ms', [170, 113], 1, 0.051],
   ['a rare stall', [1_500, 40_000], 0, 0.025],
 ])(
   '[FLEET-6] an owner with %s measures how long calls wait, and warns if it is busy',
   async (_, times, count, mean) => {
-    const [pageMs, gapMs] = times as [number, number]
+    const [handlerMs, gapMs] = times as [number, number]
     const { world, owner, caller } = await openPair()
     const metric = AppProcess.of(owner.region).meter.instruments.all.find(({ name }) => name.includes('owner_delay'))!
     const { id } = await caller.region.create({})
@@ -74,7 +74,7 @@ it.each([
     const render = async () => {
       for (; world.time.now < endsAt; await world.after(gapMs)) {
         owner.host.pause()
-        await world.after(pageMs)
+        await world.after(handlerMs)
         owner.host.resume()
       }
     }

@@ -3,7 +3,7 @@ import { blameClockOf, Call, type Clock, systemClock } from '@sojourn/core/inter
 import { expect, it } from 'vitest'
 import { ReadPacer } from '../../src/health/read-pacer.js'
 
-const PAGE_MS = 200
+const HANDLER_MS = 200
 
 const start = (isNeeded = true) => {
   const state = { now: 0, turn: 0, version: 1 }
@@ -22,7 +22,7 @@ it('[HEALTH-8] a calm process answers at once, and so does a blocked one on whic
 })
 
 it.each([
-  [PAGE_MS, 5],
+  [HANDLER_MS, 5],
   [1, 1],
 ])(
   '[HEALTH-8] in a blocked process, five handlers of %d ms run in %d turns of the event loop',
@@ -47,7 +47,7 @@ it('[HEALTH-8] requests whose clients have gone run last, and see the writes tha
   const seen: unknown[] = []
   const handle = async (name: string) => {
     seen.push([name, await read(name === 'gone')])
-    state.now += PAGE_MS
+    state.now += HANDLER_MS
     state.version++
   }
   await Promise.all(['gone', 'gone', 'waiting'].map(handle))

@@ -298,13 +298,13 @@ describe('[CATCH-14] questions during a catch-up', () => {
     for (let times = 0; times < 3; times++) await crowd()
     await done(Promise.all([eu.update(changed.id, { n: 2 }), us.update(own.id, { n: 2 })]))
     await heal()
-    const pages = []
+    const reads = []
     for (const { id } of [own, changed, changed]) {
       await time.advance(1_000)
       const [session, ms] = await timed(us.get(id))
-      pages.push([session?.data.n, ms > LATENCY_MS ? 'asked' : 'local'].join(' '))
+      reads.push([session?.data.n, ms > LATENCY_MS ? 'asked' : 'local'].join(' '))
     }
-    expect(pages).toEqual(['2 local', '2 asked', '2 local'])
+    expect(reads).toEqual(['2 local', '2 asked', '2 local'])
     await done(eu.end(changed.id))
     await time.advance(1_000)
     expect([await done(us.get(changed.id)), syncState()]).toEqual([undefined, 'behind'])
