@@ -1,4 +1,4 @@
-/** `sojourn serve` beside Redis: behind express-session, and through its port for Redis's protocol. */
+/** `sojourn serve` beside Redis: behind express-session, and through its Redis-compatible endpoint. */
 import { App, compareApps, memoryRows, redisApps } from '../app.js'
 import { besideRun, type Run } from '../plan.js'
 import { besideOf, type Row, type Table } from '../results.js'
