@@ -1,15 +1,15 @@
 /**
  * The base class of the background loops that feed one sink from one store. A subclass decides which events to send,
- * and a `Courier` sends and retries them. Calls never wait for these loops.
+ * and a `Publisher` sends and retries them. Calls never wait for these loops.
  */
 import type { Clock, CloudEvent, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
 import type { SinkStatus } from '@sojourn/wire'
-import type { Courier } from './courier.js'
 import type { EnvelopeBuilder } from './envelopes.js'
 import { stateOf } from './facts.js'
 import type { PeerReports } from './peer-reports.js'
+import type { Publisher } from './publisher.js'
 import { selectedDataJson } from './recorder.js'
 import { type Selection, selectionOf } from './selection.js'
 
@@ -20,7 +20,7 @@ export interface DeliveryOptions {
   readonly store: RecordStore
   readonly clock: Clock
   readonly reader: JournalReader
-  readonly courier: Courier
+  readonly publisher: Publisher
   readonly envelopes: EnvelopeBuilder
   /** How far the other regions have delivered their own events. */
   readonly reports: PeerReports
@@ -37,7 +37,7 @@ export abstract class Delivery {
 
   constructor(options: DeliveryOptions) {
     this.options = options
-    this.selection = selectionOf(options.courier.sink)
+    this.selection = selectionOf(options.publisher.sink)
   }
 
   /** Delivers everything up to the current end of the journal. It can be called again after an error. */
@@ -46,15 +46,15 @@ export abstract class Delivery {
   /** The sink has this region's events through `sequence`, and all events that were recorded before `time`. */
   abstract readonly delivered: { readonly sequence: number; readonly time: number }
 
-  get courier(): Courier {
-    return this.options.courier
+  get publisher(): Publisher {
+    return this.options.publisher
   }
 
   get status(): SinkStatus {
-    const { store, clock, courier } = this.options
-    const { lastError } = courier
+    const { store, clock, publisher } = this.options
+    const { lastError } = publisher
     return {
-      ...courier.totals,
+      ...publisher.totals,
       behind: Math.max(0, store.committed - this.delivered.sequence),
       lagMs: this.#running ? Math.max(0, clock.now() - this.delivered.time) : 0,
       ...(lastError !== undefined && { lastError }),
@@ -70,7 +70,7 @@ export abstract class Delivery {
 
   async #run(): Promise<void> {
     try {
-      if (!this.#isConnected) await this.courier.connect()
+      if (!this.#isConnected) await this.publisher.connect()
       this.#isConnected = true
       while (this.#hasWork) {
         this.#hasWork = false
@@ -88,7 +88,7 @@ export abstract class Delivery {
    */
   protected async yieldOrStop(): Promise<void> {
     await yieldToLoop(this.options.clock)
-    this.courier.throwIfClosed()
+    this.publisher.throwIfClosed()
   }
 
   /** Creates a `state` event, which describes a session as it is now. */
@@ -103,7 +103,7 @@ export abstract class Delivery {
   /** Reads a record, and waits until the journal has that state. Returns undefined if there is no readable record. */
   protected async committedEntry(key: SessionKey): Promise<Entry | undefined> {
     const { store } = this.options
-    this.courier.throwIfClosed()
+    this.publisher.throwIfClosed()
     const { reading, written } = await store.load(
       [key],
       ([reading]) => ({ reading, written: store.whenJournaled(key) }),

@@ -1,7 +1,7 @@
 /**
  * The outbox delivers a replica's durable events to its sinks, at least once (ADR 30).
  * 1. The `Recorder` writes each event, in a compact form called a *fact*, into the journal entry of its commit.
- * 2. For each sink, a `Delivery` loop reads the journal, and its `Courier` sends the events and retries them.
+ * 2. For each sink, a `Delivery` loop reads the journal, and its `Publisher` sends the events and retries them.
  * 3. Every region records all events, but delivers only its own. It sends its peers a *report* of its progress, and
  *    they take over its events if it goes silent.
  */
@@ -14,12 +14,12 @@ import type { PeerLink } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
 import type { Logins } from '../subjects/logins.js'
 import { AnnouncedSessions } from './announced.js'
-import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
 import { EnvelopeBuilder } from './envelopes.js'
 import { type EventPage, EventReader, type EventStart } from './history.js'
 import type { JournalPosition } from './journal-position.js'
 import { PeerReports } from './peer-reports.js'
+import { Publisher } from './publisher.js'
 import { PurgeGate } from './purge-gate.js'
 import { RecordDelivery } from './record-delivery.js'
 import { Recorder } from './recorder.js'
@@ -90,8 +90,8 @@ export class Outbox {
     const commonOptions = { ...events, ...ports, region, store, onError: this.#onError }
     for (const sink of events.sinks) {
       const reader = await store.readers.follow(readerName(sink))
-      const courier = new Courier(sink, commonOptions, sink.deadLetters)
-      const options = { ...commonOptions, reader, courier, envelopes: this.#envelopes, reports: this.#reports }
+      const publisher = new Publisher(sink, commonOptions, sink.deadLetters)
+      const options = { ...commonOptions, reader, publisher, envelopes: this.#envelopes, reports: this.#reports }
       const delivery = sink.records ? new RecordDelivery(options) : new TransitionDelivery(options)
       this.#deliveries.push(delivery)
       if (sink === events.archive?.sink && delivery instanceof TransitionDelivery)
@@ -125,7 +125,7 @@ export class Outbox {
     this.wake()
     this.#reportToAll()
     const sentCount = this.#deliveries.reduce(
-      (sum, { courier: { totals } }) => sum + totals.delivered + totals.deadLetters,
+      (sum, { publisher: { totals } }) => sum + totals.delivered + totals.deadLetters,
       0,
     )
     if (sentCount === this.#sentAtLastSave || this.#saving) return
@@ -201,8 +201,8 @@ export class Outbox {
     const { actor: feed, lineage } = this.#context.store
     const sinks = this.#deliveries
       .filter((delivery) => delivery instanceof TransitionDelivery)
-      .map(({ courier, start, delivered }) => ({
-        name: courier.sink.name,
+      .map(({ publisher, start, delivered }) => ({
+        name: publisher.sink.name,
         after: progressOf(start),
         through: progressOf(delivered),
       }))
@@ -211,7 +211,7 @@ export class Outbox {
 
   get status(): EventsStatus | undefined {
     if (!this.#context.settings.events.isOn) return undefined
-    const sinks = Object.fromEntries(this.#deliveries.map(({ courier, status }) => [courier.sink.name, status]))
+    const sinks = Object.fromEntries(this.#deliveries.map(({ publisher, status }) => [publisher.sink.name, status]))
     return this.purgeGate ? { sinks, archive: this.purgeGate.status } : { sinks }
   }
 
@@ -230,17 +230,17 @@ export class Outbox {
 
   /** Redelivers a page of events to one of the sinks. @throws INVALID_OPTION, SINK_FAILED, STORE_FAILED */
   async replay(name: string, start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
-    const couriers = this.#deliveries.map(({ courier }) => courier).filter(({ sink }) => !sink.records)
-    const sinkNames = quotedList(couriers.map(({ sink }) => sink.name)) || 'none'
-    const courier =
-      couriers.find(({ sink }) => sink.name === name) ??
+    const publishers = this.#deliveries.map(({ publisher }) => publisher).filter(({ sink }) => !sink.records)
+    const sinkNames = quotedList(publishers.map(({ sink }) => sink.name)) || 'none'
+    const publisher =
+      publishers.find(({ sink }) => sink.name === name) ??
       refuseOption('sink', `${quoted(name)} is not a sink for transitions. This region has ${sinkNames}`)
-    const { sink } = courier
+    const { sink } = publisher
     const page = await this.#history.readPage(start, {
       data: sink.data,
       types: types?.filter((kind) => acceptsKind(sink, kind)) ?? sink.types,
     })
-    await courier.deliver(
+    await publisher.deliver(
       page.events.map(({ event }) => event),
       REPLAY_ATTEMPTS,
     )
@@ -258,7 +258,7 @@ export class Outbox {
         const before = delivery.deliveredByAll.entry
         if (stalledMs >= REKEY_STALL_MS) throw undeliveredError(delivery, entry)
         await sleep(clock, LINGER_MS, /* keepsAlive */ true)
-        delivery.courier.throwIfClosed()
+        delivery.publisher.throwIfClosed()
         stalledMs = delivery.deliveredByAll.entry > before ? 0 : stalledMs + LINGER_MS
       }
   }
@@ -285,18 +285,18 @@ export class Outbox {
   async stop(): Promise<void> {
     this.#isClosed = true
     for (const timer of Object.values(this.#timers)) timer?.cancel()
-    await Promise.all([this.#saving, ...this.#deliveries.map(({ courier }) => courier.close())])
+    await Promise.all([this.#saving, ...this.#deliveries.map(({ publisher }) => publisher.close())])
   }
 }
 
-const undeliveredError = ({ courier, delivered }: TransitionDelivery, entry: number): SojournError => {
+const undeliveredError = ({ publisher, delivered }: TransitionDelivery, entry: number): SojournError => {
   const lack =
-    delivered.entry < entry || courier.lastError
+    delivered.entry < entry || publisher.lastError
       ? 'this region. Repeat the rekey when it has them, or remove the sink'
       : 'another region. Check the links, and repeat the rekey after events.takeoverAfter'
   return new SojournError(
     'SINK_FAILED',
-    `the sessions have the new key, but the journal keeps its old data key, because the sink ${quoted(courier.sink.name)} lacks events of ${lack}`,
+    `the sessions have the new key, but the journal keeps its old data key, because the sink ${quoted(publisher.sink.name)} lacks events of ${lack}`,
   )
 }
 

@@ -19,14 +19,14 @@ export class RecordDelivery extends Delivery {
   }
 
   protected async catchUp(): Promise<void> {
-    const { store, clock, courier } = this.options
-    courier.throwIfClosed()
+    const { store, clock, publisher } = this.options
+    publisher.throwIfClosed()
     const end = endOfJournal(store, clock)
     const cursor = store.index.openFeed(this.delivered.sequence)
     try {
       while (this.delivered.sequence < end.sequence) {
         const { events, sequence } = await this.#nextBatch(cursor, end.sequence)
-        await courier.deliver(events)
+        await publisher.deliver(events)
         this.delivered = this.#savePosition({ ...this.delivered, sequence })
         await this.yieldOrStop()
       }
@@ -38,7 +38,7 @@ export class RecordDelivery extends Delivery {
 
   /** Returns the next batch of records, and the sequence through which it covers the feed. */
   async #nextBatch(cursor: FeedCursor, endSequence: number): Promise<{ events: CloudEvent[]; sequence: number }> {
-    const { store, courier } = this.options
+    const { store, publisher } = this.options
     const events: CloudEvent[] = []
     for (let bytes = 0; ; ) {
       store.readAhead(cursor, events.length)
@@ -47,7 +47,7 @@ export class RecordDelivery extends Delivery {
       const entry = await this.committedEntry(next.key)
       if (entry) events.push(this.#recordEvent(next.key, entry))
       bytes += entry?.size ?? 0
-      if (bytes >= BATCH_BYTES || events.length >= courier.maxBatchEvents) return { events, sequence: next.sequence }
+      if (bytes >= BATCH_BYTES || events.length >= publisher.maxBatchEvents) return { events, sequence: next.sequence }
     }
   }
 

@@ -45,7 +45,7 @@ export class TransitionDelivery extends Delivery {
 
   constructor(options: DeliveryOptions) {
     super(options)
-    const { reader, store, clock, courier, reports } = options
+    const { reader, store, clock, publisher, reports } = options
     // A sink that was just added starts at the end of the journal. If the saved positions were lost, `through` is 0.
     const isNew = reader.bookmark.length === 0 && reader.through > 0
     const storedPosition = (index: number) =>
@@ -54,7 +54,7 @@ export class TransitionDelivery extends Delivery {
     this.delivered = storedPosition(1)
     this.start = storedPosition(2)
     this.#repeatEndsThrough = store.notes.head
-    this.#standby = new Standby(courier.sink.name, reports)
+    this.#standby = new Standby(publisher.sink.name, reports)
     this.#savePosition()
   }
 
@@ -68,8 +68,8 @@ export class TransitionDelivery extends Delivery {
   }
 
   async #readJournal(): Promise<void> {
-    const { store, clock, courier } = this.options
-    courier.throwIfClosed()
+    const { store, clock, publisher } = this.options
+    publisher.throwIfClosed()
     if (this.#standby.pruneAndFindOrphans()) {
       this.#cursor = this.#standby.firstAwaitedPosition!
       this.#standby.clear()
@@ -82,7 +82,7 @@ export class TransitionDelivery extends Delivery {
       for (const entry of entries) {
         reached = this.#collectEvents(entry, reached, events)
         bytes += entry.notes?.bytes.length ?? 0
-        if (events.length < BATCHES_PER_STEP * courier.maxBatchEvents && bytes < BATCH_BYTES) continue
+        if (events.length < BATCHES_PER_STEP * publisher.maxBatchEvents && bytes < BATCH_BYTES) continue
         await this.#send(events, reached)
         await this.yieldOrStop()
         events = []
@@ -96,7 +96,7 @@ export class TransitionDelivery extends Delivery {
 
   /** Adds the events of an entry to `events`, and returns the position after the entry. */
   #collectEvents({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
-    const { envelopes, courier } = this.options
+    const { envelopes, publisher } = this.options
     if (notes === undefined) {
       this.#reportGap(before, events)
       return { ...before, entry: number }
@@ -108,7 +108,7 @@ export class TransitionDelivery extends Delivery {
       const fact = facts[index]!
       if (fact.kind === 'expired' && number <= this.#repeatEndsThrough && expired.size < MAX_RESENT_SESSIONS)
         expired.add(fact.key)
-      if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
+      if (!acceptsKind(publisher.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
       position ??= envelopes.positionPrefix(number, notes.time)
       events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
     }
@@ -134,14 +134,14 @@ export class TransitionDelivery extends Delivery {
       return true
     if (fact.sender === undefined) return !isReread
     if (this.#standby.trackFact(fact, before, recordedAt) !== 'orphaned') return false
-    this.courier.totals.takenOver++
+    this.publisher.totals.takenOver++
     if (isReread) this.#sessionsToResend.add(fact.key)
     return true
   }
 
   /** Delivers events, and advances the positions to `reached`. */
   async #send(events: readonly CloudEvent[], reached: JournalPosition): Promise<void> {
-    await this.courier.deliver(events)
+    await this.publisher.deliver(events)
     this.#cursor = reached
     if (reached.entry < this.delivered.entry) return
     this.#sessionsToResend.clear()
@@ -152,14 +152,14 @@ export class TransitionDelivery extends Delivery {
   }
 
   #reportGap(after: JournalPosition, events: CloudEvent[]): void {
-    const { envelopes, clock, courier } = this.options
+    const { envelopes, clock, publisher } = this.options
     // Create a new object, so that a running `#fillGap` notices the new gap and starts again.
     this.#gap = { ...(this.#gap && this.#gap.entry < after.entry ? this.#gap : after) }
     const gapEvent = envelopes.gapEvent(this.#gap.entry, this.#gap.time, clock.now())
     if (events.at(-1)?.id === gapEvent.id) return
     events.push(gapEvent)
-    courier.totals.gaps++
-    courier.warn(
+    publisher.totals.gaps++
+    publisher.warn(
       `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor)`,
     )
   }
@@ -192,9 +192,9 @@ export class TransitionDelivery extends Delivery {
     }
     // A session's end must arrive last. The journal may have the end of a session that was read as live, and earlier
     // facts of an ended one. So send the live states, then the rest of the journal, and then the ended states.
-    await this.courier.deliver(states.live)
+    await this.publisher.deliver(states.live)
     await this.#readJournal()
-    await this.courier.deliver(states.ended)
+    await this.publisher.deliver(states.ended)
     await this.yieldOrStop()
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A *courier* sends one shard's events to one sink (a destination such as Kafka), in batches. It retries each batch
+ * A *publisher* sends one shard's events to one sink (a destination such as Kafka), in batches. It retries each batch
  * until the sink accepts it, forwards rejected events to the dead-letter sink, and keeps the counters for the status.
  */
 import type { CloudEvent, EventSink, RejectedEvent } from '@sojourn/core/internal'
@@ -8,7 +8,7 @@ import { SinkConnection, type SinkConnectionOptions } from './sink-connection.js
 
 const MAX_ERROR_CHARS = 500
 
-export interface CourierOptions extends SinkConnectionOptions {
+export interface PublisherOptions extends SinkConnectionOptions {
   readonly maxBatchEvents: number
   readonly onError: (error: unknown) => void
 }
@@ -18,28 +18,28 @@ const errorMessageOf = (error: unknown): string =>
     .replace(/^SINK_FAILED: /, '')
     .slice(0, MAX_ERROR_CHARS)
 
-export class Courier {
+export class Publisher {
   readonly sink: EventSink
   readonly maxBatchEvents: number
   readonly totals = { delivered: 0, failures: 0, deadLetters: 0, gaps: 0, takenOver: 0 }
-  readonly #options: CourierOptions
+  readonly #options: PublisherOptions
   readonly #connection: SinkConnection
-  readonly #deadLetterCourier: Courier | undefined
+  readonly #deadLetterPublisher: Publisher | undefined
   #lastError: string | undefined
   #isClosed = false
 
   /** @param deadLetters the sink for rejected events */
-  constructor(sink: EventSink, options: CourierOptions, deadLetters?: EventSink) {
+  constructor(sink: EventSink, options: PublisherOptions, deadLetters?: EventSink) {
     this.sink = sink
     this.maxBatchEvents = Math.min(options.maxBatchEvents, sink.maxBatchEvents ?? options.maxBatchEvents)
     this.#options = options
     this.#connection = SinkConnection.acquire(sink, options)
-    this.#deadLetterCourier = deadLetters && new Courier(deadLetters, options)
+    this.#deadLetterPublisher = deadLetters && new Publisher(deadLetters, options)
   }
 
   /** The error of the last attempt, or undefined if it succeeded. */
   get lastError(): string | undefined {
-    return this.#lastError ?? this.#deadLetterCourier?.lastError
+    return this.#lastError ?? this.#deadLetterPublisher?.lastError
   }
 
   /** @throws REPLICA_CLOSED after {@link close} */
@@ -67,7 +67,7 @@ export class Courier {
       if (deadLetters.length === 0) continue
       this.totals.deadLetters += deadLetters.length
       this.warn(`rejected ${deadLetters.length} events: ${deadLetters[0]!.data.rejected!.reason}`)
-      await this.#deadLetterCourier?.deliver(deadLetters, maxAttempts)
+      await this.#deadLetterPublisher?.deliver(deadLetters, maxAttempts)
     }
     this.throwIfClosed()
   }
@@ -110,6 +110,6 @@ export class Courier {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    await Promise.all([this.#connection.release(), this.#deadLetterCourier?.close()])
+    await Promise.all([this.#connection.release(), this.#deadLetterPublisher?.close()])
   }
 }
