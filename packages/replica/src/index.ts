@@ -92,9 +92,9 @@ export type { EventOptions, Ports, ReplicaOptions } from './options.js'
 /** @internal Used by `openRegion`, whose shards share one listener. */
 export { type Certificates, certificatesOf, checkPeer, checkRekey, checkRemoval } from './options.js'
 /** @internal */
-export { stateOf } from './outbox/facts.js'
-/** @internal */
 export type { EventPage } from './outbox/history.js'
+/** @internal */
+export { stateOf } from './outbox/outbox-events.js'
 /** @internal */
 export { eventSettings } from './outbox/settings.js'
 /** @internal */

@@ -9,7 +9,7 @@ import {
   type SessionKey,
 } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
-import { causeOfExpiry } from './outbox/facts.js'
+import { causeOfExpiry } from './outbox/outbox-events.js'
 import type { Runtime } from './runtime.js'
 
 const describeEnd = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const

@@ -7,8 +7,8 @@ import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/intern
 import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, RecordRead } from '@sojourn/store'
 import type { ReplicaContext } from './context.js'
-import { causeOfExpiry } from './outbox/facts.js'
 import type { Outbox } from './outbox/outbox.js'
+import { causeOfExpiry } from './outbox/outbox-events.js'
 
 /** The longest sleep. It is limited because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000

@@ -1,6 +1,6 @@
 /**
  * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 53).
- * Events are stored as *facts* in the *notes* of journal entries, and an entry without notes is a *gap*: events are
+ * Events are stored in the *notes* of journal entries, and an entry without notes is a *gap*: events are
  * missing there.
  *
  * Many source entries become one entry of a successor, so the positions of the readers (sinks and the replay history)
@@ -8,7 +8,7 @@
  */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
-import { decodeFacts, writeFact } from '../outbox/fact-codec.js'
+import { decodeEvents, writeEvent } from '../outbox/event-codec.js'
 import { renumberEntries } from '../outbox/journal-position.js'
 
 /** Entries are combined into batches up to these limits, because each append takes a round trip. */
@@ -26,8 +26,8 @@ interface SuccessorJournal {
   readonly sourceEntries: number[]
   /** The successor's journal has dropped its entries through this number. */
   droppedThrough: number
-  /** The encoded facts for the next entry. */
-  readonly facts: ByteWriter
+  /** The encoded events for the next entry. */
+  readonly events: ByteWriter
 }
 
 export interface EventCopyOptions {
@@ -59,7 +59,7 @@ export class EventCopy {
       base: 0,
       sourceEntries: [],
       droppedThrough: 0,
-      facts: new ByteWriter(),
+      events: new ByteWriter(),
     })
     this.#targets = new Map(options.successors.map((successor) => [successor, targetOf(successor)]))
   }
@@ -111,9 +111,9 @@ export class EventCopy {
     this.#batch.time = Math.max(this.#batch.time, time)
     this.#batch.sequence = Math.max(this.#batch.sequence, sequence)
     this.#batch.bytes += bytes.length
-    for (const fact of decodeFacts(bytes)) {
-      fact.time ??= time
-      writeFact(this.#targets.get(this.#options.successorOf(fact.key))!.facts, fact)
+    for (const event of decodeEvents(bytes)) {
+      event.time ??= time
+      writeEvent(this.#targets.get(this.#options.successorOf(event.key))!.events, event)
     }
   }
 
@@ -132,9 +132,9 @@ export class EventCopy {
     const { time, sequence } = this.#batch
     this.#batch = undefined
     this.#isInGap = false
-    await this.#forEachTarget(async ({ successor, sourceEntries, facts }) => {
-      if (facts.length === 0) return
-      await successor.appendNotes({ time, sequence, bytes: facts.finish() })
+    await this.#forEachTarget(async ({ successor, sourceEntries, events }) => {
+      if (events.length === 0) return
+      await successor.appendNotes({ time, sequence, bytes: events.finish() })
       sourceEntries.push(this.#readThrough!)
     })
   }

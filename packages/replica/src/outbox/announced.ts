@@ -10,7 +10,7 @@
  */
 import { ByteReader, KEY_BYTES, type SessionKey } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../context.js'
-import { decodeFacts } from './fact-codec.js'
+import { decodeEvents } from './event-codec.js'
 
 /** The maximum number of sessions that a checkpoint saves. It keeps the latest. */
 const MAX_SAVED_SESSIONS = 16_384
@@ -31,7 +31,7 @@ export class AnnouncedSessions {
       this.add(reader.hex(KEY_BYTES))
     for await (const entries of notes.read(memos.checkpoint, notes.head))
       for (const { kind, key, sender } of entries.flatMap((entry) =>
-        entry.notes ? decodeFacts(entry.notes.bytes) : [],
+        entry.notes ? decodeEvents(entry.notes.bytes) : [],
       ))
         if (sender === undefined && (kind === 'revived' || kind === 'state')) this.add(key)
     memos.outbox.encode = () => Buffer.from([...this.#announcedAt.keys()].slice(-MAX_SAVED_SESSIONS).join(''), 'hex')

@@ -7,7 +7,7 @@ import { isSojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
 import type { SinkStatus } from '@sojourn/wire'
 import type { EnvelopeBuilder } from './envelopes.js'
-import { stateOf } from './facts.js'
+import { stateOf } from './outbox-events.js'
 import type { PeerReports } from './peer-reports.js'
 import type { Publisher } from './publisher.js'
 import { selectedDataJson } from './recorder.js'
@@ -95,9 +95,9 @@ export abstract class Delivery {
   protected stateEvent(key: SessionKey, entry: Entry): CloudEvent {
     const { store, clock, envelopes } = this.options
     const now = clock.now()
-    const fact = stateOf(key, entry.record, now)
-    fact.data = selectedDataJson(store, entry, this.selection)
-    return envelopes.toEvent(fact, this.selection, now)
+    const event = stateOf(key, entry.record, now)
+    event.data = selectedDataJson(store, entry, this.selection)
+    return envelopes.toEvent(event, this.selection, now)
   }
 
   /** Reads a record, and waits until the journal has that state. Returns undefined if there is no readable record. */

@@ -1,10 +1,10 @@
-/** Converts *facts*, the compact form in which the journal stores events, to the CloudEvents that sinks receive. */
+/** Converts outbox events, which the journal stores in a compact form, to the CloudEvents that sinks receive. */
 import type { CloudEvent, EventData, EventKind, SubjectHash } from '@sojourn/core/internal'
 import { dataFromJson, decodeDetails, EVENT_KINDS, EVENT_TYPE_PREFIX, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { positionPrefix } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Logins } from '../subjects/logins.js'
-import { eventId, type Fact } from './facts.js'
+import { eventId, type OutboxEvent } from './outbox-events.js'
 import { type Selection, select } from './selection.js'
 
 const SOURCE = 'sojourn'
@@ -20,7 +20,7 @@ interface EnvelopeContext extends ReplicaContext {
   readonly logins: Logins
 }
 
-/** Builds the CloudEvents envelope of each fact, and decrypts its subject (the user). */
+/** Builds the CloudEvents envelope of each event, and decrypts its subject (the user). */
 export class EnvelopeBuilder {
   readonly #context: EnvelopeContext
   /** Caches decrypted subjects, because decrypting one takes half as long as an update. */
@@ -31,15 +31,15 @@ export class EnvelopeBuilder {
     this.#context = context
   }
 
-  /** Converts a fact to an event. `recordedAt` is its time if the fact has none. */
-  toEvent(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
-    const { kind, key: subject, time = recordedAt } = fact
+  /** Converts an outbox event to a CloudEvent. `recordedAt` is its time if it has none. */
+  toEvent(event: OutboxEvent, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
+    const { kind, key: subject, time = recordedAt } = event
     // A region that ends a session without having it knows no details. Its event gets a different id, so that consumers
     // that deduplicate do not drop the complete event of another region.
-    const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
+    const id = kind === 'ended' && event.lifetime === undefined ? event.id + PARTIAL_SUFFIX : event.id
     if (time !== this.#lastFormattedTime.time) this.#lastFormattedTime = { time, text: formatTime(time) }
     const { region } = this.#context.settings
-    const data = this.#eventData(fact, selection)
+    const data = this.#eventData(event, selection)
     const type = TYPES[kind]
     const text = this.#lastFormattedTime.text
     return position === undefined
@@ -61,7 +61,10 @@ export class EnvelopeBuilder {
     return { specversion: '1.0', id, source: SOURCE, type: TYPES.gap, time: formatTime(now), region, data }
   }
 
-  #eventData({ kind, subject, login, lifetime, reason, data }: Fact, selection: Selection | undefined): EventData {
+  #eventData(
+    { kind, subject, login, lifetime, reason, data }: OutboxEvent,
+    selection: Selection | undefined,
+  ): EventData {
     const eventData: { -readonly [field in keyof EventData]: EventData[field] } = {}
     const subjectName = subject && this.#decryptedSubject(subject)
     if (subjectName !== undefined) eventData.subject = subjectName
@@ -71,13 +74,13 @@ export class EnvelopeBuilder {
       eventData.expiresAt = formatTime(lifetime.expiresAt)
     }
     if (reason) eventData.reason = reason
-    // A fact of a live session has no reason, and that of a tombstone has no lifetime.
+    // An event of a live session has no reason, and that of a tombstone has no lifetime.
     if (kind === 'state') eventData.state = reason === undefined ? 'live' : lifetime ? 'expired' : 'ended'
     if (data && selection) eventData.session = select(dataFromJson(JSON.parse(data)), selection)
     return eventData
   }
 
-  #decryptedSubject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
+  #decryptedSubject({ hash, encrypted }: NonNullable<OutboxEvent['subject']>): string | undefined {
     const cached = this.#subjects.get(hash)
     if (cached !== undefined) return cached
     const subject = this.#context.logins.keys?.decrypt(encrypted)

@@ -9,7 +9,7 @@ import type { ReplicaContext } from '../context.js'
 import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
 import { BATCH_BYTES } from './delivery.js'
 import type { EnvelopeBuilder } from './envelopes.js'
-import { decodeFacts } from './fact-codec.js'
+import { decodeEvents } from './event-codec.js'
 import { acceptsKind, type Filter, selectionOf } from './selection.js'
 
 /** A page ends after this many events or entries, so that reading it takes only milliseconds. */
@@ -97,10 +97,10 @@ export class EventReader {
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
     const position = this.#envelopes.positionPrefix(entry, time)
-    return decodeFacts(bytes).flatMap((fact, index) => {
-      if (index < firstIndex || !acceptsKind(filter, fact.kind)) return []
-      const event = this.#envelopes.toEvent(fact, selection, time, position + index)
-      const origin = fact.sender ? progress.regionOf(fact.sender.feed) : settings.region
+    return decodeEvents(bytes).flatMap((stored, index) => {
+      if (index < firstIndex || !acceptsKind(filter, stored.kind)) return []
+      const event = this.#envelopes.toEvent(stored, selection, time, position + index)
+      const origin = stored.sender ? progress.regionOf(stored.sender.feed) : settings.region
       return { event, next: { entry, index: index + 1 }, time, origin }
     })
   }

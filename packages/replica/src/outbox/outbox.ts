@@ -1,6 +1,6 @@
 /**
  * The outbox delivers a replica's durable events to its sinks, at least once (ADR 30).
- * 1. The `Recorder` writes each event, in a compact form called a *fact*, into the journal entry of its commit.
+ * 1. The `Recorder` writes each event, in a compact form, into the journal entry of its commit.
  * 2. For each sink, a `Delivery` loop reads the journal, and its `Publisher` sends the events and retries them.
  * 3. Every region records all events, but delivers only its own. It sends its peers a *report* of its progress, and
  *    they take over its events if it goes silent.
@@ -33,7 +33,7 @@ const LINGER_MS = 50
 const TICK_MS = 1_000
 /** How long `close` waits for healthy sinks. */
 const FLUSH_TIMEOUT_MS = 1_000
-/** Without the `events` option, facts are recorded only for this long after somebody last read them. */
+/** Without the `events` option, events are recorded only for this long after somebody last read them. */
 const RECORD_AFTER_READ_MS = 60_000
 /** How many times per `retainFor` old entries are dropped from the journal. */
 const TRIMS_PER_RETENTION = 16

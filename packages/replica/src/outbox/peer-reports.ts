@@ -1,19 +1,19 @@
 /**
  * Tracks how far the other regions have delivered their events, so that this region can decide when to take over the
- * delivery (ADR 30). A *fact* is a stored event, and a *feed* the numbered writes of one run of a region's store.
+ * delivery (ADR 30). A *feed* is the numbered writes of one run of a region's store.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { DeliveryReport } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 
 /**
- * The delivery state of a fact that another region is responsible for. `delivered`: that region has confirmed it.
- * `awaited`: it may still do so. `orphaned`: it never will, so this region must deliver the fact.
+ * The delivery state of an event that another region is responsible for. `delivered`: that region has confirmed it.
+ * `awaited`: it may still do so. `orphaned`: it never will, so this region must deliver the event.
  */
 export type DeliveryState = 'delivered' | 'awaited' | 'orphaned'
 
 /**
- * The facts that one region must deliver to a sink: either those of its commits, or the expiries of the sessions that
+ * The events that one region must deliver to a sink: either those of its commits, or the expiries of the sessions that
  * it renewed last.
  */
 export interface DeliveryDuty {
@@ -29,7 +29,7 @@ export class PeerReports {
   /** The monotonic time of each region's last report. */
   readonly #reportedAt = new Map<string, number>()
   readonly #silentRegions = new Set<string>()
-  /** Facts that were recorded until this time are not awaited any longer, milliseconds since the epoch. */
+  /** Events that were recorded until this time are not awaited any longer, milliseconds since the epoch. */
   #overdueThrough = 0
 
   constructor(context: ReplicaContext) {
@@ -52,8 +52,9 @@ export class PeerReports {
   }
 
   /**
-   * Returns the delivery state of a fact. `at` is its sequence or its time, depending on `duty.measure`. A fact is awaited
-   * for half of the journal's retention at most. Then all facts so far are taken over, which needs only one reread.
+   * Returns the delivery state of an event. `at` is its sequence or its time, depending on `duty.measure`. An event is
+   * awaited for half of the journal's retention at most. Then all events so far are taken over, which needs only one
+   * reread.
    */
   deliveryStateOf(duty: DeliveryDuty, at: number, recordedAt: number): DeliveryState {
     const state = this.#reportedStateOf(duty, at)
@@ -79,7 +80,7 @@ export class PeerReports {
   }
 }
 
-/** Returns the state of a fact according to one report, or undefined if its feed is not the reporting region's. */
+/** Returns the state of an event according to one report, or undefined if its feed is not the reporting region's. */
 const deliveryStateIn = (
   report: DeliveryReport,
   { sink, feed, measure }: DeliveryDuty,

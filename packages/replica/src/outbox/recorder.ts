@@ -1,6 +1,6 @@
 /**
- * Records events. It writes the *facts* (stored events) of each commit into the same journal entry as the commit, so
- * that neither can exist without the other. Every region records all facts. One that another region must deliver names
+ * Writes the events of each commit into the same journal entry as the commit, so that neither can exist without
+ * the other. Every region records all events. One that another region must deliver names
  * that region as its `sender`.
  */
 import type { EndedRecord, EventKind, FeedId, Item, LiveRecord, SessionKey } from '@sojourn/core/internal'
@@ -8,8 +8,16 @@ import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojou
 import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import type { AnnouncedSessions } from './announced.js'
-import { writeFact } from './fact-codec.js'
-import { expiryFact, type Fact, factOf, laterStateOf, type Sender, stateOf, transitionFacts } from './facts.js'
+import { writeEvent } from './event-codec.js'
+import {
+  eventOf,
+  expiryEvent,
+  laterStateOf,
+  type OutboxEvent,
+  type Sender,
+  stateOf,
+  transitionEvents,
+} from './outbox-events.js'
 import { OvertakenSessions } from './overtaken.js'
 import { acceptsKind, type Selection, select, selectionOf } from './selection.js'
 
@@ -42,7 +50,7 @@ export class Recorder {
     this.#expiredKeys = store.lineage.length === 0 && store.committed === 0 ? new Set() : undefined
   }
 
-  /** Records the facts of a commit. The store calls it with the previous state, before it writes the journal entry. */
+  /** Records the events of a commit. The store calls it with the previous state, before it writes the journal entry. */
   readonly recordCommit = ({ key, entry, event }: Commit, reading: RecordRead, options: TransactOptions): void => {
     const isLocal = options.source === undefined
     // Fast path: most commits are renewals, which cause no event.
@@ -54,9 +62,9 @@ export class Recorder {
       origin && !knowsMoreThanSender(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
     const isAnnouncementStale = before && source !== undefined && this.#announced.mayHaveMissed(key, source)
     if (before && (!isLocal || this.#isExpiryProcessed(before))) this.#recordRevival(key, before, entry)
-    const facts = transitionFacts(key, before?.record, entry.record)
-    for (const fact of facts) this.#writeFact(fact, fact.kind === 'ended' ? before : entry, sender)
-    if (isAnnouncementStale && facts.length > 0) this.#recordLaterState(key, entry)
+    const events = transitionEvents(key, before?.record, entry.record)
+    for (const event of events) this.#writeEvent(event, event.kind === 'ended' ? before : entry, sender)
+    if (isAnnouncementStale && events.length > 0) this.#recordLaterState(key, entry)
     if (!before && !isLocal) this.#recordArrival(key, entry, options.isCatchUp ? sender : undefined)
     // The reaper (the task that reports expiries) has already passed this deadline. After a crash, it would assume that
     // the expiry was recorded.
@@ -78,7 +86,7 @@ export class Recorder {
     const now = this.#context.clock.now()
     const deadline = expiresAt(before.record)
     if ((deadline <= now || this.#isExpiryProcessed(before)) && isVisible(after.record, Math.max(deadline, now)))
-      this.#announce(factOf('revived', key, deadline, after.record), after)
+      this.#announce(eventOf('revived', key, deadline, after.record), after)
   }
 
   /**
@@ -91,7 +99,7 @@ export class Recorder {
     const now = this.#context.clock.now()
     if (!isVisible(record, now)) return
     if (this.#mayHaveExpiredHere(key, record, now)) this.#announce(stateOf(key, record, now), entry)
-    else if (catchUpSender) this.#writeFact(stateOf(key, record, now), entry, catchUpSender)
+    else if (catchUpSender) this.#writeEvent(stateOf(key, record, now), entry, catchUpSender)
   }
 
   /**
@@ -111,10 +119,10 @@ export class Recorder {
     if (isVisible(entry.record, now)) this.#announce(laterStateOf(key, entry.record, now, settings.region), entry)
   }
 
-  /** Records a fact which says that a session is live. This region delivers it. */
-  #announce(fact: Fact, entry: Entry): void {
-    this.#announced.add(fact.key)
-    this.#writeFact(fact, entry, undefined)
+  /** Records an event which says that a session is live. This region delivers it. */
+  #announce(event: OutboxEvent, entry: Entry): void {
+    this.#announced.add(event.key)
+    this.#writeEvent(event, entry, undefined)
   }
 
   /** Remembers a session whose end is about to be committed before its earlier writes. See `overtaken.ts`. */
@@ -124,8 +132,8 @@ export class Recorder {
   }
 
   /**
-   * Records the facts of an item that its session's end has overtaken. The end is repeated after them, so that it stays
-   * the last event, and now has the session's details. Returns false if nothing was recorded.
+   * Records the events of an item that its session's end has overtaken. The end is repeated after them, so that it
+   * stays the last event, and now has the session's details. Returns false if nothing was recorded.
    * @throws CHANGE_INVALID, RECORD_INVALID
    */
   recordOvertaken(item: Item, origin: Origin): boolean {
@@ -143,13 +151,13 @@ export class Recorder {
       return false
     }
     this.#overtaken.set(key, { ...overtaken, entry: after })
-    const facts = transitionFacts(key, before?.record, after.record)
-    if (facts.length === 0) return false
+    const events = transitionEvents(key, before?.record, after.record)
+    if (events.length === 0) return false
     const sender = { feed: origin.feed, at: origin.sequence }
-    for (const fact of facts) this.#writeFact(fact, after, sender)
-    // One region delivers both, so that the end follows even if the facts came from a third region.
+    for (const event of events) this.#writeEvent(event, after, sender)
+    // One region delivers both, so that the end follows even if the events came from a third region.
     const endSender = origin.feed === end.feed ? { ...sender, at: Math.max(sender.at, end.sequence) } : undefined
-    for (const fact of transitionFacts(key, after.record, tombstone)) this.#writeFact(fact, after, endSender)
+    for (const event of transitionEvents(key, after.record, tombstone)) this.#writeEvent(event, after, endSender)
     return true
   }
 
@@ -159,7 +167,7 @@ export class Recorder {
     const { actor: feed } = record.idle.stamp
     const at = expiresAt(record)
     if (this.#expiredKeys && this.#expiredKeys.add(key).size > MAX_EXPIRED_KEYS) this.#expiredKeys = undefined
-    this.#writeFact(expiryFact(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
+    this.#writeEvent(expiryEvent(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
   }
 
   /** Records the use of a superseded secret. Returns false if nothing was recorded. */
@@ -168,19 +176,19 @@ export class Recorder {
     if (period !== this.#recentReuses.period) this.#recentReuses = { period, keys: new Set() }
     if (this.#recentReuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false
     this.#recentReuses.keys.add(key)
-    this.#writeFact(factOf('reused', key, period, reading.record), reading, undefined)
+    this.#writeEvent(eventOf('reused', key, period, reading.record), reading, undefined)
     return true
   }
 
-  #writeFact(fact: Fact, entry: Entry | undefined, sender: Sender | undefined): void {
+  #writeEvent(event: OutboxEvent, entry: Entry | undefined, sender: Sender | undefined): void {
     const { store } = this.#context
-    fact.sender = sender
-    fact.data = entry && selectedDataJson(store, entry, this.#selections.get(fact.kind))
-    writeFact(store.notes.out, fact)
+    event.sender = sender
+    event.data = entry && selectedDataJson(store, entry, this.#selections.get(event.kind))
+    writeEvent(store.notes.out, event)
   }
 }
 
-/** Returns the selected data of a live record as JSON, for {@link Fact.data}. */
+/** Returns the selected data of a live record as JSON, for {@link OutboxEvent.data}. */
 export const selectedDataJson = (
   store: RecordStore,
   entry: Entry,

@@ -1,22 +1,22 @@
 /**
- * Keeps this region ready to deliver the events of another one to a sink. It remembers where the journal has *facts*
- * (stored events) that their region has not confirmed yet. If that region fails, the facts are *orphaned*, and this one
- * rereads the journal from there. To save memory, it tracks *spans* of facts instead of single ones.
+ * Keeps this region ready to deliver the events of another one to a sink. It remembers where the journal has events
+ * that their region has not confirmed yet. If that region fails, the events are *orphaned*, and this one
+ * rereads the journal from there. To save memory, it tracks *spans* of events instead of single ones.
  */
 import type { FeedId } from '@sojourn/core/internal'
-import type { Fact } from './facts.js'
 import type { JournalPosition } from './journal-position.js'
+import type { OutboxEvent } from './outbox-events.js'
 import type { DeliveryDuty, DeliveryState, PeerReports } from './peer-reports.js'
 
-/** Facts that were recorded within this time share a span. */
+/** Events that were recorded within this time share a span. */
 const SPAN_MS = 1_000
 /** The maximum number of spans per duty (the commits or the expiries of one peer). Beyond it, the last span grows. */
 const MAX_SPANS = 256
 
-/** Unconfirmed facts after a journal position, with their lowest and highest sequence (for expiries: time). */
+/** Unconfirmed events after a journal position, with their lowest and highest sequence (for expiries: time). */
 interface Span {
   readonly after: JournalPosition
-  /** When its first fact was recorded here, milliseconds since the epoch. */
+  /** When its first event was recorded here, milliseconds since the epoch. */
   readonly recordedAt: number
   lowest: number
   highest: number
@@ -32,8 +32,10 @@ export class Standby {
     this.#reports = reports
   }
 
-  /** Returns the state of a peer's fact, whose entry follows `after`. It remembers the fact if it is still awaited. */
-  trackFact({ kind, sender }: Fact, after: JournalPosition, recordedAt: number): DeliveryState {
+  /**
+   * Returns the state of a peer's event, whose entry follows `after`. It remembers the event if it is still awaited.
+   */
+  trackEvent({ kind, sender }: OutboxEvent, after: JournalPosition, recordedAt: number): DeliveryState {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
     const state = this.#reports.deliveryStateOf({ sink: this.#sink, feed, measure }, at, recordedAt)
@@ -47,13 +49,13 @@ export class Standby {
     return state
   }
 
-  /** The journal position before the first awaited fact. */
+  /** The journal position before the first awaited event. */
   get firstAwaitedPosition(): JournalPosition | undefined {
     const positions = Object.values(this.#spans).flatMap((feeds) => [...feeds.values()].map(([span]) => span!.after))
     return positions.sort((a, b) => a.entry - b.entry)[0]
   }
 
-  /** Forgets the facts that peers have confirmed meanwhile. Returns true if any of the rest are orphaned. */
+  /** Forgets the events that peers have confirmed meanwhile. Returns true if any of the rest are orphaned. */
   pruneAndFindOrphans(): boolean {
     let hasOrphans = false
     for (const measure of ['sequence', 'expiredThrough'] as const)

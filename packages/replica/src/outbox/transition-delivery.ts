@@ -1,20 +1,20 @@
 /**
- * Feeds a sink with the transitions of sessions (created, ended and so on), which the journal stores as *facts*.
- * - It sends this region's facts, and skips those of other regions, which `Standby` keeps track of.
- * - If a region fails to deliver its facts, they are *orphaned*. The loop then rereads the journal and sends them.
+ * Feeds a sink with the transitions of sessions (created, ended and so on), which the journal stores as outbox events.
+ * - It sends this region's events, and skips those of other regions, which `Standby` keeps track of.
+ * - If a region fails to deliver its events, they are *orphaned*. The loop then rereads the journal and sends them.
  * - If the journal has dropped entries that the sink needed, it sends a `gap` event, and then the current state of each
  *   session that has changed since.
  */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry } from '@sojourn/store'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
-import { decodeFacts } from './fact-codec.js'
-import { type Fact, isSession } from './facts.js'
+import { decodeEvents } from './event-codec.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
+import { isSession, type OutboxEvent } from './outbox-events.js'
 import { acceptsKind } from './selection.js'
 import { Standby } from './standby.js'
 
-/** If a takeover affects this many sessions, all later facts are resent, instead of only those of these sessions. */
+/** If a takeover affects this many sessions, all later events are resent, instead of only those of these sessions. */
 const MAX_RESENT_SESSIONS = 100_000
 /** A step collects up to this many batches. It ends with a whole entry, so its last batch is only partly full. */
 const BATCHES_PER_STEP = 4
@@ -23,24 +23,26 @@ const RECORDS_PER_TICK = 128
 export class TransitionDelivery extends Delivery {
   /** The position at which the sink was added. */
   readonly start: JournalPosition
-  /** This region's facts are delivered through this position. */
+  /** This region's events are delivered through this position. */
   delivered: JournalPosition
-  /** All regions' facts are delivered through this position. Reading resumes here after a restart. */
+  /** All regions' events are delivered through this position. Reading resumes here after a restart. */
   deliveredByAll: JournalPosition
   /** The journal has been read through this position. A takeover moves it back. */
   #cursor: JournalPosition
   readonly #standby: Standby
-  /** Sessions with a fact that was taken over late. Their later facts are resent, so that the last one arrives last. */
+  /**
+   * Sessions with an event that was taken over late. Their later events are resent, so that the last one arrives last.
+   */
   readonly #sessionsToResend = new Set<SessionKey>()
   /**
    * The journal's last entry when the shard was opened. The previous owner may have stopped in the middle of a takeover,
-   * after a late fact and before the end that had to follow it. Nothing records that, and the peer may have confirmed
-   * the fact since. So the ends that we read through this entry are sent again, whichever region made them.
+   * after a late event and before the end that had to follow it. Nothing records that, and the peer may have confirmed
+   * the event since. So the ends that we read through this entry are sent again, whichever region made them.
    */
   readonly #repeatEndsThrough: number
   /** The sessions with an expiry among the entries through {@link #repeatEndsThrough}, while those are being read. */
   readonly #expiredBeforeStart = new Set<SessionKey>()
-  /** Set if the sink missed facts after this position, and still needs the state of the sessions changed since. */
+  /** Set if the sink missed events after this position, and still needs the state of the sessions changed since. */
   #gap: JournalPosition | undefined
 
   constructor(options: DeliveryOptions) {
@@ -101,16 +103,16 @@ export class TransitionDelivery extends Delivery {
       this.#reportGap(before, events)
       return { ...before, entry: number }
     }
-    const facts = decodeFacts(notes.bytes)
+    const stored = decodeEvents(notes.bytes)
     const expired = this.#expiredBeforeStart
     let position: string | undefined
-    for (let index = 0; index < facts.length; index++) {
-      const fact = facts[index]!
-      if (fact.kind === 'expired' && number <= this.#repeatEndsThrough && expired.size < MAX_RESENT_SESSIONS)
-        expired.add(fact.key)
-      if (!acceptsKind(publisher.sink, fact.kind) || !this.#shouldSend(fact, before, notes.time)) continue
+    for (let index = 0; index < stored.length; index++) {
+      const event = stored[index]!
+      if (event.kind === 'expired' && number <= this.#repeatEndsThrough && expired.size < MAX_RESENT_SESSIONS)
+        expired.add(event.key)
+      if (!acceptsKind(publisher.sink, event.kind) || !this.#shouldSend(event, before, notes.time)) continue
       position ??= envelopes.positionPrefix(number, notes.time)
-      events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
+      events.push(envelopes.toEvent(event, this.selection, notes.time, position + index))
     }
     const sequence = Math.max(before.sequence, notes.sequence)
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
@@ -118,24 +120,24 @@ export class TransitionDelivery extends Delivery {
 
   /**
    * Returns true if this region may have sent another event of a session after its end. A peer's end without details
-   * means that the session was absent here. So it has no earlier facts, unless it had expired and been purged. A region
-   * that joins gets all old logouts in this form, and their `-partial` ids would be new to a consumer.
+   * means that the session was absent here. So it has no earlier events, unless it had expired and been purged. A
+   * region that joins gets all old logouts in this form, and their `-partial` ids would be new to a consumer.
    */
-  #mayNeedRepeating({ key, sender, lifetime }: Fact): boolean {
+  #mayNeedRepeating({ key, sender, lifetime }: OutboxEvent): boolean {
     const expired = this.#expiredBeforeStart
     return sender === undefined || lifetime !== undefined || expired.has(key) || expired.size >= MAX_RESENT_SESSIONS
   }
 
-  /** Decides whether to send a fact. On a reread after a takeover, our own facts have already been sent. */
-  #shouldSend(fact: Fact, before: JournalPosition, recordedAt: number): boolean {
-    if (fact.kind === 'ended' && before.entry < this.#repeatEndsThrough && this.#mayNeedRepeating(fact)) return true
+  /** Decides whether to send an event. On a reread after a takeover, our own events have already been sent. */
+  #shouldSend(event: OutboxEvent, before: JournalPosition, recordedAt: number): boolean {
+    if (event.kind === 'ended' && before.entry < this.#repeatEndsThrough && this.#mayNeedRepeating(event)) return true
     const isReread = before.entry < this.delivered.entry
-    if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
+    if (isReread && (this.#sessionsToResend.has(event.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
       return true
-    if (fact.sender === undefined) return !isReread
-    if (this.#standby.trackFact(fact, before, recordedAt) !== 'orphaned') return false
+    if (event.sender === undefined) return !isReread
+    if (this.#standby.trackEvent(event, before, recordedAt) !== 'orphaned') return false
     this.publisher.totals.takenOver++
-    if (isReread) this.#sessionsToResend.add(fact.key)
+    if (isReread) this.#sessionsToResend.add(event.key)
     return true
   }
 
@@ -191,7 +193,7 @@ export class TransitionDelivery extends Delivery {
         states[record.kind].push(this.stateEvent(key, entry))
     }
     // A session's end must arrive last. The journal may have the end of a session that was read as live, and earlier
-    // facts of an ended one. So send the live states, then the rest of the journal, and then the ended states.
+    // events of an ended one. So send the live states, then the rest of the journal, and then the ended states.
     await this.publisher.deliver(states.live)
     await this.#readJournal()
     await this.publisher.deliver(states.ended)
