@@ -2,7 +2,7 @@
  * A channel is one connection from a client to a server. It performs the handshake, batches requests into frames,
  * dispatches the server's messages, and pings the server to detect silence and to estimate its clock.
  */
-import type { Clock, Connection, MarkFile, SessionKey } from '@sojourn/core/internal'
+import type { Clock, Connection, GenerationFile, SessionKey } from '@sojourn/core/internal'
 import { blameClockOf, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
@@ -13,12 +13,12 @@ import {
   clientCapabilitiesOf,
   type FromClient,
   type FromServer,
+  GENERATIONS,
   GRANTS,
+  generationIndexOf,
   type PushedRevision,
   readFromServer,
   type ShardOwners,
-  stampIndexOf,
-  VERSION_STAMPS,
   type Welcome,
   writeFromClient,
 } from '@sojourn/wire'
@@ -71,8 +71,8 @@ export class Channel {
   #welcome: Welcome | undefined
   #capabilities: ReadonlySet<string> = new Set()
   readonly #task: Task
-  /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
-  #versionStamps: MarkFile | undefined
+  /** On one machine: the server's file of *generations*, numbers that change whenever a session does. */
+  #generations: GenerationFile | undefined
   /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its cache entries. */
   #invalidationCount = 0
   #lastReportedOldestPending = 0
@@ -130,9 +130,9 @@ export class Channel {
     return clientId === this.clientId && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
   }
 
-  /** Returns the current version stamp of a session, or undefined if it cannot be read. */
-  versionStampOf(key: SessionKey): number | undefined {
-    return this.#versionStamps?.read(stampIndexOf(key))
+  /** Returns the current generation of a session, or undefined if it cannot be read. */
+  generationOf(key: SessionKey): number | undefined {
+    return this.#generations?.read(generationIndexOf(key))
   }
 
   /** An upper bound of the server's wall clock. */
@@ -205,7 +205,7 @@ export class Channel {
     this.#welcome = { ...welcome, capabilities: clientCapabilitiesOf(welcome) }
     this.#capabilities = new Set(this.#welcome.capabilities)
     this.hasCacheGrants = this.can(GRANTS)
-    if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
+    if (this.can(GENERATIONS)) this.#generations = this.#settings.openGenerations?.()
     this.#ping()
     this.#handler.onWelcome(this)
   }
@@ -262,8 +262,8 @@ export class Channel {
     if (this.#task.isClosed) return
     this.#task.close()
     this.#stopWatching()
-    this.#versionStamps?.close()
-    this.#versionStamps = undefined
+    this.#generations?.close()
+    this.#generations = undefined
     this.#handler.onClose(this, why)
   }
 }

@@ -56,7 +56,7 @@ const clientOf = (settings: ClientSettings): Client => new Client(settings.timeo
  */
 export const openProcessClient = (
   options: ClientOptions,
-  ofRegion: Pick<ClientSettings, 'openMarks' | 'cacheShare' | 'idlePingMs'> = {},
+  ofRegion: Pick<ClientSettings, 'openGenerations' | 'cacheShare' | 'idlePingMs'> = {},
 ): Client => {
   const settings = resolveOptions(options)
   return clientOf({
@@ -65,7 +65,7 @@ export const openProcessClient = (
     timeoutText: "the shard's process did not answer in time. Check its load, or raise `processes.timeout`",
     // A process has an address of its own, and the router decides whether to wait for it.
     outageAfterMs: 0,
-    protocolOffer: withRegionCapabilities(settings.protocolOffer, ofRegion.openMarks !== undefined),
+    protocolOffer: withRegionCapabilities(settings.protocolOffer, ofRegion.openGenerations !== undefined),
   })
 }
 

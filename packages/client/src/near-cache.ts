@@ -1,7 +1,7 @@
 /**
  * The near cache keeps sessions in the client, so that repeated reads need no request. An entry is invalid once the
  * server reports a change. Between processes on one machine, it is instead checked at each read against the session's
- * *version stamp*, a number in a shared file that changes with the session (ADR 26).
+ * *generation*, a number in a shared file that changes with the session (ADR 26).
  */
 import { Cache, type CacheLimits, type Clock, type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { PushedRevision } from '@sojourn/wire'
@@ -24,9 +24,9 @@ interface CachedSession {
 const CHANGE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
 
-/** True if the owner has changed the session since it was cached, or a new owner has invalidated its stamps. */
-const hasNewVersionStamp = ({ key, snapshot, channel }: CachedSession): boolean =>
-  snapshot.versionStamp !== undefined && channel.versionStampOf(key) !== snapshot.versionStamp
+/** True if the owner has changed the session since it was cached, or a new owner has invalidated its generations. */
+const hasNewGeneration = ({ key, snapshot, channel }: CachedSession): boolean =>
+  snapshot.generation !== undefined && channel.generationOf(key) !== snapshot.generation
 
 export interface CacheStatus {
   readonly entries: number
@@ -67,7 +67,7 @@ export class NearCache {
   get(id: string, isDefaultRead: boolean, latestTime: (channel: Channel) => number): SessionSnapshot | undefined {
     const entry = this.#entriesById.get(id)
     const isInvalid =
-      entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil || hasNewVersionStamp(entry)
+      entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil || hasNewGeneration(entry)
     if (isInvalid || (isDefaultRead && !entry.servesDefaultReads)) {
       this.#misses++
       return undefined

@@ -5,11 +5,11 @@ import {
   DURATION_RULE,
   FLAG_RULE,
   FUNCTION_RULE,
+  type GenerationFile,
   group,
   type InputOf,
   isAddress,
   limit,
-  type MarkFile,
   MEMORY_OPTION,
   type OptionRule,
   type Options,
@@ -157,8 +157,8 @@ export const CLIENT_OPTIONS = {
 
 /** The validated options with their defaults, and with durations in milliseconds. */
 export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
-  /** Between the processes of one machine: opens the server's file of version stamps. */
-  readonly openMarks?: (() => MarkFile | undefined) | undefined
+  /** Between the processes of one machine: opens the server's generation file. */
+  readonly openGenerations?: (() => GenerationFile | undefined) | undefined
   /** The shortest time between two pings while no call is open. Without it, each heartbeat sends one. */
   readonly idlePingMs?: number | undefined
   /** Between the processes of a region: this client's part of the limits that their near caches share. */

@@ -79,8 +79,8 @@ export class SessionSnapshot {
     return data
   }
 
-  /** If set, a cache entry is valid while the owner's file of version stamps has this number for the session. */
-  get versionStamp(): number | undefined {
+  /** If set, a cache entry is valid while the owner's generation file has this number for the session. */
+  get generation(): number | undefined {
     return this.metadata?.mark
   }
 

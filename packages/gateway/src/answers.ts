@@ -28,8 +28,8 @@ export interface AnswerOptions {
   readonly detail: SessionDetail
   /** True if the client may cache the session, because the server will invalidate the entry when it changes. */
   readonly watched: boolean
-  /** The counter by which a process on this machine validates its cache entry (see `version-stamps.ts`). */
-  readonly versionStamp?: number | undefined
+  /** The counter by which a process on this machine validates its cache entry (see `generations.ts`). */
+  readonly generation?: number | undefined
 }
 
 /** Builds the answer that carries a call's result. */
@@ -70,7 +70,7 @@ export const toWireAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, a
 
 const NO_TIMEOUTS: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const toWireLogin = (session: Session<object>, detail: SessionDetail, versionStamp?: number): WireLogin => {
+const toWireLogin = (session: Session<object>, detail: SessionDetail, generation?: number): WireLogin => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazySession = session instanceof LazySession ? session : undefined
   const { idleTimeoutMs, livesForMs } = (detail && detail !== 'identity' && lazySession) || NO_TIMEOUTS
@@ -83,8 +83,8 @@ const toWireLogin = (session: Session<object>, detail: SessionDetail, versionSta
     opensUntil: lazySession?.opensUntil,
     idleTimeoutMs,
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
-    // The protocol calls a version stamp `mark`.
-    mark: versionStamp,
+    // The protocol calls a generation `mark`.
+    mark: generation,
     sid: hasDocuments(detail) || detail === 'storedLogins' ? lazySession?.sid : undefined,
     firstHandle: detail === 'firstHandles' ? lazySession?.firstHandle : undefined,
   }
@@ -95,11 +95,11 @@ const sessionAnswer = (
   number: number,
   session: Session<object>,
   isNew: boolean,
-  { detail, watched, versionStamp }: AnswerOptions,
+  { detail, watched, generation }: AnswerOptions,
 ) => {
   const { id, createdAt, expiresAt } = session
   const { data, objects } = encodedDataOf(session, detail)
-  const who = detail ? toWireLogin(session, detail, versionStamp) : undefined
+  const who = detail ? toWireLogin(session, detail, generation) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }

@@ -3,9 +3,9 @@
  * changes (ADR 26). A client is a remote app, or another process of this region.
  */
 import { type Call, resolveId, type SessionKey, SojournError } from '@sojourn/core/internal'
-import { type ClientCapability, type PushedRevision, STAMP_FILE_LENGTH, VERSION_STAMPS } from '@sojourn/wire'
+import { type ClientCapability, GENERATION_FILE_LENGTH, GENERATIONS, type PushedRevision } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
-import type { StampReader } from './version-stamps.js'
+import type { GenerationReader } from './generations.js'
 import type { Watcher, Watches } from './watches.js'
 
 /** The parts of a connection that are needed to keep its client's cache up to date. */
@@ -22,25 +22,25 @@ export interface Subscriber extends Watcher {
  * The kind of client decides how it may cache:
  * - A remote client is notified of a change, and nobody waits for it (`Watches`).
  * - A process in the same directory checks a counter in a shared file before each use of its cache entry
- *   (`VersionStamps`).
+ *   (`Generations`).
  * - Any other process of the region caches nothing, because each write would have to wait for it.
  */
 export class CacheTracker {
-  readonly #stampReader: StampReader | undefined
+  readonly #generationReader: GenerationReader | undefined
   readonly #host: ConnectionHost
   readonly #subscriber: Subscriber
 
   constructor(host: ConnectionHost, subscriber: Subscriber) {
     this.#host = host
     this.#subscriber = subscriber
-    if (subscriber.can(VERSION_STAMPS)) {
-      this.#stampReader = {
-        pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),
+    if (subscriber.can(GENERATIONS)) {
+      this.#generationReader = {
+        pushesLeft: new Uint8Array(GENERATION_FILE_LENGTH),
         push: (message) => subscriber.push(message),
-        onStampsLost: () =>
-          subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of version stamps cannot be written')),
+        onGenerationsLost: () =>
+          subscriber.refuse(new SojournError('LINK_CLOSED', 'the generation file cannot be written')),
       }
-      host.versionStamps!.enter(this.#stampReader)
+      host.generations!.enter(this.#generationReader)
     }
   }
 
@@ -48,17 +48,17 @@ export class CacheTracker {
    * A process of the region drops its cache entry when it writes a session. Returns true if it may cache the result.
    */
   releaseForWrite({ declaration, key }: Call): boolean {
-    if (!this.#stampReader || !declaration.changes || declaration.parameters[0] !== 'id') return false
-    this.#host.versionStamps!.release(key!, this.#stampReader)
+    if (!this.#generationReader || !declaration.changes || declaration.parameters[0] !== 'id') return false
+    this.#host.generations!.release(key!, this.#generationReader)
     // Cache entries serve reads at the default level, so they are useful only if that is `local`.
     return (
       (declaration.returns === 'session' || declaration.returns === 'session?') && this.#host.levels.read === 'local'
     )
   }
 
-  /** Lets a process cache a session, and returns its version stamp. Undefined if the process may not. */
+  /** Lets a process cache a session, and returns its generation. Undefined if the process may not. */
   grant(key: SessionKey): number | undefined {
-    return this.#stampReader && this.#host.versionStamps!.grant(key, this.#stampReader)
+    return this.#generationReader && this.#host.generations!.grant(key, this.#generationReader)
   }
 
   /** Subscribes a remote client to a session's next change. Undefined if it must not cache the session. */
@@ -69,7 +69,7 @@ export class CacheTracker {
   }
 
   onConnectionEnded(): void {
-    if (this.#stampReader) this.#host.versionStamps!.leave(this.#stampReader)
+    if (this.#generationReader) this.#host.generations!.leave(this.#generationReader)
     this.#host.watches.forget(this.#subscriber)
   }
 }

@@ -37,20 +37,20 @@ export class CallRunner {
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache =
       request.type === 'get' ? request.watch && caller === undefined : this.#cacheTracker.releaseForWrite(call)
-    if (shouldCache && request.type === 'get' && !this.#host.versionStamps) return this.#readAndWatch(request, call)
+    if (shouldCache && request.type === 'get' && !this.#host.generations) return this.#readAndWatch(request, call)
     // An edit names the version that the client has. If that was the latest one, the answer can be just a difference.
     // A client without `documents` would share the dates and bytes of revised data between its callers.
     const baseVersion = request.type === 'edits' && hasDocuments(this.sessionDetail) ? request.at : undefined
     const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
     const latest = shouldCache || before ? this.#stateOfResult(call, result as Session | undefined) : undefined
-    const versionStamp = latest && shouldCache ? this.#cacheTracker.grant(call.key!) : undefined
-    const watched = versionStamp !== undefined
+    const generation = latest && shouldCache ? this.#cacheTracker.grant(call.key!) : undefined
+    const watched = generation !== undefined
     const revision =
-      latest && before && before.written === baseVersion ? revisionOf(before, latest, versionStamp) : undefined
+      latest && before && before.written === baseVersion ? revisionOf(before, latest, generation) : undefined
     if (revision)
       return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
-    return answerOf(request, result, { detail: this.sessionDetail, watched, versionStamp })
+    return answerOf(request, result, { detail: this.sessionDetail, watched, generation })
   }
 
   /** Returns the session's data, if it is still the data that the client has edited. */

@@ -6,19 +6,13 @@ import type { Clock, ErrorCode, Random, SessionApi, SessionKey } from '@sojourn/
 import { isSojournError, SojournError, systemClock, systemRandom } from '@sojourn/core/internal'
 import type { CreateServer, listenForWebSockets } from '@sojourn/net'
 import type { HeldState, Replica } from '@sojourn/replica'
-import {
-  CLIENT_DIALECT,
-  type ProtocolOffer,
-  protocolOfferOf,
-  VERSION_STAMPS,
-  withRegionCapabilities,
-} from '@sojourn/wire'
+import { CLIENT_DIALECT, GENERATIONS, type ProtocolOffer, protocolOfferOf, withRegionCapabilities } from '@sojourn/wire'
 import { Budgets } from './budgets.js'
 import { Connections } from './connections.js'
+import type { Generations } from './generations.js'
 import { DEFAULT_CLIENT_LIMITS, type ListenerLimits } from './limits.js'
 import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
-import type { VersionStamps } from './version-stamps.js'
 import { Watches } from './watches.js'
 
 /** The function that accepts connections. The simulator substitutes its own. */
@@ -38,7 +32,7 @@ export type ServedSessions = SessionApi &
 
 /** Tracks the sessions that other processes of the region have cached ("grants"). */
 export interface CacheGrantOptions {
-  readonly versionStamps: VersionStamps
+  readonly generations: Generations
 }
 
 export interface ListenForClientsOptions {
@@ -107,8 +101,8 @@ export const createHost = (options: ListenForClientsOptions) => {
     /** The reply cache for HTTP requests, each of which counts as a separate client. */
     requestReplies: new ReplyCache({ ...limits, maxAwayClients: limits.maxAwayRequests }, budgets, abandon),
     watches: new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    /** The version stamps of cache entries. Set only on the listener for other processes of the region. */
-    versionStamps: grants?.versionStamps,
+    /** The generations of cache entries. Set only on the listener for other processes of the region. */
+    generations: grants?.generations,
     /** Returns a session's latest state if it is in memory, and this process runs its shard. */
     latestStateOf: (key: SessionKey) => replica.states?.latest(key),
     /** A random id that is new for each listener, by which clients recognize the server. */
@@ -118,7 +112,7 @@ export const createHost = (options: ListenForClientsOptions) => {
     /** Returns the protocol versions and capabilities that this server offers, given those of the client. */
     protocolOffer: ({ capabilities }: ProtocolOffer) =>
       grants
-        ? withRegionCapabilities(offer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
+        ? withRegionCapabilities(offer, capabilities.includes(GENERATIONS) && grants.generations.prepare())
         : offer,
     /** @param advice the message for a client that has sent no token @throws TOKEN_REFUSED */
     authenticate: (token: string, advice: string): Bearer => {

@@ -14,6 +14,7 @@ export {
   /** @deprecated Use `ServedSessions`. */
   type ServedSessions as Served,
 } from './connection-host.js'
+export { Generations } from './generations.js'
 export {
   CLIENT_LIMITS,
   DEFAULT_CLIENT_LIMITS,
@@ -33,5 +34,4 @@ export {
   type TokenScope as Scope,
   Tokens,
 } from './tokens.js'
-export { VersionStamps } from './version-stamps.js'
 export { Watches } from './watches.js'

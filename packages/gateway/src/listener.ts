@@ -64,7 +64,7 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
 
 /** Invalidates cache entries on each commit, and periodically closes silent connections, until it is closed. */
 const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenForSockets>>): ClientListener => {
-  const { replica, clock, limits, connections, budgets, replyCache, requestReplies, watches, versionStamps } = host
+  const { replica, clock, limits, connections, budgets, replyCache, requestReplies, watches, generations } = host
   const sweepTask = new Task(clock)
   sweepTask.every(limits.maxSilenceMs / 4, () => {
     const now = clock.monotonic()
@@ -73,7 +73,7 @@ const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenFor
     connections.closeSilent(now)
   })
   const invalidateCaches = (keys: readonly SessionKey[]) => {
-    versionStamps?.changed(keys)
+    generations?.changed(keys)
     watches.changed(keys)
   }
   replica.on('committed', invalidateCaches)

@@ -6,8 +6,8 @@
 import { existsSync, linkSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import {
+  type GenerationFiles,
   isSojournError,
-  type MarkFiles,
   type Member,
   type OpenedStorage,
   type Roster,
@@ -37,10 +37,12 @@ import {
   syncDirectory,
   writeWhole,
 } from '@sojourn/store'
+import { generationFilesIn } from './generation-files.js'
 import { RESTORED_NOTE } from './restored-region.js'
-import { stampFilesIn } from './stamp-files.js'
 
-/** Holds `<id>.sock`, `<id>.address` and `<id>.marks` (`stamp-files.ts`) for each process, and `owner-of-<shard>`. */
+/**
+ * Holds `<id>.sock`, `<id>.address` and `<id>.marks` (`generation-files.ts`) for each process, and `owner-of-<shard>`.
+ */
 const PROCESSES_FOLDER = 'processes'
 type FileKind = 'sock' | 'address' | 'marks'
 
@@ -139,8 +141,8 @@ class SharedDirectory implements SharedStorage {
   readonly shards: number
   readonly leaseMs = undefined
   readonly notes: SharedStorage['notes']
-  /** The files of version stamps, which the storage port calls `marks`. */
-  readonly marks: MarkFiles
+  /** The generation files, which the storage port calls `marks`. */
+  readonly marks: GenerationFiles
   readonly #location: string
   /** Changes if the directory is deleted or replaced. */
   readonly #identity: string | undefined
@@ -158,7 +160,7 @@ class SharedDirectory implements SharedStorage {
     this.#options = options
     this.#member = options.member
     this.notes = notesIn(location, this.#member.id)
-    this.marks = stampFilesIn(processesIn(location))
+    this.marks = generationFilesIn(processesIn(location))
     this.#identity = identityOf(location)
     refuseForeign(this.#directoryOf(0), options.region)
     if (shards > 1) markAsSharded(location, options.region, this.#member.id)
@@ -221,7 +223,7 @@ class SharedDirectory implements SharedStorage {
     return { members: [...byId.values()].filter((other) => owners.includes(other) || !this.#isStarting(other)), owners }
   }
 
-  /** @param owners the ids in the owner files. Their version stamps stay, for the next owner to invalidate caches */
+  /** @param owners the ids in the owner files. Their generations stay, for the next owner to invalidate caches */
   #removeStaleFiles(files: readonly string[], byId: ReadonlyMap<string, Member>, owners: readonly string[]): void {
     const isGone = (id: string) => !existsSync(this.#fileOf(id, 'sock'))
     for (const id of idsWith('sock', files))

@@ -126,8 +126,8 @@ export class Membership {
       failed,
     })
     this.#grants = new Grants(id, settings.clock)
-    const { versionStamps } = this.#grants
-    const listenerUrl = await this.processes.listen(served, versionStamps)
+    const { generations } = this.#grants
+    const listenerUrl = await this.processes.listen(served, generations)
     const member = { id, address: advertisedUrl(listenerUrl, location.advertise) + (path && `/${path}`) }
     // Commands start no move, and a region without sockets (one process, one shard) cannot move.
     const mayMove = !host.isCommand && location.sockets !== undefined
@@ -137,7 +137,7 @@ export class Membership {
       location.engine.connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed }),
     ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     this.notes = new MoveNotes(storage)
-    versionStamps.use(storage.marks)
+    generations.use(storage.marks)
     this.candidacy = this.#makeCandidacy(id, storage)
     this.shards = this.#makeShards(storage, member)
     if (storage.leaseMs !== undefined && location.sockets) this.processes.contacts = this.candidacy.contacts
@@ -257,7 +257,7 @@ export class Membership {
         returnWaitMs,
         onPhaseChange: onShardChange,
         invalidateCaches: () => {
-          this.#grants.versionStamps.changedAll()
+          this.#grants.generations.changedAll()
           host.leaving?.()
         },
         cachesInvalidated: () => this.#grants.allRevoked(),

@@ -166,7 +166,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
         'packages/net/src/local-socket.ts',
         'packages/net/src/text-file.ts',
         'packages/region/src/directory.ts',
-        'packages/region/src/stamp-files.ts',
+        'packages/region/src/generation-files.ts',
         'packages/server/src/files.ts',
         'packages/store/src/directory/layout.ts',
         'packages/store/src/directory/small-files.ts',

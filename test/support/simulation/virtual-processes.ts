@@ -7,7 +7,7 @@ import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { ReplicaProcess } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
-import { StampDisk } from '../../../packages/sim/src/processes/stamp-disk.js'
+import { GenerationDisk } from '../../../packages/sim/src/processes/generation-disk.js'
 
 const WIRE = { latencyMs: 0.1, jitterMs: 0.2, bytesPerMs: 100_000, loss: 0, duplication: 0 }
 const PORT = 7_300
@@ -32,8 +32,8 @@ export class VirtualProcesses {
   readonly #options: Partial<RegionOptions>
   /** Processes that fail to open shards. */
   readonly failing = new Set<string>()
-  readonly marks = new StampDisk()
-  /** Processes of a version without marks, by their names. */
+  readonly generations = new GenerationDisk()
+  /** Processes of a version without generations, by their names. */
   readonly earlier = new Set<string>()
   readonly #names: string[] = []
   #isOver = false
@@ -97,7 +97,7 @@ export class VirtualProcesses {
         return {
           shards: this.#owners.length,
           leaseMs: undefined,
-          marks: this.earlier.has(process.machine) ? undefined : this.marks.filesFor(process),
+          marks: this.earlier.has(process.machine) ? undefined : this.generations.filesFor(process),
           renew: async () => ({
             members: [...this.#members.values()].flatMap(({ member }) => (isLive(member.id) ? member : [])),
             owners: this.#owners.map((id) => (isLive(id) ? this.#members.get(id!)!.member : undefined)),

@@ -2,7 +2,7 @@
  * The port for storage that several processes of a region share, such as a directory or a database. Besides the data of
  * each shard, it tracks the live processes and decides by leases which process runs which shard.
  *
- * A "mark" in these names is a version stamp: a counter that a shard's owner changes whenever a session changes, so
+ * `marks` holds *generations*. Each is a counter that a shard's owner changes whenever a session changes, so
  * that other processes can tell that their cache entry is stale. A "note" is a small text that the whole region shares.
  */
 import type { Clock, Random, Storage } from './ports.js'
@@ -33,23 +33,23 @@ export interface OpenedStorage extends Storage {
   readonly formerOwner?: string | undefined
 }
 
-/** An array of 32-bit version stamps in a file. All processes see a write as soon as it returns. No method throws. */
-export interface MarkFile {
+/** An array of 32-bit generations in a file. All processes see a write as soon as it returns. No method throws. */
+export interface GenerationFile {
   /** Returns undefined if `index` is past the end of the file, or if the file cannot be read. */
   read(index: number): number | undefined
   /** Writes a range of the array to the same indexes in the file. Returns false if that fails. */
-  write(marks: Uint32Array, index: number, count: number): boolean
+  write(generations: Uint32Array, index: number, count: number): boolean
   /** Returns false if that fails. */
   truncate(count: number): boolean
   close(): void
 }
 
-/** The files of version stamps: one for each process on the machine, named by its member id (ADR 26). */
-export interface MarkFiles {
+/** The generation files: one for each process on the machine, named by its member id (ADR 26). */
+export interface GenerationFiles {
   /** Returns undefined if the file cannot be written. */
-  create(member: string, marks: Uint32Array): MarkFile | undefined
+  create(member: string, generations: Uint32Array): GenerationFile | undefined
   /** Returns undefined if the file does not exist. */
-  open(member: string): MarkFile | undefined
+  open(member: string): GenerationFile | undefined
   /** Returns false if the file could not be removed. Processes that have it open can still use it. */
   remove(member: string): boolean
 }
@@ -93,10 +93,10 @@ export interface SharedStorage {
   /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
   readonly notes?: RegionNotes | undefined
   /**
-   * The files of version stamps, for storage without leases. Without them, a write waits until other processes have
+   * The generation files, for storage without leases. Without them, a write waits until other processes have
    * dropped their cache entries.
    */
-  readonly marks?: MarkFiles | undefined
+  readonly marks?: GenerationFiles | undefined
   /** True if the database deletes the data of other programs when it is full. */
   readonly canEvict?: boolean | undefined
   /** Returns the free space, if the storage can measure it. */

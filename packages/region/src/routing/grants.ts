@@ -3,37 +3,40 @@
  *
  * In a directory, the other processes cache the sessions that this process runs. Merely telling them of a change would
  * be too late: the user's next request can overtake the message, and a redirect after a login would show a visitor. So
- * the owner changes the session's *version stamp*, in a file that readers check, before any caller sees a newer state.
+ * the owner changes the session's *generation*, in a file that readers check, before any caller sees a newer state.
  * Every call on a local shard goes through {@link Grants.run}, which ensures that.
  *
- * A cache entry also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a stamp file
- * is lost. In a database, there is no near cache (ADR 96).
+ * A cache entry also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a generation
+ * file is lost. In a database, there is no near cache (ADR 96).
  */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
-import { VersionStamps } from '@sojourn/gateway'
+import { Generations } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 
 type ShardReplica = Pick<Replica, 'on' | 'off' | 'states'>
 
 export class Grants {
-  readonly versionStamps: VersionStamps
+  readonly generations: Generations
   readonly #clock: Clock
   /**
    * The waits for cache entries that we cannot invalidate: those from a previous owner, and those that relied on a
-   * failed stamp file. Each resolves when its cache entries have expired.
+   * failed generation file. Each resolves when its cache entries have expired.
    */
   readonly #untrackedExpiries = new Set<Promise<void>>()
-  /** Set after the stamp file has failed, until the entries that relied on it have expired. All answers wait for it. */
-  #stampFailure: Promise<void> | undefined
+  /**
+   * Set after the generation file has failed, until the entries that relied on it have expired. All answers wait for
+   * it.
+   */
+  #generationFailure: Promise<void> | undefined
   /** The changed sessions of which a previous owner's cache entries may remain, each with the expiry of those. */
   readonly #outdated = new Map<SessionKey, Promise<void>>()
 
   constructor(memberId: string, clock: Clock) {
     this.#clock = clock
-    this.versionStamps = new VersionStamps(memberId, () => {
-      this.#stampFailure = this.#waitForExpiry(() => {
-        this.#stampFailure = undefined
+    this.generations = new Generations(memberId, () => {
+      this.#generationFailure = this.#waitForExpiry(() => {
+        this.#generationFailure = undefined
       })
     })
   }
@@ -64,10 +67,8 @@ export class Grants {
   #stateIfSubscribed(shard: ShardReplica, call: Call): HeldState | undefined {
     const { changes, returns } = call.declaration
     const key =
-      changes && this.versionStamps.hasGrants && (returns === 'session' || returns === 'session?')
-        ? call.key
-        : undefined
-    return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
+      changes && this.generations.hasGrants && (returns === 'session' || returns === 'session?') ? call.key : undefined
+    return key !== undefined && this.generations.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
   /** Returns a call's result, or a promise of it if stale cache entries are still in use. */
@@ -75,7 +76,7 @@ export class Grants {
     const consistent = this.#whenConsistent(shard, call, value)
     if (consistent) return consistent.then(() => value)
     const after = before && shard.states.latest(call.key!)
-    if (after && after.written !== before!.written) this.versionStamps.push(call.key!, before!, after)
+    if (after && after.written !== before!.written) this.generations.push(call.key!, before!, after)
     return value
   }
 
@@ -88,14 +89,14 @@ export class Grants {
 
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
   #whenConsistent(shard: ShardReplica, call: Call, value: unknown): Promise<unknown> | undefined {
-    const stamps = this.versionStamps
+    const { generations } = this
     // The usual case in a database, and in a region of one process: no other process has cached any session.
-    if (this.#untrackedExpiries.size === 0 && !stamps.hasGrants) return undefined
-    if (call.declaration.about === 'many') return this.#outdated.size > 0 ? this.allRevoked() : this.#stampFailure
+    if (this.#untrackedExpiries.size === 0 && !generations.hasGrants) return undefined
+    if (call.declaration.about === 'many') return this.#outdated.size > 0 ? this.allRevoked() : this.#generationFailure
     const key = keyOf(call, value)
     if (key === undefined) return undefined
     // Invalidation begins only when the change is in the journal, so wait for that first.
-    const hasCacheEntries = stamps.isGranted(key) || this.#untrackedExpiries.size > 0
+    const hasCacheEntries = generations.isGranted(key) || this.#untrackedExpiries.size > 0
     const journalWrite = hasCacheEntries ? shard.states.written(key) : undefined
     return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
@@ -112,7 +113,7 @@ export class Grants {
   /** Resolves when no cache serves an earlier state of the session. Undefined if that is already so. */
   #whenRevoked(key: SessionKey): Promise<unknown> | undefined {
     const revoked = this.#outdated.get(key)
-    return this.#stampFailure?.then(() => revoked) ?? revoked
+    return this.#generationFailure?.then(() => revoked) ?? revoked
   }
 
   /** Yields each session of a list once no cache serves an earlier state of it. */
@@ -125,12 +126,12 @@ export class Grants {
 
   /**
    * Deals with the cache entries that a shard's previous owner gave out. We do not know who has them, so for `GRANT_MS`
-   * the answer to every change waits until they have expired. Then the stamp file records that none is left.
+   * the answer to every change waits until they have expired. Then the generation file records that none is left.
    * @param hasCacheEntries false if it is certain that no such cache entries exist
    */
   onShardOpened(shardNumber: number, shard: ShardReplica, hasCacheEntries: boolean): void {
     if (!hasCacheEntries) {
-      this.versionStamps.settle(shardNumber, /* isSettled */ true)
+      this.generations.settle(shardNumber, /* isSettled */ true)
       return
     }
     const createdKeys = new Set<SessionKey>()
@@ -145,7 +146,7 @@ export class Grants {
     shard.on('committed', onCommitted).on('created', onCreated)
     const expired = this.#waitForExpiry(() => {
       shard.off('committed', onCommitted).off('created', onCreated)
-      this.versionStamps.settle(shardNumber, /* isSettled */ true)
+      this.generations.settle(shardNumber, /* isSettled */ true)
     })
   }
 
@@ -174,9 +175,9 @@ export class Grants {
 
   /** Invalidates all cache entries before a handover. Resolves when none is in use. */
   async revokeForHandover(shardNumber: number): Promise<void> {
-    this.versionStamps.changedAll()
+    this.generations.changedAll()
     await this.allRevoked()
-    this.versionStamps.settle(shardNumber, /* isSettled */ false)
+    this.generations.settle(shardNumber, /* isSettled */ false)
   }
 }
 

@@ -6,7 +6,7 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import { blameClockOf, type Connection, type ConnectionHandler, type Member } from '@sojourn/core/internal'
-import { type ClientListener, listenForClients, type TokenBook, type VersionStamps } from '@sojourn/gateway'
+import { type ClientListener, type Generations, listenForClients, type TokenBook } from '@sojourn/gateway'
 import { tryParseJson } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -90,7 +90,7 @@ export class Processes {
   /** When each process first called us while it left our pings unanswered, on the clock for blame. */
   readonly #calledUsAt = new Map<string, number>()
   #listener: ClientListener | undefined
-  #versionStamps: VersionStamps | undefined
+  #generations: Generations | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
@@ -101,10 +101,10 @@ export class Processes {
    * Serves this process's shards to the others, and returns its address.
    * @throws INVALID_OPTION
    */
-  async listen(servedShards: ServedShards, versionStamps: VersionStamps): Promise<string> {
+  async listen(servedShards: ServedShards, generations: Generations): Promise<string> {
     const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
-    this.#versionStamps = versionStamps
+    this.#generations = generations
     // The name of a token is the shard to which its connection is bound, or empty.
     const tokens: TokenBook = {
       check: (presented) => {
@@ -116,7 +116,7 @@ export class Processes {
     this.#listener = await listenForClients({
       replica: servedShards,
       sessionsFor: ({ name }) => (name === '' ? servedShards : servedShards.shard(Number(name))),
-      grants: { versionStamps },
+      grants: { generations },
       tokens,
       listen: { host, port: processes.port },
       limits: { ...SCAN_LIMITS, maxTokenPercent: 100 },
@@ -193,7 +193,7 @@ export class Processes {
     const existing = this.#clients.get(clientKey)
     if (existing) return existing
     const { sockets, timeoutMs, maxWaitMs, leaseMs, clock, random, changed } = this.#options
-    const files = this.#versionStamps?.files
+    const files = this.#generations?.files
     const heartbeatMs = this.contacts ? this.#silenceMs / SILENCE_LEASES : GRANT_MS / PINGS_PER_GRANT
     const options: ClientOptions = {
       url: address,
@@ -216,7 +216,7 @@ export class Processes {
       ports: { clock, random, dial: sockets!.dial },
     }
     const client = openProcessClient(options, {
-      openMarks: files && (() => files.open(id)),
+      openGenerations: files && (() => files.open(id)),
       cacheShare: this.#cacheShare,
       idlePingMs: this.contacts && IDLE_HEARTBEATS * heartbeatMs,
     })
@@ -288,7 +288,7 @@ export class Processes {
   async close(): Promise<void> {
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
-    this.#versionStamps?.close()
+    this.#generations?.close()
   }
 }
 

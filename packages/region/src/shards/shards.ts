@@ -436,7 +436,7 @@ export class Shards implements ShardStates {
     const { openReplica, onOpened, clock, grants } = this.#options
     // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate them.
     const hasNoCacheEntries =
-      reserved || shardStorage.isReleased || grants.versionStamps.endFormer(shardStorage.formerOwner, shard)
+      reserved || shardStorage.isReleased || grants.generations.endFormer(shardStorage.formerOwner, shard)
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
     const close = shardStorage.close.bind(shardStorage)
     let closing: Promise<void> | undefined

@@ -14,7 +14,7 @@ interface Counted {
 let world: VirtualProcesses
 afterEach(() => world.close())
 
-/** @param earlier the processes that have no version stamps */
+/** @param earlier the processes that have no generations */
 const openThree = async (seed: string, earlier: readonly string[] = []) => {
   world = new VirtualProcesses(seed, { subjectKey: SECRET })
   for (const name of earlier) world.earlier.add(name)
@@ -63,7 +63,7 @@ describe('[GUAR-2] cache entries', () => {
     expect(cachedAt(holder, id)).not.toEqual({ n: 0 })
   })
 
-  it.each(['owner', 'holder'])('there is no cache entry if its %s has no version stamps', async (name) => {
+  it.each(['owner', 'holder'])('there is no cache entry if its %s has no generations', async (name) => {
     const { owner, holder } = await openThree('no stamps', [name])
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.update(id, { n: 1 })
@@ -147,7 +147,7 @@ describe('[GUAR-2] cache entries', () => {
     return { stale, cacheHits, answered, lateMs: world.time.now - endsAt }
   }
 
-  /** The processes without version stamps. */
+  /** The processes without generations. */
   const VERSIONS = [[], ['holder'], ['other']]
 
   it.each([false, true])(
@@ -175,7 +175,7 @@ describe('[GUAR-2] cache entries', () => {
   })
 })
 
-describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps', () => {
+describe('[GUAR-2] [PROC-21] cache entries that are validated by generations', () => {
   /** Three processes, of which the holder has cached a session. */
   const withCacheEntry = async (seed: string, earlier: readonly string[] = []) => {
     const three = await openThree(seed, earlier)
@@ -194,16 +194,13 @@ describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps'
     ['a new secret', (region, id) => region.rotate(id)],
     ['a cutoff', (region) => region.endSubject('ada')],
     ['an end of all', (region) => region.endAll()],
-  ])(
-    '%s invalidates a cache entry by its version stamp, without waiting for a paused process',
-    async (name, change) => {
-      const { holder, other, id } = await withCacheEntry(name)
-      holder.process.pause()
-      expect(await timed(change(other.region, id))).toBeLessThan(20)
-      expect(cachedAt(holder, id)).toBeUndefined()
-      holder.process.resume()
-    },
-  )
+  ])('%s invalidates a cache entry by its generation, without waiting for a paused process', async (name, change) => {
+    const { holder, other, id } = await withCacheEntry(name)
+    holder.process.pause()
+    expect(await timed(change(other.region, id))).toBeLessThan(20)
+    expect(cachedAt(holder, id)).toBeUndefined()
+    holder.process.resume()
+  })
 
   it('an owner pushes only the next three changes to a process that makes no further call about the session', async () => {
     const { owner, holder, id } = await withCacheEntry('pushed')
@@ -226,7 +223,7 @@ describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps'
     expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
   })
 
-  it('a version stamp changes before a read shows a write that was not yet in the journal', async () => {
+  it('a generation changes before a read shows a write that was not yet in the journal', async () => {
     const { owner, holder, id } = await withCacheEntry('pending')
     const write = owner.region.update(id, { n: 1 })
     expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
@@ -237,13 +234,13 @@ describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps'
   it.each([
     ['at once', [], false, 0],
     ['by expiry if the file was deleted', [], true, GRANT_MS],
-    ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
+    ['by expiry if the next owner has no generations', ['other'], false, GRANT_MS],
   ])(
-    "when a shard's owner dies, cache entries with version stamps are invalidated %s",
+    "when a shard's owner dies, cache entries with generations are invalidated %s",
     async (name, earlier, isDeleted, waitMs) => {
       const { owner, holder, other, id } = await withCacheEntry(name, earlier)
       holder.process.pause()
-      if (isDeleted) world.marks.deleteAll()
+      if (isDeleted) world.generations.deleteAll()
       owner.process.kill(true)
       await other.region.count()
       const took = await timed(other.region.update(id, { n: 1 }))
@@ -253,9 +250,9 @@ describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps'
     },
   )
 
-  it('the next owner waits for the cache entries that an earlier version has given out without stamps', async () => {
+  it('the next owner waits for the cache entries that an earlier version has given out without generations', async () => {
     const { owner, holder, other, id } = await withCacheEntry('flag')
-    const file = world.marks.filesFor(owner.process).open(owner.region.roster.owners[0]!.id)!
+    const file = world.generations.filesFor(owner.process).open(owner.region.roster.owners[0]!.id)!
     file.write(new Uint32Array(GRANTED_FLAG + 1).fill(1), GRANTED_FLAG, 1)
     holder.process.pause()
     owner.process.kill(true)
@@ -265,10 +262,10 @@ describe('[GUAR-2] [PROC-21] cache entries that are validated by version stamps'
   })
 
   it.each(['full', 'broken'] as const)(
-    'no process reads a stale cache entry when version stamps cannot be written to a %s disk',
+    'no process reads a stale cache entry when generations cannot be written to a %s disk',
     async (state) => {
       const { owner, holder, id } = await withCacheEntry(state)
-      world.marks.state = state
+      world.generations.state = state
       const took = await timed(owner.region.update(id, { n: 1 }))
       expect(took > GRANT_MS / 2).toBe(state === 'broken')
       expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)

@@ -183,7 +183,7 @@ export class Deployment {
         const engine =
           place instanceof SimulatedDatabase
             ? databaseEngine({ ...common, database: place, timeoutMs: 6_000 })
-            : directoryEngine({ ...common, directory: place, hasStamps: true })
+            : directoryEngine({ ...common, directory: place, hasGenerations: true })
         return this.aroundStorage(await engine.connect(location, options), host, location)
       },
       regionAt: async (location) => (this.places.has(location) ? 'a region' : undefined),

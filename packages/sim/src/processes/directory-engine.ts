@@ -6,7 +6,7 @@ import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
 import type { Endpoint } from '../machine/network.js'
-import { StampDisk } from './stamp-disk.js'
+import { GenerationDisk } from './generation-disk.js'
 import { createNotesApi } from './tables.js'
 
 /** The address of a process that opens the storage only briefly, and accepts no connections. */
@@ -25,8 +25,8 @@ export class Directory {
   readonly owners: (Member | undefined)[]
   /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
   readonly openedBy = new Map<number, string>()
-  /** The files of version stamps, by which processes validate their cache entries. */
-  readonly stamps = new StampDisk()
+  /** The generation files, by which processes validate their cache entries. */
+  readonly generations = new GenerationDisk()
 
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
@@ -46,8 +46,8 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
-  /** True if the process supports version stamps. Default: false, as in older versions. */
-  readonly hasStamps?: boolean
+  /** True if the process supports generations. Default: false, as in older versions. */
+  readonly hasGenerations?: boolean
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly onShardOpened: (shard: number) => () => void
 }
@@ -81,10 +81,10 @@ class DirectoryStorage implements SharedStorage {
     return hasNotes ? createNotesApi(async (statement) => statement(directory.notes)) : undefined
   }
 
-  /** The files of version stamps, which the storage port calls marks. */
+  /** The generation files, which the storage port calls `marks`. */
   get marks(): SharedStorage['marks'] {
-    const { directory, host, hasStamps } = this.#options
-    return hasStamps ? directory.stamps.filesFor(host) : undefined
+    const { directory, host, hasGenerations } = this.#options
+    return hasGenerations ? directory.generations.filesFor(host) : undefined
   }
 
   get shards(): number {

@@ -11,7 +11,7 @@ import type { FaultWindow } from '../world/history.js'
 import type { World } from '../world/world.js'
 import { EVENTS } from './admin-calls.js'
 import type { Location } from './location.js'
-import type { ProcessFaultKind, ProcessFaultStep, StampFaultKind } from './plan.js'
+import type { GenerationFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import type { Site } from './site.js'
 
@@ -60,7 +60,7 @@ export class ProcessFaults {
   #apply(step: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
     const { fault, ms, reset } = step
     const location = site.locations[step.location ?? 0]!
-    if (isStampFault(fault)) return this.#applyStampFault(fault, ms, location, process)
+    if (isGenerationFault(fault)) return this.#applyGenerationFault(fault, ms, location, process)
     const otherProcesses = site.processes.filter((otherProcess) => otherProcess !== process)
     switch (fault) {
       case 'process-kill':
@@ -178,21 +178,26 @@ export class ProcessFaults {
     }
   }
 
-  #applyStampFault(fault: StampFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
-    const stamps = [...directories.values()].at(-1)?.stamps
-    if (stamps === undefined) return false
-    if (fault === 'marks-delete') stamps.deleteAll()
-    else if (fault !== 'marks-crash') stamps.state = fault === 'marks-full' ? 'full' : 'broken'
+  #applyGenerationFault(
+    fault: GenerationFaultKind,
+    ms: number,
+    { directories }: Location,
+    process: RegionProcess,
+  ): boolean {
+    const generations = [...directories.values()].at(-1)?.generations
+    if (generations === undefined) return false
+    if (fault === 'marks-delete') generations.deleteAll()
+    else if (fault !== 'marks-crash') generations.state = fault === 'marks-full' ? 'full' : 'broken'
     else
-      stamps.beforeWrite = (writer) => {
+      generations.beforeWrite = (writer) => {
         if (writer !== process.running) return
-        stamps.beforeWrite = undefined
+        generations.beforeWrite = undefined
         process.kill()
         this.#repairs.scheduleRestart(process, ms)
       }
     this.#repairs.scheduleRepair(ms, () => {
-      stamps.state = 'sound'
-      stamps.beforeWrite = undefined
+      generations.state = 'sound'
+      generations.beforeWrite = undefined
     })
     return true
   }
@@ -210,7 +215,7 @@ export class ProcessFaults {
   }
 }
 
-/** Returns true for faults of the version stamp files. Stored plans call version stamps marks. */
-const isStampFault = (fault: ProcessFaultKind): fault is StampFaultKind => fault.startsWith('marks-')
+/** Returns true for faults of the generation files. Stored plans call generations `marks`. */
+const isGenerationFault = (fault: ProcessFaultKind): fault is GenerationFaultKind => fault.startsWith('marks-')
 
 const namesOf = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

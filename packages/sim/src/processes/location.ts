@@ -62,7 +62,7 @@ export class Location {
    */
   engineFor(
     host: SimulatedProcess,
-    hasStamps: boolean,
+    hasGenerations: boolean,
     onShardOpened: (storeName: string, shard: number) => () => void,
   ): SharedEngine {
     const { database } = this
@@ -71,7 +71,7 @@ export class Location {
       const commonOptions = { host, hasNotes, onShardOpened: (shard: number) => onShardOpened(storeName, shard) }
       return database
         ? databaseEngine({ ...commonOptions, database, timeoutMs: leaseMs * TIMEOUT_LEASES })
-        : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards), hasStamps })
+        : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards), hasGenerations })
     }
     return {
       connect: async (storeName, options) => engineOfStore(storeName, options.shards).connect(storeName, options),

@@ -19,10 +19,10 @@ export const PROCESS_FAULTS = [
   'storage-failover',
 ] as const
 /**
- * Faults of the files of version stamps, by which processes validate their cache entries. Stored plans call these
- * stamps marks. `marks-crash` kills a process between a commit and the update of its stamp.
+ * Faults of the generation files, by which processes validate their cache entries. Stored plans call these
+ * generations marks. `marks-crash` kills a process between a commit and the update of its generation.
  */
-export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
+export type GenerationFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
 /** Faults that occur only on a bad day. The last two restart the process first. */
@@ -38,7 +38,7 @@ export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
   | BadDayKind
-  | StampFaultKind
+  | GenerationFaultKind
   | AdminCallKind
   | 'process-drain' // a process drains, serves for the step's duration, and is then killed (`reset`) or closed
   | 'region-backup'
@@ -104,7 +104,7 @@ export interface SitePlan {
     readonly clock: number
     readonly drift: number
     readonly role?: Role
-    /** True if the process supports version stamps. Default: false, as with a database and in older versions. */
+    /** True if the process supports generations. Default: false, as with a database and in older versions. */
     readonly hasMarks?: boolean
   }[]
   /** The average duration of a statement, milliseconds. */

@@ -7,6 +7,7 @@ import { withArrays } from '../arrays/swarm.js'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
+import { withGenerations } from './generation-swarm.js'
 import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
@@ -15,7 +16,6 @@ import {
   type ProcessFaultStep,
   type SitePlan,
 } from './plan.js'
-import { withStamps } from './stamp-swarm.js'
 
 /** The largest offset of a process's wall clock from its region's, milliseconds. */
 const CLOCK_ERROR_MS = 50
@@ -59,7 +59,7 @@ export const processPlanOf = (seed: number): Plan => {
     ...faults,
   ]
   const plan = { ...basePlan, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
-  return withStamps(withArrays(withOptions(plan, processes)))
+  return withGenerations(withArrays(withOptions(plan, processes)))
 }
 
 /** Compresses a plan in time. Handovers take only seconds, so long runs find no more bugs than short ones. */

@@ -6,7 +6,7 @@
  * - `who` is a session's login.
  * - `turn` is a step of the session lock.
  * - `written` is a write position, which identifies the session's last write.
- * - `mark` is a version stamp (stamp-layout.ts).
+ * - `mark` is a generation (generation-layout.ts).
  *
  * A frame contains one or more messages. Requests are numbered over the whole life of the client, across connections,
  * and each answer carries its request's number. So the server can tell a retried write from a new one: see `resumes`.
@@ -83,7 +83,7 @@ export const CLIENT_DIALECT = {
 
 /**
  * A capability that only the processes of one region offer each other. A grant is a cache entry that is never stale. A
- * server gives one only with {@link VERSION_STAMPS}; up to version 15, it otherwise delayed its answers until the
+ * server gives one only with {@link GENERATIONS}; up to version 15, it otherwise delayed its answers until the
  * client had confirmed each invalidation. A write can also require that the session is still as it was read.
  */
 export const GRANTS = 'grants'
@@ -93,10 +93,10 @@ export const ROUTING = 'routing'
 const BATCHES = 'batches'
 /**
  * Also within a region, if its storage is a directory: the client checks each cache entry against a counter in a file
- * of the server. See stamp-layout.ts.
+ * of the server. See generation-layout.ts.
  */
-export const VERSION_STAMPS = 'marks'
-export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilityName | typeof VERSION_STAMPS
+export const GENERATIONS = 'marks'
+export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilityName | typeof GENERATIONS
 
 /**
  * The lease of cache entries under {@link GRANTS}, in milliseconds. A client uses its cache entries for less than this
@@ -105,15 +105,9 @@ export type ClientCapability = keyof typeof MESSAGE_CAPABILITIES | CallCapabilit
 export const GRANT_MS = 500
 
 /** Adds the capabilities that the processes of a region offer each other. */
-export const withRegionCapabilities = (protocolOffer: ProtocolOffer, hasVersionStamps: boolean): ProtocolOffer => ({
+export const withRegionCapabilities = (protocolOffer: ProtocolOffer, hasGenerations: boolean): ProtocolOffer => ({
   ...protocolOffer,
-  capabilities: [
-    ...protocolOffer.capabilities,
-    GRANTS,
-    ROUTING,
-    BATCHES,
-    ...(hasVersionStamps ? [VERSION_STAMPS] : []),
-  ],
+  capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, BATCHES, ...(hasGenerations ? [GENERATIONS] : [])],
 })
 
 /** Returns all capabilities of a connection, including those that an older process of the region has by another name. */
@@ -183,7 +177,7 @@ const who = sparse({
   idleTimeoutMs: uint,
   /** The server's time, milliseconds since the epoch. */
   now: uint,
-  /** With the capability `marks`: a cache entry is valid as long as the session has this version stamp. */
+  /** With the capability `marks`: a cache entry is valid as long as the session has this generation. */
   mark: uint,
   sid,
   firstHandle: key,
@@ -441,7 +435,7 @@ const fromServer = union({
   /** Answers `edits` in place of `foundWho`: the session as an edit of the client's state at `at`. */
   revised: [19, { number, watched: flag, opensUntil: optional(uint), revision }],
 
-  /** With {@link VERSION_STAMPS}: updates the client's cache entry, if that is at the write position `from`. */
+  /** With {@link GENERATIONS}: updates the client's cache entry, if that is at the write position `from`. */
   pushed: [20, { key, from: written, revision }],
 
   /** Answers `edits` without a base, if the session has changed since. Nothing is written. */

@@ -1,9 +1,9 @@
 /**
- * Adds tests of version stamps to a random plan (the script of a simulated run). A version stamp is a counter in a file
+ * Adds tests of generations to a random plan (the script of a simulated run). A generation is a counter in a file
  * that changes with a session. Processes that share a directory read it to validate their cache entry.
  *
  * In each *episode* drawn here, one reader is cut off while the others write, so that a stale cache entry would show.
- * Stored plans and bug names call version stamps marks.
+ * Stored plans and bug names call generations `marks`.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -22,8 +22,8 @@ const OWNER_FAULTS: readonly OwnerFaults[] = [
   ['marks-broken'],
   ['marks-broken', 'process-close'],
 ]
-/** Only version stamps invalidate a cache entry if the owner dies between a commit and its answer (ADR 26). */
-const CRASH_BEFORE_STAMP: OwnerFaults = ['marks-crash']
+/** Only generations invalidate a cache entry if the owner dies between a commit and its answer (ADR 26). */
+const CRASH_BEFORE_GENERATION: OwnerFaults = ['marks-crash']
 
 /** The duration of one episode, and that of its faults, in milliseconds. */
 const EPISODE_MS = 3_000
@@ -34,20 +34,20 @@ const FIRST_SLOT = 300
 
 /**
  * Returns the plan with episodes for each directory. In some directories, some or all processes run an older version
- * without stamps.
+ * without generations.
  */
-export const withStamps = (plan: Plan): Plan => {
+export const withGenerations = (plan: Plan): Plan => {
   const random = new Prng(`marks of processes ${plan.seed}`)
   const sites = { ...plan.processes!.sites }
   const steps = [...plan.steps]
   for (const [index, [region, site]] of Object.entries(sites).entries()) {
     if (site.storage !== 'directory') continue
-    const stampProbability = random.pick([1, 1, 0.7, 0.5, 0])
-    const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(stampProbability) }))
+    const generationProbability = random.pick([1, 1, 0.7, 0.5, 0])
+    const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(generationProbability) }))
     sites[region] = { ...site, processes }
     const episodeFaults =
-      stampProbability === 1 && random.chance(0.4)
-        ? [CRASH_BEFORE_STAMP, CRASH_BEFORE_STAMP]
+      generationProbability === 1 && random.chance(0.4)
+        ? [CRASH_BEFORE_GENERATION, CRASH_BEFORE_GENERATION]
         : [random.pick(OWNER_FAULTS), random.pick(OWNER_FAULTS)]
     const at = random.between(1_500, Math.max(1_500, plan.endsAt - 2 * EPISODE_MS))
     steps.push(...drawEpisodes(random, { region, site, at, firstEpisode: 2 * index }, episodeFaults))
@@ -105,26 +105,26 @@ const drawEpisodes = (
     ]
   })
 
-const LOST_STAMPS: OwnerFaults = ['marks-delete', 'process-kill']
+const LOST_GENERATIONS: OwnerFaults = ['marks-delete', 'process-kill']
 
 /** For each seeded bug, the faults that expose it. */
 const EPISODES_BY_BUG: { readonly [bug: string]: OwnerFaults } = {
   'mark-after-the-answer': [],
-  'keep-the-marks-of-a-dead-owner': CRASH_BEFORE_STAMP,
+  'keep-the-marks-of-a-dead-owner': CRASH_BEFORE_GENERATION,
   'hand-over-without-new-marks': ['process-close'],
-  'trust-marks-that-were-deleted': LOST_STAMPS,
+  'trust-marks-that-were-deleted': LOST_GENERATIONS,
   'answer-without-a-mark': ['marks-broken'],
-  'forget-copies-of-the-former-owner': LOST_STAMPS,
-  'answer-before-copies-are-dropped': LOST_STAMPS,
-  'keep-copies-without-the-owner': LOST_STAMPS,
+  'forget-copies-of-the-former-owner': LOST_GENERATIONS,
+  'answer-before-copies-are-dropped': LOST_GENERATIONS,
+  'keep-copies-without-the-owner': LOST_GENERATIONS,
 }
 
-export const AIMED_AT_STAMPS: readonly string[] = Object.keys(EPISODES_BY_BUG)
+export const AIMED_AT_GENERATIONS: readonly string[] = Object.keys(EPISODES_BY_BUG)
 
 /**
  * Returns a plan that targets one seeded bug: directories with four processes, and only the episodes that expose it.
  */
-export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
+export const aimedAtGenerations = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
   const ownerFaults = EPISODES_BY_BUG[bug]!
   const { sites: drawnSites, leaseMs } = plan.processes!

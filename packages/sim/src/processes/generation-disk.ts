@@ -1,16 +1,16 @@
 /**
- * Simulates the files of version stamps in a shared directory. The owner of a shard changes a session's stamp on every
- * write, and other processes compare the stamp before they use a cache entry. Faults can fill, break or delete the
- * files. The storage port calls version stamps marks.
+ * Simulates the generation files in a shared directory. The owner of a shard changes a session's generation on every
+ * write, and other processes compare the generation before they use a cache entry. Faults can fill, break or delete the
+ * files. The storage port calls generations `marks`.
  */
-import type { MarkFile, MarkFiles } from '@sojourn/core/internal'
+import type { GenerationFile, GenerationFiles } from '@sojourn/core/internal'
 
 /** The contents of a file, which stay usable after it is unlinked. */
 interface Inode {
-  stamps: Uint32Array
+  generations: Uint32Array
 }
 
-export class StampDisk {
+export class GenerationDisk {
   readonly #files = new Map<string, Inode>()
   /** `sound` is healthy. A `full` disk can still shorten and remove files, and a `broken` one can only read them. */
   state: 'sound' | 'full' | 'broken' = 'sound'
@@ -23,26 +23,26 @@ export class StampDisk {
   }
 
   /** Returns the file API for one process. */
-  filesFor(host: { isAlive(): boolean }): MarkFiles {
+  filesFor(host: { isAlive(): boolean }): GenerationFiles {
     const canTruncate = () => host.isAlive() && this.state !== 'broken'
-    const handleOf = (inode: Inode): MarkFile => ({
-      read: (index) => inode.stamps[index],
-      write: (stamps, index, count) => {
+    const handleOf = (inode: Inode): GenerationFile => ({
+      read: (index) => inode.generations[index],
+      write: (generations, index, count) => {
         this.beforeWrite?.(host)
         if (!host.isAlive() || this.state !== 'sound') return false
-        inode.stamps.set(stamps.subarray(index, index + count), index)
+        inode.generations.set(generations.subarray(index, index + count), index)
         return true
       },
       truncate(count) {
-        if (canTruncate()) inode.stamps = inode.stamps.slice(0, count)
+        if (canTruncate()) inode.generations = inode.generations.slice(0, count)
         return canTruncate()
       },
       close() {},
     })
     return {
-      create: (member, stamps) => {
+      create: (member, generations) => {
         if (this.state !== 'sound') return undefined
-        this.#files.set(member, { stamps: stamps.slice() })
+        this.#files.set(member, { generations: generations.slice() })
         return handleOf(this.#files.get(member)!)
       },
       open: (member) => (this.#files.has(member) ? handleOf(this.#files.get(member)!) : undefined),
