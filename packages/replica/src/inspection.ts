@@ -12,7 +12,8 @@ import type { Inspection } from '@sojourn/wire'
 import { causeOfExpiry } from './outbox/outbox-events.js'
 import type { Runtime } from './runtime.js'
 
-const describeEnd = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
+const describeEnd = ({ reason, timestamp }: End) =>
+  ({ state: 'ended', cause: reason, endedAt: timestamp.time }) as const
 
 /** Returns the values that a pointer matches, each with its own pointer. `*` matches any key. */
 const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], pointerSoFar = ''): [string, unknown][] => {
@@ -41,7 +42,7 @@ export const inspectSession = async (
   const login = identity?.authentication
   const details = {
     createdAt: limit.createdAt,
-    lastUsedAt: idle.stamp.time,
+    lastUsedAt: idle.timestamp.time,
     ...(login && { ...logins.decodeLogin(login), region: decodeDetails(login.details).region }),
   }
   const cutoff = subjects.cutoffFor(key, record)

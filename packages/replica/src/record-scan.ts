@@ -72,7 +72,7 @@ const recentSubjects = async (
     store.readAhead(keys, index)
     const reading = await store.readCommitted(key, 'scan')
     const login = reading.state === 'held' && reading.record.kind === 'live' && reading.record.identity?.authentication
-    const subject = login && login.stamp.time > clock.now() - RECENT_LOGIN_MS && logins.decodeLogin(login).subject
+    const subject = login && login.timestamp.time > clock.now() - RECENT_LOGIN_MS && logins.decodeLogin(login).subject
     if (subject) subjects.add(subject)
   }
   return subjects

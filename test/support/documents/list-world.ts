@@ -72,7 +72,7 @@ export class ListRegion {
       view: () => this.data,
       touch: false,
       renewal: {},
-      writer: { format: this.format, stamps: this.actor, actorFor: () => this.actor },
+      writer: { format: this.format, author: this.actor, actorFor: () => this.actor },
     })
     if ('refusal' in decided) throw decided.refusal
     this.#commit(decided)
@@ -111,14 +111,14 @@ export class ListRegion {
 
 /** Three regions that hold the same new session. */
 export const listRegions = (data: object): readonly [ListRegion, ListRegion, ListRegion] => {
-  const stamps = '0d'.repeat(16)
-  const document = createDocument(data, stamps, { maxDepth: 32 })
+  const author = '0d'.repeat(16)
+  const document = createDocument(data, author, { maxDepth: 32 })
   const { next } = createSession(undefined, START, {
     document,
     order: orderOfValue(data),
     idleTimeoutMs: DAY,
     lifetimeMs: DAY,
-    stamps,
+    author,
   }) as Decision
   const region = (byte: string) => new ListRegion(byte.repeat(16), next as LiveRecord)
   return [region('0a'), region('0b'), region('0c')]

@@ -9,7 +9,7 @@ import type {
   LiveRecord,
   Registers,
   SessionRecord,
-  Stamp,
+  Timestamp,
 } from '@sojourn/core/internal'
 import { END_REASONS, encodeDetails, isMap, newIdleDeadline } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -38,18 +38,18 @@ export const newRecordOf = (
   limit: { createdAt: now, deadline: now + lifeMs, horizon: now + lifeMs },
 })
 
-const stamps: fc.Arbitrary<Stamp> = fc.record({
+const timestamps: fc.Arbitrary<Timestamp> = fc.record({
   time: fc.nat(6),
   count: fc.nat(2),
   actor: fc.nat(2).map((index) => (index * 0x55).toString(16).padStart(2, '0').repeat(16)),
 })
 
-/** A value derived from the stamp, because equal stamps must come with equal contents. */
-const drawnFrom = ({ time, count, actor }: Stamp): number => (time * 31 + count * 7 + actor.charCodeAt(0)) % 97
+/** A value derived from the timestamp, because equal timestamps must come with equal contents. */
+const drawnFrom = ({ time, count, actor }: Timestamp): number => (time * 31 + count * 7 + actor.charCodeAt(0)) % 97
 
-export const leases: fc.Arbitrary<IdleDeadline> = fc.tuple(stamps, fc.nat(300)).map(([stamp, beyond]) => {
-  const deadline = stamp.time + 1_000 + drawnFrom(stamp) * 10
-  return { stamp, idleTimeoutMs: 1_000 + drawnFrom(stamp), deadline, horizon: deadline + beyond }
+export const leases: fc.Arbitrary<IdleDeadline> = fc.tuple(timestamps, fc.nat(300)).map(([timestamp, beyond]) => {
+  const deadline = timestamp.time + 1_000 + drawnFrom(timestamp) * 10
+  return { timestamp, idleTimeoutMs: 1_000 + drawnFrom(timestamp), deadline, horizon: deadline + beyond }
 })
 
 export const limits: fc.Arbitrary<LifetimeLimit> = fc
@@ -60,9 +60,9 @@ export const limits: fc.Arbitrary<LifetimeLimit> = fc
     horizon: createdAt + lifetime + more,
   }))
 
-export const ends: fc.Arbitrary<End> = fc.tuple(stamps, fc.nat(9_000)).map(([stamp, horizon]) => ({
-  reason: END_REASONS[drawnFrom(stamp) % END_REASONS.length]!,
-  stamp,
+export const ends: fc.Arbitrary<End> = fc.tuple(timestamps, fc.nat(9_000)).map(([timestamp, horizon]) => ({
+  reason: END_REASONS[drawnFrom(timestamp) % END_REASONS.length]!,
+  timestamp,
   horizon,
 }))
 
@@ -94,10 +94,10 @@ export const credentials: fc.Arbitrary<Uint8Array> = fc
 const subjectOf = (n: number): string => `e${n % 2}`.repeat(16)
 
 export const identities: fc.Arbitrary<Identity | undefined> = fc
-  .tuple(fc.option(stamps, { nil: undefined }), fc.option(credentials, { nil: undefined }))
-  .map(([stamp, secrets]) => {
-    if (stamp === undefined) return secrets && { authentication: undefined, credentials: secrets }
-    const n = drawnFrom(stamp)
+  .tuple(fc.option(timestamps, { nil: undefined }), fc.option(credentials, { nil: undefined }))
+  .map(([timestamp, secrets]) => {
+    if (timestamp === undefined) return secrets && { authentication: undefined, credentials: secrets }
+    const n = drawnFrom(timestamp)
     const encryptedSubject = n % 5 === 0 ? undefined : Uint8Array.of(n, 1)
     const details = encodeDetails({
       encryptedSubject,
@@ -108,11 +108,11 @@ export const identities: fc.Arbitrary<Identity | undefined> = fc
       region: 'eu',
     })
     const subject = encryptedSubject && subjectOf(n)
-    return { authentication: { stamp, subject, details }, credentials: secrets }
+    return { authentication: { timestamp, subject, details }, credentials: secrets }
   })
 
 /** Sessions as known to their regions. @param keys in order */
-export const exceptions = (keys: readonly string[], since: fc.Arbitrary<Stamp>): fc.Arbitrary<SparedSession[]> =>
+export const exceptions = (keys: readonly string[], since: fc.Arbitrary<Timestamp>): fc.Arbitrary<SparedSession[]> =>
   fc
     .subarray([...keys])
     .chain((some) =>
@@ -121,17 +121,17 @@ export const exceptions = (keys: readonly string[], since: fc.Arbitrary<Stamp>):
 
 const entry = fc
   .tuple(
-    stamps,
+    timestamps,
     exceptions(
       ['a', 'b', 'c'].map((digit) => digit.repeat(32)),
-      stamps,
+      timestamps,
     ),
   )
-  .map(([stamp, except]) => ({
-    stamp,
-    reason: END_REASONS[drawnFrom(stamp) % END_REASONS.length]!,
+  .map(([timestamp, except]) => ({
+    timestamp,
+    reason: END_REASONS[drawnFrom(timestamp) % END_REASONS.length]!,
     except,
-    horizon: stamp.time + 3 + (drawnFrom(stamp) % 3),
+    horizon: timestamp.time + 3 + (drawnFrom(timestamp) % 3),
   }))
 
 /** Cutoffs of one subject that do not cover each other, like those made one after the other. */

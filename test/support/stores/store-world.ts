@@ -158,12 +158,12 @@ export class StoreWorld extends StoreMachine {
   // The operations of callers.
 
   #writer(key: SessionKey) {
-    return { stamps: this.store.actor, actorFor: (seen: Iterable<ActorId>) => this.#actors!.actorFor(key, seen) }
+    return { author: this.store.actor, actorFor: (seen: Iterable<ActorId>) => this.#actors!.actorFor(key, seen) }
   }
 
   async create(key: SessionKey, size: number): Promise<void> {
     const document = createDocument({ text: 'x'.repeat(size) }, this.#actors!.mint(), { maxDepth: 1 })
-    const request = { document, idleTimeoutMs: IDLE_MS, lifetimeMs: LIFETIME_MS, stamps: this.store.actor }
+    const request = { document, idleTimeoutMs: IDLE_MS, lifetimeMs: LIFETIME_MS, author: this.store.actor }
     await this.#transact(key, (record) => createSession(record, this.clock.wall, request))
   }
 
@@ -175,13 +175,13 @@ export class StoreWorld extends StoreMachine {
 
   async touch(key: SessionKey): Promise<void> {
     const renewal = { idleTimeoutMs: IDLE_MS + this.random.int(1, 1_000_000) }
-    const request = { key, renewal, stamps: this.store.actor }
+    const request = { key, renewal, author: this.store.actor }
     await this.#transact(key, (record) => touchSession(record, this.clock.wall, request))
   }
 
   /** Also ends unreadable records. */
   async end(key: SessionKey): Promise<void> {
-    const request = { key, reason: 'logout', stamps: this.store.actor, maxLifetimeMs: LIFETIME_MS } as const
+    const request = { key, reason: 'logout', author: this.store.actor, maxLifetimeMs: LIFETIME_MS } as const
     await this.#transact(key, (record) => endSession(record, this.clock.wall, request), {}, true)
   }
 

@@ -1,27 +1,27 @@
 /**
- * A cutoff is "log out everywhere": it ends all sessions of a subject (a user) that logged in up to a given stamp (a
- * hybrid-clock time), apart from listed exceptions. `endSubject` and `endOthers` write one, so that they also end
+ * A cutoff is "log out everywhere": it ends all sessions of a subject (a user) that logged in up to a given HLC
+ * timestamp, apart from listed exceptions. `endSubject` and `endOthers` write one, so that they also end
  * sessions that this region has not received yet. This file merges, applies and encodes cutoffs.
  */
 import { hash } from 'node:crypto'
 import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
 import type { ByteReader, ByteWriter } from '../encoding/bytes.js'
 import { END_REASONS, type EndReason } from '../record/lifetime.js'
-import { compareStamps, readStamp, type Stamp, stampText, writeStamp } from '../record/stamp.js'
+import { compareTimestamps, readTimestamp, type Timestamp, timestampText, writeTimestamp } from '../record/timestamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
 /** A session that a cutoff does not end. */
 export interface SparedSession {
   readonly key: SessionKey
   /**
-   * The stamp of the session's last login, as known to the region that wrote the cutoff. Cutoffs before that stamp do
-   * not apply to the session. Undefined if that region did not have the session.
+   * The timestamp of the session's last login, as known to the region that wrote the cutoff. Cutoffs before that
+   * timestamp do not apply to the session. Undefined if that region did not have the session.
    */
-  readonly since: Stamp | undefined
+  readonly since: Timestamp | undefined
 }
 
 export interface CutoffEntry {
-  readonly stamp: Stamp
+  readonly timestamp: Timestamp
   readonly reason: EndReason
   /** Ordered by key. */
   readonly except: readonly SparedSession[]
@@ -31,7 +31,7 @@ export interface CutoffEntry {
 
 /**
  * The cutoffs of a subject. They are stored in a tombstone under their own key, so that they are replicated, compared
- * and purged like other ends. The entries are ordered by stamp, and none covers another.
+ * and purged like other ends. The entries are ordered by timestamp, and none covers another.
  */
 export interface Cutoff {
   readonly subject: SubjectHash
@@ -54,23 +54,25 @@ export const cutoffKey = (subject: SubjectHash): SessionKey =>
 /** True if `other` ends every session that the entry ends. Transitive, so the order of merging does not matter. */
 const isCovered = (entry: CutoffEntry, other: CutoffEntry): boolean =>
   entry.horizon <= other.horizon &&
-  compareStamps(entry.stamp, other.stamp) <= 0 &&
+  compareTimestamps(entry.timestamp, other.timestamp) <= 0 &&
   other.except.every((exception) => isSparedBy(entry, exception))
 
 /** True if the entry does not end this session either, because it was authenticated later or is an exception. */
-const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: SparedSession): boolean => {
-  if (since && compareStamps(since, stamp) > 0) return true
+const isSparedBy = ({ timestamp, except }: CutoffEntry, { key, since }: SparedSession): boolean => {
+  if (since && compareTimestamps(since, timestamp) > 0) return true
   const own = except.find((exception) => exception.key === key)
-  return own !== undefined && (own.since === undefined || (since !== undefined && compareStamps(since, own.since) >= 0))
+  return (
+    own !== undefined && (own.since === undefined || (since !== undefined && compareTimestamps(since, own.since) >= 0))
+  )
 }
 
 /** Removes entries that another one covers, and those whose sessions had expired when the latest one was written. */
 const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   const distinct = new Map(entries.map((entry) => [entryText(entry), entry]))
-  // The sort by stamp is stable, so entries with equal stamps stay in the order of their texts.
+  // The sort by timestamp is stable, so entries with equal timestamps stay in the order of their texts.
   const all = [...distinct.keys()].sort().map((text) => distinct.get(text)!)
-  all.sort((a, b) => compareStamps(a.stamp, b.stamp))
-  const latest = Math.max(0, ...all.map(({ stamp }) => stamp.time))
+  all.sort((a, b) => compareTimestamps(a.timestamp, b.timestamp))
+  const latest = Math.max(0, ...all.map(({ timestamp }) => timestamp.time))
   return all.filter(
     (entry, index) =>
       entry.horizon >= latest &&
@@ -79,8 +81,8 @@ const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   )
 }
 
-const entryText = ({ stamp, reason, except, horizon }: CutoffEntry): string =>
-  `${stampText(stamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${stampText(since)}` : '')).join(',')}`
+const entryText = ({ timestamp, reason, except, horizon }: CutoffEntry): string =>
+  `${timestampText(timestamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${timestampText(since)}` : '')).join(',')}`
 
 /** Merges cutoffs. Returns `a` itself if `b` adds nothing. */
 export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutoff | undefined => {
@@ -113,19 +115,20 @@ export const cutoffThatEnds = (
 export const entryThatEnds = (
   entries: readonly CutoffEntry[],
   key: SessionKey,
-  authentication: { readonly stamp: Stamp },
+  authentication: { readonly timestamp: Timestamp },
 ): CutoffEntry | undefined =>
   entries.find(
-    ({ stamp, except }) => compareStamps(authentication.stamp, stamp) <= 0 && !except.some((each) => each.key === key),
+    ({ timestamp, except }) =>
+      compareTimestamps(authentication.timestamp, timestamp) <= 0 && !except.some((each) => each.key === key),
   )
 
 export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): ByteWriter => {
   out.hex(subject).uint(entries.length)
-  for (const { stamp, reason, except, horizon } of entries) {
-    writeStamp(out, stamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
+  for (const { timestamp, reason, except, horizon } of entries) {
+    writeTimestamp(out, timestamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
     for (const { key, since } of except) {
       out.hex(key).u8(since ? 1 : 0)
-      if (since) writeStamp(out, since)
+      if (since) writeTimestamp(out, since)
     }
   }
   return out
@@ -135,15 +138,15 @@ export const readCutoff = (reader: ByteReader): Cutoff => {
   const subject = reader.hex(KEY_BYTES)
   const entries: CutoffEntry[] = []
   for (let count = reader.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
-    const stamp = readStamp(reader)
+    const timestamp = readTimestamp(reader)
     const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
     const horizon = reader.uint()
     const except: SparedSession[] = []
     for (let left = reader.uint(MAX_EXCEPT); left > 0; left--)
-      except.push({ key: reader.hex(KEY_BYTES), since: reader.flag() ? readStamp(reader) : undefined })
+      except.push({ key: reader.hex(KEY_BYTES), since: reader.flag() ? readTimestamp(reader) : undefined })
     if (except.some(({ key }, index) => index > 0 && except[index - 1]!.key >= key))
       reader.fail('exceptions are not in order')
-    entries.push({ stamp, reason, except, horizon })
+    entries.push({ timestamp, reason, except, horizon })
   }
   // Refuse entries that are not reduced: they would change when merged with themselves, and never converge.
   const cutoff = { subject, entries }
@@ -167,7 +170,7 @@ export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, ent
 export const withOwnCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => {
   const spared = new Set(entry.except.map(({ key }) => key))
   const narrowed = (before?.entries ?? []).map((earlier) =>
-    compareStamps(earlier.stamp, entry.stamp) > 0
+    compareTimestamps(earlier.timestamp, entry.timestamp) > 0
       ? earlier
       : { ...earlier, except: earlier.except.filter(({ key }) => spared.has(key)) },
   )

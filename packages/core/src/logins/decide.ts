@@ -1,6 +1,6 @@
 /**
  * Decides how a login, a rotation of the id, or a cutoff (cutoff.ts) changes a record. Like those in record/decide.ts,
- * the functions are pure: the store commits their result. In requests, `stamps` is this region's writer id for new
+ * the functions are pure: the store commits their result. In requests, `author` is this region's writer id for new
  * timestamps, and `renewal` says how to renew the idle deadline.
  */
 
@@ -25,17 +25,17 @@ export const elevateSession = (
     readonly identity: NewIdentity
     readonly lifetimeMs: number
     readonly renewal: Renewal
-    readonly stamps: ActorId
+    readonly author: ActorId
   },
 ): DecisionOrRefusal => {
   if (!isVisible(current, now)) return notFound()
-  const { identity, lifetimeMs, renewal, stamps } = request
+  const { identity, lifetimeMs, renewal, author } = request
   const { createdAt, horizon } = current.limit
   const deadline = timeOfUse(current.idle, now, renewal) + lifetimeMs
   const elevated = withParts(current, {
-    idle: renewIdleDeadline(current.idle, now, stamps, renewal),
+    idle: renewIdleDeadline(current.idle, now, author, renewal),
     limit: { createdAt, deadline, horizon: Math.max(horizon, deadline) },
-    identity: newIdentity(identity, current.identity?.authentication?.stamp, now, stamps),
+    identity: newIdentity(identity, current.identity?.authentication?.timestamp, now, author),
     others: current.others,
   })
   const next = withProviderLink(elevated, identity.providerLink)
@@ -63,18 +63,18 @@ export const rotateSecret = (
     readonly next: SecretHash
     readonly graceMs: number
     readonly renewal: Renewal
-    readonly stamps: ActorId
+    readonly author: ActorId
   },
 ): DecisionOrRefusal & { readonly isForked?: boolean } => {
   if (!isVisible(current, now) || !current.identity?.credentials) return notFound()
-  const { shown, next, graceMs, renewal, stamps } = request
+  const { shown, next, graceMs, renewal, author } = request
   const { authentication, credentials } = current.identity
   if (hasMaxFreshSecrets(credentials, now)) {
     const message = `the session got ${MAX_FRESH_SECRETS} ids within a minute, which all still work. Use one of them, or rotate later`
     return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_FRESH_SECRETS }) }
   }
   const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
-  const idle = renewIdleDeadline(current.idle, now, stamps, renewal)
+  const idle = renewIdleDeadline(current.idle, now, author, renewal)
   return {
     next: withParts(current, { ...current, idle, identity }),
     item: undefined,
@@ -84,8 +84,8 @@ export const rotateSecret = (
 }
 
 /** Ends a session by a cutoff. Its tombstone (the record of an ended session) is the same in every region. */
-export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, stamp }: CutoffEntry): Decision => {
-  const end = { reason, stamp, horizon: record.limit.horizon }
+export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, timestamp }: CutoffEntry): Decision => {
+  const end = { reason, timestamp, horizon: record.limit.horizon }
   return { next: { kind: 'ended', end }, item: { type: 'end', key, end }, event: { name: 'ended', reason } }
 }
 
@@ -93,8 +93,8 @@ export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, stamp
 export const addCutoff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decision => {
   const before = current?.kind === 'ended' ? current : undefined
   const cutoff = withOwnCutoff(before?.cutoff, subject, entry)
-  const { reason, stamp, horizon } = entry
-  const end = before ? joinEnds(before.end, entry) : { reason, stamp, horizon }
+  const { reason, timestamp, horizon } = entry
+  const end = before ? joinEnds(before.end, entry) : { reason, timestamp, horizon }
   const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }
   return { next, item: undefined, event: undefined }
 }
@@ -109,7 +109,7 @@ export const createSuccessorSession = (
   request: {
     /** Encodes the data of the session: see `createDocument`. */
     readonly document: () => Uint8Array
-    readonly stamps: ActorId
+    readonly author: ActorId
     /** The secret of the new id. */
     readonly secret: SecretHash
     /** Set for a login. Otherwise, the existing login is kept. */
@@ -124,15 +124,15 @@ export const createSuccessorSession = (
   },
 ): DecisionOrRefusal => {
   if (!isVisible(current, now)) return notFound()
-  const { document, stamps, secret, login } = request
+  const { document, author, secret, login } = request
   const { authentication } = current.identity ?? {}
   const deadline = now + (login?.lifetimeMs ?? 0)
   const next = new CompactRecord(document(), {
-    idle: newIdleDeadline(login?.idleTimeoutMs ?? current.idle.idleTimeoutMs, now, stamps),
+    idle: newIdleDeadline(login?.idleTimeoutMs ?? current.idle.idleTimeoutMs, now, author),
     limit: login
       ? { createdAt: current.limit.createdAt, deadline, horizon: deadline + login.prolongedMs }
       : current.limit,
-    identity: (login && newIdentity(login.identity, authentication?.stamp, now, stamps)) ?? {
+    identity: (login && newIdentity(login.identity, authentication?.timestamp, now, author)) ?? {
       authentication,
       credentials: newCredentials(secret, now),
     },

@@ -8,7 +8,7 @@
  */
 import { hash } from 'node:crypto'
 import { KEY_BYTES, type SecretHash, type SessionKey } from '../api/session-id.js'
-import { compareStamps } from '../record/stamp.js'
+import { compareTimestamps } from '../record/timestamp.js'
 import { matchSecret } from './credentials.js'
 import type { Cutoff, CutoffEntry } from './cutoff.js'
 import type { Identity } from './identity.js'
@@ -28,8 +28,9 @@ export const idEndThatEnds = (
   { subject: secret, entries }: Cutoff,
   { authentication, credentials }: Identity,
 ): CutoffEntry | undefined =>
-  entries.find(({ stamp, except }) => {
+  entries.find(({ timestamp, except }) => {
     const knownLogin = except[0]?.since
-    const isSpared = knownLogin && (authentication === undefined || compareStamps(authentication.stamp, knownLogin) < 0)
-    return !isSpared && matchSecret(credentials, secret, stamp.time) === 'open'
+    const isSpared =
+      knownLogin && (authentication === undefined || compareTimestamps(authentication.timestamp, knownLogin) < 0)
+    return !isSpared && matchSecret(credentials, secret, timestamp.time) === 'open'
   })

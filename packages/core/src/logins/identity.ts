@@ -7,7 +7,14 @@ import { KEY_BYTES, type SecretHash, type SessionKey } from '../api/session-id.j
 import type { ActorId } from '../document/automerge/op.js'
 import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import { isFarAhead } from '../record/lifetime.js'
-import { compareStamps, nextStamp, readStamp, type Stamp, stampText, writeStamp } from '../record/stamp.js'
+import {
+  compareTimestamps,
+  nextTimestamp,
+  readTimestamp,
+  type Timestamp,
+  timestampText,
+  writeTimestamp,
+} from '../record/timestamp.js'
 import { type Credentials, joinCredentials, newCredentials } from './credentials.js'
 import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
 
@@ -16,7 +23,7 @@ export type SubjectHash = string
 
 /** The user, time and method of a login. In a merge, the later login wins, with its lifetime and credentials. */
 export interface Authentication {
-  readonly stamp: Stamp
+  readonly timestamp: Timestamp
   /** Undefined if nobody logged in, and only the device was named. */
   readonly subject: SubjectHash | undefined
   /** The {@link LoginDetails}, kept encoded because few callers need them. */
@@ -122,26 +129,32 @@ export const encryptedSubjectIn = (details: Uint8Array): Uint8Array => {
   return details.subarray(start, start + uintAt(details, 0))
 }
 
-export const writeAuthentication = (out: ByteWriter, { stamp, subject, details }: Authentication): ByteWriter => {
-  writeStamp(out, stamp).u8(subject === undefined ? 0 : 1)
+export const writeAuthentication = (out: ByteWriter, { timestamp, subject, details }: Authentication): ByteWriter => {
+  writeTimestamp(out, timestamp).u8(subject === undefined ? 0 : 1)
   if (subject !== undefined) out.hex(subject)
   return out.bytes(details)
 }
 
 export const readAuthentication = (reader: ByteReader): Authentication => {
-  const stamp = readStamp(reader)
+  const timestamp = readTimestamp(reader)
   const subject = reader.flag() ? reader.hex(KEY_BYTES) : undefined
   // Copied, so that it does not keep the whole frame in memory.
   const details = new Uint8Array(reader.bytes(MAX_DETAILS_BYTES))
   decodeDetails(details)
-  return { stamp, subject, details }
+  return { timestamp, subject, details }
 }
 
-/** Compares by stamp. Equal stamps mean the same login; if one is forged, the larger bytes win in every region. */
+/**
+ * Compares by timestamp. Equal timestamps mean the same login; if one is forged, the larger bytes win in every region.
+ */
 export const compareAuthentications = (a: Authentication | undefined, b: Authentication | undefined): number => {
   if (a === undefined || b === undefined) return Number(a !== undefined) - Number(b !== undefined)
   if (a === b) return 0
-  return compareStamps(a.stamp, b.stamp) || compareText(a.subject, b.subject) || Buffer.compare(a.details, b.details)
+  return (
+    compareTimestamps(a.timestamp, b.timestamp) ||
+    compareText(a.subject, b.subject) ||
+    Buffer.compare(a.details, b.details)
+  )
 }
 
 const compareText = (a = '', b = ''): number => (a < b ? -1 : a > b ? 1 : 0)
@@ -171,8 +184,8 @@ const toHex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO
 export const identityText = (identity: Identity | undefined): string => {
   if (identity === undefined) return ''
   const { authentication, credentials } = identity
-  const { stamp, subject = '', details } = authentication ?? {}
-  const loginText = stamp ? `${stampText(stamp)} ${subject} ${toHex(details)}` : ''
+  const { timestamp, subject = '', details } = authentication ?? {}
+  const loginText = timestamp ? `${timestampText(timestamp)} ${subject} ${toHex(details)}` : ''
   return ` identity ${loginText} ${toHex(credentials)}`
 }
 
@@ -197,20 +210,25 @@ export interface NewIdentity {
 
 /**
  * Builds the identity of a new session or login.
- * @param before the stamp of the last login. The new one must be later, even if that login arrived in the meantime. A
- * stamp from a wrong clock is ignored, because no other region accepts it
+ * @param before the timestamp of the last login. The new one must be later, even if that login arrived in the meantime.
+ * A timestamp from a wrong clock is ignored, because no other region accepts it
  */
 export const newIdentity = (
   { secret, authentication }: NewIdentity,
-  before: Stamp | undefined,
+  before: Timestamp | undefined,
   now: number,
   actor: ActorId,
 ): Identity | undefined => {
   if (secret === undefined && authentication === undefined) return undefined
-  const needsLaterStamp =
-    authentication && before && compareStamps(before, authentication.stamp) >= 0 && !isFarAhead({ stamp: before }, now)
+  const needsLaterTimestamp =
+    authentication &&
+    before &&
+    compareTimestamps(before, authentication.timestamp) >= 0 &&
+    !isFarAhead({ timestamp: before }, now)
   return {
-    authentication: needsLaterStamp ? { ...authentication, stamp: nextStamp(before, now, actor) } : authentication,
+    authentication: needsLaterTimestamp
+      ? { ...authentication, timestamp: nextTimestamp(before, now, actor) }
+      : authentication,
     credentials: secret === undefined ? undefined : newCredentials(secret, now),
   }
 }

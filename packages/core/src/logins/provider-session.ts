@@ -9,7 +9,7 @@
 import { KEY_BYTES, sessionKey } from '../api/session-id.js'
 import { withParts } from '../record/compact-record.js'
 import { type EndedRecord, type LiveRecord, type SessionRecord, withPart } from '../record/record.js'
-import type { Stamp } from '../record/stamp.js'
+import type { Timestamp } from '../record/timestamp.js'
 import type { ProviderLink, SubjectHash } from './identity.js'
 
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
@@ -21,18 +21,18 @@ export const EVERY_SID = '\0every'
 /** The scope of such a logout. No login has it as its `sid`, but it covers all that were granted earlier. */
 export const everyProviderSession = (subject: SubjectHash): ProviderSession => sessionKey(EVERY_SID + subject)
 
-/** The tags of the parts in a session's record: the login's stamp, and then the hashed or the encrypted `sid`. */
+/** The tags of the parts in a session's record: the login's timestamp, and then the hashed or the encrypted `sid`. */
 const HASHED_SID_TAG = 8
 const ENCRYPTED_SID_TAG = 11
 /** The tag of the part in a `sid`'s tombstone: the subject, by which the index finds the sessions. */
 const SUBJECT_TAG = 9
 
-// Offsets in a login's part. The stamp comes first and is big endian, so the later login has the larger bytes.
+// Offsets in a login's part. The timestamp comes first and is big endian, so the later login has the larger bytes.
 const COUNT_AT = 8
 const ACTOR_AT = COUNT_AT + 4
 const VALUE_AT = ACTOR_AT + KEY_BYTES
 
-const loginPart = ({ time, count, actor }: Stamp, value: Uint8Array): Uint8Array => {
+const loginPart = ({ time, count, actor }: Timestamp, value: Uint8Array): Uint8Array => {
   const bytes = Buffer.from(new ArrayBuffer(VALUE_AT + value.length))
   bytes.writeBigUInt64BE(BigInt(time))
   bytes.writeUInt32BE(count, COUNT_AT)
@@ -43,10 +43,10 @@ const loginPart = ({ time, count, actor }: Stamp, value: Uint8Array): Uint8Array
 
 export const withProviderLink = (record: LiveRecord, link: ProviderLink | undefined): LiveRecord => {
   const { idle, limit, identity } = record
-  const stamp = identity?.authentication?.stamp
-  if (link === undefined || stamp === undefined) return record
-  let others = withPart(record.others, HASHED_SID_TAG, loginPart(stamp, Buffer.from(link.session, 'hex')))
-  if (link.encryptedSid) others = withPart(others, ENCRYPTED_SID_TAG, loginPart(stamp, link.encryptedSid))
+  const timestamp = identity?.authentication?.timestamp
+  if (link === undefined || timestamp === undefined) return record
+  let others = withPart(record.others, HASHED_SID_TAG, loginPart(timestamp, Buffer.from(link.session, 'hex')))
+  if (link.encryptedSid) others = withPart(others, ENCRYPTED_SID_TAG, loginPart(timestamp, link.encryptedSid))
   return withParts(record, { idle, limit, identity, others })
 }
 
@@ -55,10 +55,10 @@ type LoginParts = Pick<LiveRecord, 'identity' | 'others'>
 /** Returns the value of a part, unless an earlier login has left it. */
 const valueOfLogin = ({ identity, others }: LoginParts, tag: number): Uint8Array | undefined => {
   const part = others?.get(tag)
-  const stamp = identity?.authentication?.stamp
-  if (part === undefined || stamp === undefined) return undefined
+  const timestamp = identity?.authentication?.timestamp
+  if (part === undefined || timestamp === undefined) return undefined
   const value = part.subarray(VALUE_AT)
-  return Buffer.compare(loginPart(stamp, value), part) === 0 ? value : undefined
+  return Buffer.compare(loginPart(timestamp, value), part) === 0 ? value : undefined
 }
 
 const hashIn = (value: Uint8Array | undefined): SubjectHash | undefined =>
@@ -78,8 +78,8 @@ export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefine
   record.kind === 'ended' ? hashIn(record.others?.get(SUBJECT_TAG)) : undefined
 
 /** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
-export const providerSubjectRecord = (subject: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
+export const providerSubjectRecord = (subject: SubjectHash, timestamp: Timestamp, horizon: number): EndedRecord => ({
   kind: 'ended',
-  end: { reason: 'logout', stamp, horizon },
+  end: { reason: 'logout', timestamp, horizon },
   others: withPart(undefined, SUBJECT_TAG, new Uint8Array(Buffer.from(subject, 'hex'))),
 })

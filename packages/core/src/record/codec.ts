@@ -19,7 +19,7 @@ import {
   type UnknownParts,
   withPart,
 } from './record.js'
-import { MAX_TIME, readStamp, writeStamp } from './stamp.js'
+import { MAX_TIME, readTimestamp, writeTimestamp } from './timestamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
@@ -186,24 +186,24 @@ const withEarlierCredentials = (credentials: Credentials, others: Map<number, Ui
 const MAX_TAG = 255
 
 export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWriter =>
-  writeStamp(out, idle.stamp)
+  writeTimestamp(out, idle.timestamp)
     .uint(idle.idleTimeoutMs)
     .uint(idle.deadline)
     .uint(idle.horizon - idle.deadline)
 export const readIdleDeadline = (reader: ByteReader): IdleDeadline => {
-  const stamp = readStamp(reader)
+  const timestamp = readTimestamp(reader)
   const idleTimeoutMs = reader.uint(MAX_TIME)
   const deadline = reader.uint(MAX_TIME)
   const horizon = deadline + reader.uint(MAX_TIME)
   // Checked here, because a merge with a later deadline must still give a valid record.
   if (horizon > MAX_TIME) reader.fail('a lease is remembered for too long')
   // Created field by field, because a spread would give each object its own hidden class, which is larger than it.
-  return { stamp, idleTimeoutMs, deadline, horizon }
+  return { timestamp, idleTimeoutMs, deadline, horizon }
 }
 
 export const writeEnd = (out: ByteWriter, end: End): ByteWriter =>
-  writeStamp(out.u8(END_REASONS.indexOf(end.reason)), end.stamp).uint(end.horizon)
+  writeTimestamp(out.u8(END_REASONS.indexOf(end.reason)), end.timestamp).uint(end.horizon)
 export const readEnd = (reader: ByteReader): End => {
   const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
-  return { reason, stamp: readStamp(reader), horizon: reader.uint(MAX_TIME) }
+  return { reason, timestamp: readTimestamp(reader), horizon: reader.uint(MAX_TIME) }
 }

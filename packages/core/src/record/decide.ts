@@ -1,7 +1,7 @@
 /**
  * Decides how a call changes a session's record; merge.ts does the same for commits from peers. The functions are pure:
  * they take the current record and the time, and return a `Decision`, which the store commits and the replica sends to
- * its peers. In requests, `stamps` is this region's writer id for new timestamps.
+ * its peers. In requests, `author` is this region's writer id for new timestamps.
  */
 
 import type { SessionKey } from '../api/session-id.js'
@@ -32,7 +32,7 @@ import {
 } from './lifetime.js'
 import { orderOf, orderPartAfter, orderPartOf, partsOfCreation } from './order-part.js'
 import { type DocumentFormat, isVisible, type LiveRecord, type SessionRecord } from './record.js'
-import { nextStamp } from './stamp.js'
+import { nextTimestamp } from './timestamp.js'
 
 /** The change in the life of a session, as reported to event listeners. */
 export type Transition =
@@ -76,8 +76,8 @@ export interface Writer {
   readonly format?: DocumentFormat
   /** The space that deleted counters may take in a document, so that first increments of regions keep adding up. */
   readonly deletedCounterBytes?: number
-  /** The actor for the stamps of renewals and ends. */
-  readonly stamps: ActorId
+  /** The actor for the timestamps of renewals and ends. */
+  readonly author: ActorId
   /** Returns the actor for the next change, given the actors that the document already has. */
   readonly actorFor: (actors: Iterable<ActorId>) => ActorId
 }
@@ -109,13 +109,13 @@ export const createSession = (
     /** True to renew a session with this id that has passed only its idle deadline. It keeps its data and its login. */
     readonly renewsExpired?: boolean | undefined
     readonly identity?: NewIdentity
-    readonly stamps: ActorId
+    readonly author: ActorId
   },
 ): DecisionOrRefusal => {
   if (current !== undefined) {
     const state = current.kind === 'ended' ? 'ended' : isVisible(current, now) ? 'live' : 'expired'
     if (request.renewsExpired && current.kind === 'live' && state === 'expired' && now < current.limit.deadline) {
-      const idle = renewIdleDeadline(current.idle, now, request.stamps, { idleTimeoutMs: request.idleTimeoutMs })
+      const idle = renewIdleDeadline(current.idle, now, request.author, { idleTimeoutMs: request.idleTimeoutMs })
       return { next: withIdleDeadline(current, idle), item: undefined, event: { name: 'updated' }, isRevived: true }
     }
     const message =
@@ -124,14 +124,14 @@ export const createSession = (
         : `the session of this id has ${state}, and no session can use its id again. Give a new id`
     return { refusal: new SojournError('SESSION_EXISTS', message, { state }) }
   }
-  const { document, order = SORTED, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
+  const { document, order = SORTED, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, author } = request
   const deadline = now + lifetimeMs
   const keptUntil = now + Math.min(request.keptForMs ?? 0, MAX_KEPT_MS)
-  const idle = newIdleDeadline(idleTimeoutMs, now, stamps)
+  const idle = newIdleDeadline(idleTimeoutMs, now, author)
   const next = new CompactRecord(document, {
     idle: keptUntil > idle.horizon ? { ...idle, horizon: keptUntil } : idle,
     limit: { createdAt: now, deadline, horizon: Math.max(deadline + prolongedMs, keptUntil) },
-    identity: identity && newIdentity(identity, undefined, now, stamps),
+    identity: identity && newIdentity(identity, undefined, now, author),
     others: order === SORTED ? undefined : partsOfCreation(order),
   })
   const linked = withFirstHandle(withProviderLink(next, identity?.providerLink), identity?.firstHandle)
@@ -172,7 +172,7 @@ export const changeSession = (
   if (edited && exceedsHalfOfLimit(current, edited, maxRecordBytes))
     edited = editRecord(current, data, writer, edits, { ...options, isCrowded: true })
   const conflicts = conflictSet.list
-  const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
+  const idle = touch ? renewIdleDeadline(current.idle, now, writer.author, renewal) : current.idle
   const renewedIdle = idle === current.idle ? undefined : idle
   const order = request.reorder && newOrderPart(current, request.reorder, data, now)
   if (edited || order) {
@@ -258,10 +258,10 @@ const editRecord = (
 export const touchSession = (
   current: SessionRecord | undefined,
   now: number,
-  request: { readonly key: SessionKey; readonly renewal: Renewal; readonly stamps: ActorId },
+  request: { readonly key: SessionKey; readonly renewal: Renewal; readonly author: ActorId },
 ): DecisionOrRefusal => {
   if (!isVisible(current, now)) return notFound()
-  const idle = renewIdleDeadline(current.idle, now, request.stamps, request.renewal)
+  const idle = renewIdleDeadline(current.idle, now, request.author, request.renewal)
   if (idle === current.idle) return UNCHANGED
   return { next: withIdleDeadline(current, idle), item: { type: 'lease', key: request.key, idle }, event: undefined }
 }
@@ -273,15 +273,15 @@ export const endSession = (
   request: {
     readonly key: SessionKey
     readonly reason: EndReason
-    readonly stamps: ActorId
+    readonly author: ActorId
     /** The longest life of any session, milliseconds. */
     readonly maxLifetimeMs: number
   },
 ): Decision => {
   if (current?.kind === 'ended') return NO_SESSION
-  const { key, reason, stamps, maxLifetimeMs } = request
+  const { key, reason, author, maxLifetimeMs } = request
   const horizon = current?.limit.horizon ?? now + longestLifeMs(maxLifetimeMs)
-  const end = { reason, stamp: nextStamp(undefined, now, stamps), horizon }
+  const end = { reason, timestamp: nextTimestamp(undefined, now, author), horizon }
   return {
     next: { kind: 'ended', end },
     item: { type: 'end', key, end },

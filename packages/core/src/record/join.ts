@@ -18,7 +18,7 @@ import {
   sameOtherParts,
   type UnknownParts,
 } from './record.js'
-import { compareStamps } from './stamp.js'
+import { compareTimestamps } from './timestamp.js'
 
 /**
  * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later horizon (the time
@@ -55,9 +55,9 @@ const withPartsIfChanged = (record: LiveRecord, parts: RecordParts): LiveRecord 
     ? record
     : withParts(record, parts)
 
-/** Renewals with equal stamps can still differ in their horizon. */
+/** Renewals with equal timestamps can still differ in their horizon. */
 const sameIdleDeadline = (a: IdleDeadline, b: IdleDeadline): boolean =>
-  a === b || (a.horizon === b.horizon && compareStamps(a.stamp, b.stamp) === 0)
+  a === b || (a.horizon === b.horizon && compareTimestamps(a.timestamp, b.timestamp) === 0)
 
 /** A login starts a new lifetime, so the deadline of the later login wins. */
 const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {

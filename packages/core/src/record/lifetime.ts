@@ -5,12 +5,12 @@
  * milliseconds since the epoch.
  */
 import type { ActorId } from '../document/automerge/op.js'
-import { compareStamps, MAX_STAMP_COUNT, nextStamp, type Stamp } from './stamp.js'
+import { compareTimestamps, MAX_TIMESTAMP_COUNT, nextTimestamp, type Timestamp } from './timestamp.js'
 
-/** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
+/** The idle timeout and its deadline. Each use renews it; in a merge, the later timestamp wins. */
 export interface IdleDeadline {
   /** The time of the last use. Its count encodes when the idle timeout was chosen: see {@link timeoutChosenAt}. */
-  readonly stamp: Stamp
+  readonly timestamp: Timestamp
   /** The time from a use to the deadline, in milliseconds. */
   readonly idleTimeoutMs: number
   /** The session is expired from this millisecond on, unless it is renewed. */
@@ -38,10 +38,10 @@ export interface LifetimeLimit {
 export const END_REASONS = ['logout', 'revoked', 'rotated', 'displaced', 'reused'] as const
 export type EndReason = (typeof END_REASONS)[number]
 
-/** The reason and time of a session's end. In a merge, the earlier stamp gives the reason. */
+/** The reason and time of a session's end. In a merge, the earlier timestamp gives the reason. */
 export interface End {
   readonly reason: EndReason
-  readonly stamp: Stamp
+  readonly timestamp: Timestamp
   /** See {@link LifetimeLimit.horizon}. In a merge, the larger value wins. */
   readonly horizon: number
 }
@@ -49,8 +49,8 @@ export interface End {
 /** The default touch granularity, as a fraction of the idle timeout. */
 const TOUCH_GRANULARITY = 1 / 20
 
-/** One day. Stamps further ahead of a region's clock are refused, because they would override every renewal. */
-const MAX_STAMP_AHEAD_MS = 86_400_000
+/** One day. Timestamps further ahead of a region's clock are refused, because they would override every renewal. */
+const MAX_TIMESTAMP_AHEAD_MS = 86_400_000
 
 /**
  * The longest remaining life of a session that is unknown here, milliseconds: it may have been created just now in
@@ -63,14 +63,14 @@ export const longestLifeMs = (maxLifetimeMs: number): number => 2 * maxLifetimeM
  * came from a wrong clock.
  */
 export const changeTime = (latest: number, now: number): number =>
-  Math.floor(latest > now + MAX_STAMP_AHEAD_MS ? now : Math.max(now, latest))
+  Math.floor(latest > now + MAX_TIMESTAMP_AHEAD_MS ? now : Math.max(now, latest))
 
-/** True if the stamp is so far in the future that it must come from a wrong clock. */
-export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
-  stamp.time > now + MAX_STAMP_AHEAD_MS
+/** True if the timestamp is so far in the future that it must come from a wrong clock. */
+export const isFarAhead = ({ timestamp }: { readonly timestamp: Timestamp }, now: number): boolean =>
+  timestamp.time > now + MAX_TIMESTAMP_AHEAD_MS
 
 export const newIdleDeadline = (idleTimeoutMs: number, now: number, actor: ActorId): IdleDeadline => ({
-  stamp: nextStamp(undefined, now, actor),
+  timestamp: nextTimestamp(undefined, now, actor),
   idleTimeoutMs,
   deadline: now + idleTimeoutMs,
   horizon: now + idleTimeoutMs,
@@ -90,24 +90,24 @@ export interface Renewal {
 
 /** Returns the time of a use. If the clock may be behind, it is no earlier than the last recorded use. */
 export const timeOfUse = (idle: IdleDeadline, now: number, { isClockVerified = true }: Renewal): number =>
-  isClockVerified ? now : Math.max(now, idle.stamp.time)
+  isClockVerified ? now : Math.max(now, idle.timestamp.time)
 
 /** About 12 days. An idle timeout that was chosen earlier counts as this old. */
-const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
+const MAX_CHOICE_AGE_MS = MAX_TIMESTAMP_COUNT / 2
 
 /**
  * Returns when the idle timeout got its value, for {@link restoreIdleTimeout}. The record has no field for this time,
- * so it is encoded in the stamp's `count`, which may be anything for the first stamp of a millisecond:
- * - A high count is `MAX_STAMP_COUNT` minus the age of the choice. A renewal that keeps the timeout writes this.
- * - A low count means that the timeout was chosen at the stamp's time, or that an earlier version wrote the renewal.
+ * so it is encoded in the timestamp's `count`, which may be anything for the first timestamp of a millisecond:
+ * - A high count is `MAX_TIMESTAMP_COUNT` minus the age of the choice. A renewal that keeps the timeout writes this.
+ * - A low count means that the timeout was chosen at the timestamp's time, or that an older version renewed it.
  */
-const timeoutChosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
-  count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
+const timeoutChosenAt = ({ timestamp: { time, count } }: IdleDeadline): number =>
+  count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_TIMESTAMP_COUNT - count)
 
-/** Returns the stamp of a later use that keeps the idle timeout of `idle`. */
-const stampKeepingTimeout = (idle: IdleDeadline, time: number, actor: ActorId): Stamp => ({
+/** Returns the timestamp of a later use that keeps the idle timeout of `idle`. */
+const timestampKeepingTimeout = (idle: IdleDeadline, time: number, actor: ActorId): Timestamp => ({
   time,
-  count: MAX_STAMP_COUNT - Math.min(time - timeoutChosenAt(idle), MAX_CHOICE_AGE_MS),
+  count: MAX_TIMESTAMP_COUNT - Math.min(time - timeoutChosenAt(idle), MAX_CHOICE_AGE_MS),
   actor,
 })
 
@@ -129,9 +129,9 @@ export const renewIdleDeadline = (
   if (isFarAhead(idle, usedAt)) return newIdleDeadline(idleTimeoutMs, now, actor)
   if (idleTimeoutMs === idle.idleTimeoutMs && idle.deadline >= usedAt + idleTimeoutMs) return idle
   const deadline = usedAt + idleTimeoutMs + Math.min(granularityMs, idleTimeoutMs)
-  const keepsTimeout = idleTimeoutMs === idle.idleTimeoutMs && now > idle.stamp.time
+  const keepsTimeout = idleTimeoutMs === idle.idleTimeoutMs && now > idle.timestamp.time
   return {
-    stamp: keepsTimeout ? stampKeepingTimeout(idle, now, actor) : nextStamp(idle.stamp, now, actor),
+    timestamp: keepsTimeout ? timestampKeepingTimeout(idle, now, actor) : nextTimestamp(idle.timestamp, now, actor),
     idleTimeoutMs,
     deadline,
     horizon: Math.max(idle.horizon, deadline),
@@ -140,11 +140,11 @@ export const renewIdleDeadline = (
 
 /** Returns `a` itself if `b` adds nothing. */
 export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
-  const later = compareStamps(a.stamp, b.stamp) >= 0 ? a : b
+  const later = compareTimestamps(a.timestamp, b.timestamp) >= 0 ? a : b
   const horizon = Math.max(a.horizon, b.horizon)
   if (later.horizon === horizon) return later
-  const { stamp, idleTimeoutMs, deadline } = later
-  return { stamp, idleTimeoutMs, deadline, horizon }
+  const { timestamp, idleTimeoutMs, deadline } = later
+  return { timestamp, idleTimeoutMs, deadline, horizon }
 }
 
 /**
@@ -159,15 +159,20 @@ export const restoreIdleTimeout = (
 ): IdleDeadline | undefined => {
   const { idleTimeoutMs } = before
   if (timeoutChosenAt(before) <= timeoutChosenAt(merged)) return undefined
-  const { time } = merged.stamp
+  const { time } = merged.timestamp
   // An equal timeout gets back only the time of its choice, or an earlier choice in a third region would win.
   const renewed = idleTimeoutMs === merged.idleTimeoutMs ? merged.deadline : time + idleTimeoutMs
   // Never later than both deadlines, because that could revive the session.
   const deadline = Math.max(before.deadline, Math.min(merged.deadline, renewed))
-  return { stamp: stampKeepingTimeout(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
+  return {
+    timestamp: timestampKeepingTimeout(before, time + 1, actor),
+    idleTimeoutMs,
+    deadline,
+    horizon: merged.horizon,
+  }
 }
 
 export const joinEnds = (a: End, b: End): End => {
-  const { reason, stamp } = compareStamps(a.stamp, b.stamp) <= 0 ? a : b
-  return { reason, stamp, horizon: Math.max(a.horizon, b.horizon) }
+  const { reason, timestamp } = compareTimestamps(a.timestamp, b.timestamp) <= 0 ? a : b
+  return { reason, timestamp, horizon: Math.max(a.horizon, b.horizon) }
 }

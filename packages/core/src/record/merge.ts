@@ -28,7 +28,7 @@ import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
 import { orderOf } from './order-part.js'
 import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
-import type { Stamp } from './stamp.js'
+import type { Timestamp } from './timestamp.js'
 
 export interface MergeContext {
   readonly limits: RecordLimits
@@ -71,7 +71,7 @@ export const applyRecord = (
 
 /** @param item the item that has brought the record, if any */
 const mergeRecord = (current: SessionRecord | undefined, theirs: SessionRecord, now: number, item?: Item): Decision => {
-  if (stampedPartsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
+  if (timestampedPartsOf(theirs).some((timestamped) => isFarAhead(timestamped, now))) return REFUSED
   // Expired records are accepted too, and purged soon. If this region acknowledged a peer's writes without storing
   // them, the peer would never send them again.
   const next = current ? joinRecords(current, theirs) : theirs
@@ -121,10 +121,10 @@ const conflictsOfJoin = (ours: SessionRecord, theirs: SessionRecord, joined: Ses
 }
 
 /**
- * Returns the parts whose stamps must not be far in the future. Such a renewal would override all later renewals, such
- * a login would escape all cutoffs (logouts of a user everywhere), and such a cutoff would end all future logins.
+ * Returns the parts whose timestamps must not be far in the future. Such a renewal would override all later renewals,
+ * such a login would escape all cutoffs (logouts of a user everywhere), and such a cutoff would end all future logins.
  */
-const stampedPartsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
+const timestampedPartsOf = (record: SessionRecord): readonly { readonly timestamp: Timestamp }[] => {
   if (record.kind === 'ended') return record.cutoff?.entries ?? []
   const { authentication } = record.identity ?? {}
   return authentication ? [record.idle, authentication] : [record.idle]

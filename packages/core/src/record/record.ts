@@ -9,7 +9,7 @@ import { isFormat2Scalar } from '../document/value.js'
 import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
 import { type Identity, identityText, sameIdentity } from '../logins/identity.js'
 import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
-import { compareStamps, stampText } from './stamp.js'
+import { compareTimestamps, timestampText } from './timestamp.js'
 
 /**
  * The optional parts, ordered by tag: the order of keys, a provider's session, and parts that a newer version wrote. In
@@ -96,11 +96,11 @@ export const invisibleEverywhereAt = (record: SessionRecord): number =>
 export const recordVersion = (record: SessionRecord): string => {
   const text =
     record.kind === 'ended'
-      ? `ended ${record.end.reason} ${stampText(record.end.stamp)} ${record.end.horizon}${cutoffText(record.cutoff)}`
+      ? `ended ${record.end.reason} ${timestampText(record.end.timestamp)} ${record.end.horizon}${cutoffText(record.cutoff)}`
       : [
           'live',
           ...frontierOf(record).heads.map((head) => head.hash),
-          stampText(record.idle.stamp),
+          timestampText(record.idle.timestamp),
           record.idle.idleTimeoutMs,
           record.idle.deadline,
           record.idle.horizon,
@@ -119,13 +119,13 @@ export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
       b.kind === 'ended' &&
       a.end.horizon === b.end.horizon &&
       a.end.reason === b.end.reason &&
-      sameStamp(a.end, b.end) &&
+      sameTimestamp(a.end, b.end) &&
       sameCutoff(a.cutoff, b.cutoff)
     )
   return (
     b.kind === 'live' &&
     sameHeads(frontierOf(a), frontierOf(b)) &&
-    sameStamp(a.idle, b.idle) &&
+    sameTimestamp(a.idle, b.idle) &&
     a.idle.idleTimeoutMs === b.idle.idleTimeoutMs &&
     a.idle.deadline === b.idle.deadline &&
     a.idle.horizon === b.idle.horizon &&
@@ -152,4 +152,5 @@ export const frontierOf = (record: LiveRecord): Frontier => record.frontier ?? r
 export const sameHeads = (a: Frontier, b: Frontier): boolean =>
   a.heads.length === b.heads.length && a.heads.every((head, index) => head.hash === b.heads[index]!.hash)
 
-const sameStamp = (a: IdleDeadline | End, b: IdleDeadline | End): boolean => compareStamps(a.stamp, b.stamp) === 0
+const sameTimestamp = (a: IdleDeadline | End, b: IdleDeadline | End): boolean =>
+  compareTimestamps(a.timestamp, b.timestamp) === 0

@@ -25,16 +25,16 @@ export const reopenRecord = (
     /** How far another region could extend the new lifetime, in milliseconds. */
     readonly prolongedMs: number
     readonly identity: NewIdentity
-    readonly stamps: ActorId
+    readonly author: ActorId
   },
 ): LiveRecord => {
-  const { idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps } = request
+  const { idleTimeoutMs, lifetimeMs, prolongedMs, identity, author } = request
   const { idle, limit, others } = current
   const deadline = now + lifetimeMs
   return withParts(current, {
-    idle: isVisible(current, now) ? idle : renewIdleDeadline(idle, now, stamps, { idleTimeoutMs, granularityMs: 0 }),
+    idle: isVisible(current, now) ? idle : renewIdleDeadline(idle, now, author, { idleTimeoutMs, granularityMs: 0 }),
     limit: { createdAt: limit.createdAt, deadline, horizon: Math.max(limit.horizon, deadline + prolongedMs) },
-    identity: newIdentity(identity, current.identity?.authentication?.stamp, now, stamps),
+    identity: newIdentity(identity, current.identity?.authentication?.timestamp, now, author),
     others,
   })
 }

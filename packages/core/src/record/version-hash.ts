@@ -8,7 +8,7 @@ import type { Identity } from '../logins/identity.js'
 import { visitHeadWords } from './compact-record.js'
 import { END_REASONS } from './lifetime.js'
 import { otherPartsText, type SessionRecord, type UnknownParts } from './record.js'
-import type { Stamp } from './stamp.js'
+import type { Timestamp } from './timestamp.js'
 
 /**
  * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.
@@ -22,9 +22,9 @@ export const versionHash = (
   high = 0x9e3779b1
   low = 0x85ebca6b
   for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
-  const stamped = record.kind === 'ended' ? record.end : record.idle
-  mixStamp(stamped.stamp)
-  mixNumber(stamped.horizon)
+  const timestamped = record.kind === 'ended' ? record.end : record.idle
+  mixTimestamp(timestamped.timestamp)
+  mixNumber(timestamped.horizon)
   if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
   else {
     const { idle, limit } = record
@@ -53,15 +53,15 @@ const wordOfParts = (others: UnknownParts): number => {
   return word
 }
 
-const mixStamp = ({ time, count, actor }: Stamp): void => {
+const mixTimestamp = ({ time, count, actor }: Timestamp): void => {
   for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
   mix(count)
   mixNumber(time)
 }
 
-/** Mixes in the login and the credentials. The stamp alone identifies a login, so its details are skipped. */
+/** Mixes in the login and the credentials. The timestamp alone identifies a login, so its details are skipped. */
 const mixIdentity = ({ authentication, credentials }: Identity): void => {
-  if (authentication) mixStamp(authentication.stamp)
+  if (authentication) mixTimestamp(authentication.timestamp)
   if (credentials) for (let at = 0; at < credentials.length; at += 4) mix(wordAt(credentials, at))
 }
 

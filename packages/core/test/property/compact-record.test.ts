@@ -49,7 +49,7 @@ describe('compact records', () => {
     fc.assert(
       fc.property(worlds(10), ({ authors }) => {
         const resting = rested(recordOf(authors[0]!))
-        const touched = touchSession(resting, 40_000, { key: KEY, renewal: {}, stamps: ACTOR })
+        const touched = touchSession(resting, 40_000, { key: KEY, renewal: {}, author: ACTOR })
         const next = (touched as unknown as { next: CompactRecord }).next
         expect(next).toBeInstanceOf(CompactRecord)
         expect(sharesDocument(next, resting)).toBe(true)

@@ -19,7 +19,7 @@ import {
   joinIdleDeadlines,
   joinRecords,
   mutate,
-  nextStamp,
+  nextTimestamp,
   recordVersion,
   renewIdleDeadline,
 } from '@sojourn/core/internal'
@@ -160,7 +160,11 @@ const write = (replica: Replica, step: Step, now: number): Delta[] => {
     return [{ kind: 'lease', idle }]
   }
   if (step.kind === 'end') {
-    const end: End = { reason: 'logout', stamp: nextStamp(undefined, now, actor), horizon: record.limit.horizon }
+    const end: End = {
+      reason: 'logout',
+      timestamp: nextTimestamp(undefined, now, actor),
+      horizon: record.limit.horizon,
+    }
     replica.join({ kind: 'ended', end })
     return [{ kind: 'end', end }]
   }

@@ -1,7 +1,7 @@
 /** Secrets, logins and cutoffs give the same result in whatever order regions receive them. */
-import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
+import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
 import {
-  compareStamps,
+  compareTimestamps,
   cutoffThatEnds,
   decodeRecord,
   elevateSession,
@@ -27,7 +27,7 @@ import { joinCutoffs, withCutoff } from '../../src/logins/cutoff.js'
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)
 const SUBJECT = 'e1'.repeat(16)
-const USE = { renewal: {}, stamps: ACTORS[0]! }
+const USE = { renewal: {}, author: ACTORS[0]! }
 const NOW = 30_000
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 const secretOf = (n: number): string => (n + 1).toString(16).padStart(32, '0')
@@ -184,14 +184,14 @@ describe('the secrets of a session id', () => {
           identity: {
             secret: secretOf(secret),
             authentication: {
-              stamp: { time: now, count: 0, actor },
+              timestamp: { time: now, count: 0, actor },
               subject: SUBJECT,
               details: authentication.details,
             },
           },
           lifetimeMs: 50_000,
           renewal: {},
-          stamps: actor,
+          author: actor,
         }),
       ) as LiveRecord
     const authentication = fc.sample(
@@ -227,14 +227,14 @@ test('[EXP-3] a login or rotation in a region whose clock is days behind does no
   const record: LiveRecord = {
     ...base(0),
     idle: {
-      stamp: { time: later, count: 0, actor: ACTORS[0]! },
+      timestamp: { time: later, count: 0, actor: ACTORS[0]! },
       idleTimeoutMs: day,
       deadline: later + day,
       horizon: later + day,
     },
     limit: { createdAt: later, deadline: later + day, horizon: later + 2 * day },
   }
-  const use = { renewal: { isClockVerified: false }, stamps: ACTORS[0]! }
+  const use = { renewal: { isClockVerified: false }, author: ACTORS[0]! }
   const secrets = { shown: secretOf(0), next: secretOf(1), graceMs: 0 }
   const identity = { secret: secretOf(1), authentication: undefined }
   for (const next of [
@@ -261,7 +261,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
   test('[WIRE-2] logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
-      end: { reason: 'revoked', stamp: { time: 1, count: 0, actor: ACTORS[0]! }, horizon: 9 },
+      end: { reason: 'revoked', timestamp: { time: 1, count: 0, actor: ACTORS[0]! }, horizon: 9 },
       cutoff,
     })
     fc.assert(
@@ -285,27 +285,27 @@ describe('cutoffs (logging a user out everywhere)', () => {
     )
   })
 
-  const stamp = fc.record({ time: fc.nat(8), count: fc.nat(1), actor: fc.constantFrom(...ACTORS) })
+  const timestamp = fc.record({ time: fc.nat(8), count: fc.nat(1), actor: fc.constantFrom(...ACTORS) })
   const keyOf = (n: number): string => `a${n}`.repeat(16)
   const entry: fc.Arbitrary<CutoffEntry> = fc
-    .tuple(stamp, exceptions([0, 1, 2].map(keyOf), stamp))
-    .map(([at, except]) => ({ stamp: at, reason: 'revoked', except, horizon: 1_000 }))
+    .tuple(timestamp, exceptions([0, 1, 2].map(keyOf), timestamp))
+    .map(([at, except]) => ({ timestamp: at, reason: 'revoked', except, horizon: 1_000 }))
 
   test('[CUT-1] a logout cutoff ends the sessions that logged in at or before it, except those that it exempts', () => {
     fc.assert(
-      fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), stamp, fc.nat(2), (entries, login, n) => {
+      fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), timestamp, fc.nat(2), (entries, login, n) => {
         const cutoff = entries.reduce<Cutoff | undefined>((made, each) => withCutoff(made, SUBJECT, each), undefined)!
         const known = entries.flatMap(({ except }) => except.filter(({ key }) => key === keyOf(n)))
         const isCut = entries.some(
-          (each) => compareStamps(login, each.stamp) <= 0 && !each.except.some(({ key }) => key === keyOf(n)),
+          (each) => compareTimestamps(login, each.timestamp) <= 0 && !each.except.some(({ key }) => key === keyOf(n)),
         )
-        const authentication = { stamp: login, subject: SUBJECT, details: new Uint8Array(0) }
+        const authentication = { timestamp: login, subject: SUBJECT, details: new Uint8Array(0) }
         const of = (subject: string) => ({
           identity: { authentication: { ...authentication, subject }, credentials: undefined },
         })
         const found = cutoffThatEnds(cutoff, keyOf(n), of(SUBJECT)) !== undefined
         // If a region knew a later login, the sessions before it are left to the regions that have them.
-        if (known.every(({ since }) => since === undefined || compareStamps(since, login) <= 0))
+        if (known.every(({ since }) => since === undefined || compareTimestamps(since, login) <= 0))
           expect(found).toBe(isCut)
         else if (found) expect(isCut).toBe(true)
         expect(cutoffThatEnds(cutoff, keyOf(n), of('e2'.repeat(16)))).toBeUndefined()
@@ -317,24 +317,24 @@ describe('cutoffs (logging a user out everywhere)', () => {
 
   test('[CUT-1] logout cutoffs that each exempt only the latest login collapse into one entry', () => {
     let cutoff: Cutoff | undefined
-    const at = (time: number): Stamp => ({ time, count: 0, actor: ACTORS[0]! })
+    const at = (time: number): Timestamp => ({ time, count: 0, actor: ACTORS[0]! })
     for (let n = 1; n <= 1_000; n++) {
       const except = [{ key: n.toString(16).padStart(32, '0'), since: at(2 * n) }]
-      cutoff = withCutoff(cutoff, SUBJECT, { stamp: at(2 * n + 1), reason: 'revoked', except, horizon: 1e6 + n })
+      cutoff = withCutoff(cutoff, SUBJECT, { timestamp: at(2 * n + 1), reason: 'revoked', except, horizon: 1e6 + n })
     }
     expect(cutoff!.entries).toHaveLength(1)
   })
 
   test('[CUT-2] a logout cutoff leaves the same tombstone whether a region applies it before or after a rotation', () => {
-    const loggedIn = (secret: number, at: Stamp): LiveRecord => ({
+    const loggedIn = (secret: number, at: Timestamp): LiveRecord => ({
       ...base(secret),
       identity: {
-        authentication: { stamp: at, subject: SUBJECT, details: new Uint8Array(0) },
+        authentication: { timestamp: at, subject: SUBJECT, details: new Uint8Array(0) },
         credentials: newCredentials(secretOf(secret), 0),
       },
     })
     const before = { time: NOW, count: 0, actor: ACTORS[0]! }
-    const cut: CutoffEntry = { stamp: { ...before, time: NOW + 1 }, reason: 'revoked', except: [], horizon: 1e6 }
+    const cut: CutoffEntry = { timestamp: { ...before, time: NOW + 1 }, reason: 'revoked', except: [], horizon: 1e6 }
     const record = loggedIn(1, before)
     const here = endByCutoff(KEY, record, cut).next!
     const rotated = nextOf(rotateSecret(record, NOW, { shown: secretOf(1), next: secretOf(2), graceMs: 0, ...USE }))

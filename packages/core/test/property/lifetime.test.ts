@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { LiveRecord, SessionRecord } from '@sojourn/core/internal'
 import {
-  compareStamps,
+  compareTimestamps,
   EMPTY_FOLD,
   expiresAt,
   type IdleDeadline,
@@ -11,9 +11,9 @@ import {
   joinIdleDeadlines,
   joinRecords,
   newIdleDeadline,
-  nextStamp,
+  nextTimestamp,
   renewIdleDeadline,
-  type Stamp,
+  type Timestamp,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -39,12 +39,13 @@ interface Replica {
   record: SessionRecord | undefined
   ended: boolean
   /**
-   * The stamps of the idle deadlines that this replica has replaced. None may become visible again, even after a purge.
+   * The timestamps of the idle deadlines that this replica has replaced. None may become visible again, even after a
+   * purge.
    */
   readonly replaced: Set<string>
 }
 
-const stampName = ({ time, count, actor }: Stamp): string => `${time} ${count} ${actor}`
+const timestampName = ({ time, count, actor }: Timestamp): string => `${time} ${count} ${actor}`
 
 const at = fc.nat(2)
 const steps = (idle: fc.Arbitrary<number | undefined>): fc.Arbitrary<Step[]> =>
@@ -65,7 +66,8 @@ const take = (replica: Replica, record: SessionRecord): void => {
   if (replica.record.kind === 'ended') replica.ended = true
   for (const part of [before, record]) {
     if (part?.kind !== 'live' || replica.record.kind !== 'live') continue
-    if (compareStamps(part.idle.stamp, replica.record.idle.stamp) < 0) replica.replaced.add(stampName(part.idle.stamp))
+    if (compareTimestamps(part.idle.timestamp, replica.record.idle.timestamp) < 0)
+      replica.replaced.add(timestampName(part.idle.timestamp))
   }
 }
 
@@ -85,8 +87,8 @@ const act = (replicas: readonly Replica[], step: Exclude<Step, { kind: 'wait' }>
       })
   } else if (step.kind === 'end') {
     if (record.kind === 'ended') return
-    const stamp = nextStamp(undefined, now, ACTORS[step.at]!)
-    take(replica, { kind: 'ended', end: { reason: 'logout', stamp, horizon: record.limit.horizon } })
+    const timestamp = nextTimestamp(undefined, now, ACTORS[step.at]!)
+    take(replica, { kind: 'ended', end: { reason: 'logout', timestamp, horizon: record.limit.horizon } })
   } else if (now >= invisibleEverywhereAt(record)) replica.record = undefined
 }
 
@@ -104,8 +106,8 @@ const live = (list: readonly Step[]): void => {
     for (const { ended, record, replaced } of showing) {
       expect(ended, 'shows after its end').toBe(false)
       expect(now, 'shows past its limit').toBeLessThan(limit)
-      const { stamp } = (record as LiveRecord).idle
-      expect(replaced.has(stampName(stamp)), 'shows by a lease that was replaced here').toBe(false)
+      const { timestamp } = (record as LiveRecord).idle
+      expect(replaced.has(timestampName(timestamp)), 'shows by a lease that was replaced here').toBe(false)
     }
     if (isGone) expect(showing, 'shows after it showed nowhere').toEqual([])
     isGone = showing.length === 0
@@ -138,11 +140,11 @@ describe('expiry', () => {
           const joined = parts.reduce(joinRecords)
           const lives = parts.filter((part) => part.kind === 'live')
           // A login starts a new limit: only those of the latest login count.
-          const latest = lives.reduce<Stamp | undefined>((stamp, { identity }) => {
-            const theirs = identity?.authentication?.stamp
-            return theirs && (stamp === undefined || compareStamps(theirs, stamp) > 0) ? theirs : stamp
+          const latest = lives.reduce<Timestamp | undefined>((timestamp, { identity }) => {
+            const theirs = identity?.authentication?.timestamp
+            return theirs && (timestamp === undefined || compareTimestamps(theirs, timestamp) > 0) ? theirs : timestamp
           }, undefined)
-          const counted = lives.filter(({ identity }) => isDeepStrictEqual(identity?.authentication?.stamp, latest))
+          const counted = lives.filter(({ identity }) => isDeepStrictEqual(identity?.authentication?.timestamp, latest))
           if (parts.length > lives.length || counted.some(({ limit }) => now >= limit.deadline))
             expect(isVisible(joined, now)).toBe(false)
           if (lives.every(({ idle }) => now >= idle.deadline)) expect(isVisible(joined, now)).toBe(false)
@@ -156,7 +158,7 @@ describe('expiry', () => {
     fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
   })
 
-  // Regression: a shorter timeout gives a later stamp an earlier deadline, so the session was purged while another
+  // Regression: a shorter timeout gives a later timestamp an earlier deadline, so the session was purged while another
   // replica still showed it with the previous deadline.
   const shortened: Step[] = [
     { kind: 'deliver', at: 1, from: 0 },
@@ -211,7 +213,7 @@ describe('the idle deadline', () => {
           const renewed = renewIdleDeadline(current, now, ACTORS[0]!, { granularityMs })
           expect(renewed.deadline).toBeGreaterThanOrEqual(now + idle)
           expect(renewed.deadline).toBeLessThanOrEqual(now + idle + longest)
-          if (renewed !== current) expect(compareStamps(renewed.stamp, current.stamp)).toBeGreaterThan(0)
+          if (renewed !== current) expect(compareTimestamps(renewed.timestamp, current.timestamp)).toBeGreaterThan(0)
           current = renewed
         }
       }),
@@ -267,12 +269,12 @@ describe('the idle deadline', () => {
     const clock = fc.array(fc.tuple(fc.nat(2), fc.nat(50)), { minLength: 1, maxLength: 30 })
     fc.assert(
       fc.property(clock, (events) => {
-        let previous: Stamp | undefined
+        let previous: Timestamp | undefined
         for (const [who, time] of events) {
-          const stamp = nextStamp(previous, time, ACTORS[who]!)
-          if (previous) expect(compareStamps(stamp, previous)).toBeGreaterThan(0)
-          expect(stamp.time).toBe(Math.max(time, previous?.time ?? 0))
-          previous = stamp
+          const timestamp = nextTimestamp(previous, time, ACTORS[who]!)
+          if (previous) expect(compareTimestamps(timestamp, previous)).toBeGreaterThan(0)
+          expect(timestamp.time).toBe(Math.max(time, previous?.time ?? 0))
+          previous = timestamp
         }
       }),
       { numRuns: runs(200) },

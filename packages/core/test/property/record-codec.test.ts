@@ -119,7 +119,10 @@ describe('the encoding of records', () => {
   test('[WIRE-2] an encoded tombstone takes at most 48 bytes', () => {
     fc.assert(
       fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, horizon, count) => {
-        const bytes = encodeRecord({ kind: 'ended', end: { ...end, horizon, stamp: { ...end.stamp, time, count } } })
+        const bytes = encodeRecord({
+          kind: 'ended',
+          end: { ...end, horizon, timestamp: { ...end.timestamp, time, count } },
+        })
         expect(bytes.length).toBeLessThanOrEqual(48)
       }),
       { numRuns: runs(100) },

@@ -1,6 +1,6 @@
 /** How two copies of a record join, and how versions identify the result. */
 import { isDeepStrictEqual } from 'node:util'
-import type { End, IdleDeadline, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
+import type { End, IdleDeadline, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
 import { isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -65,27 +65,27 @@ describe('merging records', () => {
   })
 
   test('[CONV-1] changing any field of a record changes its version', () => {
-    const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
-    const idle: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
-    const end: End = { reason: 'logout', stamp, horizon: 9 }
+    const timestamp: Timestamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
+    const idle: IdleDeadline = { timestamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
+    const end: End = { reason: 'logout', timestamp, horizon: 9 }
     const live: LiveRecord = {
       kind: 'live',
-      document: createdFold({ a: 1 }, stamp.actor),
+      document: createdFold({ a: 1 }, timestamp.actor),
       idle,
       limit: { createdAt: 1, deadline: 8, horizon: 9 },
     }
-    const otherStamps: Stamp[] = [
-      { ...stamp, time: 2 },
-      { ...stamp, count: 2 },
-      { ...stamp, actor: '0b'.repeat(16) },
+    const otherTimestamps: Timestamp[] = [
+      { ...timestamp, time: 2 },
+      { ...timestamp, count: 2 },
+      { ...timestamp, actor: '0b'.repeat(16) },
       // The same digits, split differently.
-      { ...stamp, time: 11, count: 0 },
-      { ...stamp, time: 1, count: 10 },
+      { ...timestamp, time: 11, count: 0 },
+      { ...timestamp, time: 1, count: 10 },
     ]
     const all: SessionRecord[] = [
       live,
-      { ...live, document: createdFold({ a: 2 }, stamp.actor) },
-      ...otherStamps.map((other): SessionRecord => ({ ...live, idle: { ...idle, stamp: other } })),
+      { ...live, document: createdFold({ a: 2 }, timestamp.actor) },
+      ...otherTimestamps.map((other): SessionRecord => ({ ...live, idle: { ...idle, timestamp: other } })),
       { ...live, idle: { ...idle, idleTimeoutMs: 6 } },
       { ...live, idle: { ...idle, deadline: 7 } },
       { ...live, idle: { ...idle, horizon: 8 } },
@@ -95,7 +95,7 @@ describe('merging records', () => {
       { kind: 'ended', end },
       { kind: 'ended', end: { ...end, reason: 'revoked' } },
       { kind: 'ended', end: { ...end, horizon: 8 } },
-      ...otherStamps.map((other): SessionRecord => ({ kind: 'ended', end: { ...end, stamp: other } })),
+      ...otherTimestamps.map((other): SessionRecord => ({ kind: 'ended', end: { ...end, timestamp: other } })),
     ]
     expect(new Set(all.map(recordVersion)).size).toBe(all.length)
     for (const one of all) for (const other of all) expect(sameRecord(one, other)).toBe(one === other)
@@ -130,7 +130,8 @@ describe('ended sessions', () => {
 /** The earliest end gives the reason. The latest horizon of any record, live or ended, says how long it is kept. */
 const expectedEnd = (list: readonly SessionRecord[]): End => {
   const all = list.flatMap((record) => (record.kind === 'ended' ? [record.end] : []))
-  const rank = ({ stamp }: End) => [stamp.time, stamp.count, Number.parseInt(stamp.actor.slice(0, 2), 16)] as const
+  const rank = ({ timestamp }: End) =>
+    [timestamp.time, timestamp.count, Number.parseInt(timestamp.actor.slice(0, 2), 16)] as const
   const [first] = all.toSorted((a, b) => rank(a)[0] - rank(b)[0] || rank(a)[1] - rank(b)[1] || rank(a)[2] - rank(b)[2])
   const horizons = list.map((record) => (record.kind === 'ended' ? record.end.horizon : record.limit.horizon))
   return { ...first!, horizon: Math.max(...horizons) }

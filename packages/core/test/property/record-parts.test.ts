@@ -7,7 +7,7 @@ import {
   encodeRecord,
   isSojournError,
   joinRecords,
-  nextStamp,
+  nextTimestamp,
   recordVersion,
   sameRecord,
   touchSession,
@@ -37,7 +37,7 @@ const live = (others?: UnknownParts): SessionRecord => ({
 })
 const ended = (others?: UnknownParts): SessionRecord => ({
   kind: 'ended',
-  end: { reason: 'logout', stamp: nextStamp(undefined, 1_000, ACTOR), horizon: 90_000 },
+  end: { reason: 'logout', timestamp: nextTimestamp(undefined, 1_000, ACTOR), horizon: 90_000 },
   ...(others && { others }),
 })
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))
@@ -48,10 +48,10 @@ describe('record parts from a newer version', () => {
       fc.property(parts, (others) => {
         for (const made of [live(others), ended(others)])
           expect(decodeRecord(encodeRecord(made), RECORD_LIMITS)).toEqual(made)
-        const touched = touchSession(live(others), 30_000, { key: KEY, renewal: {}, stamps: ACTOR })
+        const touched = touchSession(live(others), 30_000, { key: KEY, renewal: {}, author: ACTOR })
         expect('next' in touched && touched.next).toMatchObject({ others })
         const document = () => createDocument({}, ACTOR, { maxDepth: 1 })
-        const rotated = createSuccessorSession(live(others), 30_000, { document, stamps: ACTOR, secret: SECRET })
+        const rotated = createSuccessorSession(live(others), 30_000, { document, author: ACTOR, secret: SECRET })
         expect('next' in rotated && rotated.next).toMatchObject({ others })
       }),
       { numRuns: runs(200) },

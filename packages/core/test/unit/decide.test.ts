@@ -26,7 +26,7 @@ const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 /** The deadline of a written renewal of 30 minutes, a twentieth longer. */
 const REACH = 31.5 * MINUTE
-const writer = { stamps: OURS, actorFor: () => OURS }
+const writer = { author: OURS, actorFor: () => OURS }
 const CONTEXT: MergeContext = { limits: DEFAULT_LIMITS, now: T }
 
 const set = (path: string, value: string | number): Edit => ({ kind: 'set', path, value })
@@ -42,7 +42,7 @@ const request = (data: Data) => ({
   document: documentOf(data),
   idleTimeoutMs: 30 * MINUTE,
   lifetimeMs: 24 * HOUR,
-  stamps: OURS,
+  author: OURS,
 })
 
 const created = (data: Data = { n: 1 }, now = T): LiveRecord =>
@@ -59,7 +59,7 @@ const changed = (current: SessionRecord | undefined, now: number, edits: readonl
   })
 
 const ended = (): SessionRecord => endSession(created(), T, END).next!
-const END = { key: KEY, reason: 'logout', stamps: OURS, maxLifetimeMs: 30 * 24 * HOUR } as const
+const END = { key: KEY, reason: 'logout', author: OURS, maxLifetimeMs: 30 * 24 * HOUR } as const
 
 describe('creating a session', () => {
   test('[API-1] a new session starts its idle timeout and its lifetime at the current time', () => {
@@ -117,9 +117,9 @@ describe('changing a session', () => {
   ])('[END-1] an update, a touch and a rotation are refused if the session %s', (_, current, now) => {
     const refused = { refusal: { code: 'SESSION_NOT_FOUND' } }
     expect(changed(current, now, [set('/n', 2)])).toMatchObject(refused)
-    expect(touchSession(current, now, { key: KEY, renewal: {}, stamps: OURS })).toMatchObject(refused)
+    expect(touchSession(current, now, { key: KEY, renewal: {}, author: OURS })).toMatchObject(refused)
     expect(
-      createSuccessorSession(current, now, { document: () => documentOf({}), stamps: OURS, secret: SECRET }),
+      createSuccessorSession(current, now, { document: () => documentOf({}), author: OURS, secret: SECRET }),
     ).toMatchObject(refused)
   })
 
@@ -130,13 +130,13 @@ describe('changing a session', () => {
 
 describe('touching a session', () => {
   const touched = (now: number, renewal = {}) =>
-    decided(touchSession(created(), now, { key: KEY, renewal, stamps: OURS }))
+    decided(touchSession(created(), now, { key: KEY, renewal, author: OURS }))
 
   test('[EXP-3] a touch extends the deadline by an extra twentieth, and is written again only when that margin is used up', () => {
     const first = touched(T + 1)
     expect(first).toMatchObject({ item: { type: 'lease', idle: { deadline: T + 1 + REACH } }, event: undefined })
     const again = (now: number, renewal = {}) =>
-      decided(touchSession(first.next, now, { key: KEY, renewal, stamps: OURS }))
+      decided(touchSession(first.next, now, { key: KEY, renewal, author: OURS }))
     const granularity = REACH - 30 * MINUTE
     expect(again(T + 1 + granularity).next).toBeUndefined()
     expect(again(T + 2 + granularity)).toMatchObject({ item: { idle: { deadline: T + 2 + granularity + REACH } } })
@@ -160,7 +160,7 @@ describe('ending a session', () => {
     expect(decision).toMatchObject({ event: { name: 'ended', reason: 'logout' }, wasVisible: true })
     expect(decision.next).toEqual({
       kind: 'ended',
-      end: { reason: 'logout', stamp: { time: T + MINUTE, count: 0, actor: OURS }, horizon: T + 24 * HOUR },
+      end: { reason: 'logout', timestamp: { time: T + MINUTE, count: 0, actor: OURS }, horizon: T + 24 * HOUR },
     })
     expect(decision.item).toMatchObject({ type: 'end', key: KEY })
   })
@@ -181,7 +181,7 @@ test('[API-1] a session that moves to a new id keeps its lifetime and idle timeo
   const { next, event } = decided(
     createSuccessorSession(created(), now, {
       document: () => documentOf({ role: 'admin' }),
-      stamps: OURS,
+      author: OURS,
       secret: SECRET,
     }),
   )
@@ -195,7 +195,7 @@ test('[API-1] a session that moves to a new id keeps its lifetime and idle timeo
 
 describe('writes from a peer', () => {
   const record = created()
-  const theirWriter = { stamps: THEIRS, actorFor: () => THEIRS }
+  const theirWriter = { author: THEIRS, actorFor: () => THEIRS }
   const theirs = (current: LiveRecord, now: number, edits: readonly Edit[]) =>
     decided(
       changeSession(current, now, {
@@ -231,7 +231,7 @@ describe('writes from a peer', () => {
   })
 
   test("[END-1] a peer's end of a session emits one event with the peer's reason", () => {
-    const { item } = endSession(record, T, { ...END, reason: 'revoked', stamps: THEIRS })
+    const { item } = endSession(record, T, { ...END, reason: 'revoked', author: THEIRS })
     expect(applyItem(record, item!, CONTEXT)).toMatchObject({
       next: { kind: 'ended' },
       event: { name: 'ended', reason: 'revoked' },

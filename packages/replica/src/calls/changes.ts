@@ -110,7 +110,7 @@ export class Changes {
     return {
       format: this.format,
       deletedCounterBytes,
-      stamps: store.actor,
+      author: store.actor,
       actorFor: (seen) => actors.actorFor(key, seen),
     }
   }
@@ -229,7 +229,7 @@ export class Changes {
     const resolved = this.#commits.ids.resolve(id)
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
-    const request = { key, renewal, stamps: store.actor }
+    const request = { key, renewal, author: store.actor }
     this.#commits.fetchIfCatchingUp(key, options)
     return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(

@@ -266,7 +266,7 @@ export class Commits {
 
   decideEnd(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
     const { settings, store } = this.#runtime
-    return endSession(record, now, { key, reason, stamps: store.actor, maxLifetimeMs: settings.maxLifetimeMs })
+    return endSession(record, now, { key, reason, author: store.actor, maxLifetimeMs: settings.maxLifetimeMs })
   }
 
   /** Wraps a stored entry in the session object that callers receive. */

@@ -23,7 +23,7 @@ export const isDeadId = async (
   const isLongAgo = (time: number) => clock.isTrusted && now - time >= LOGIN_OVERLAP_MS
   // A login that calls `regenerate` leaves the same tombstone as a logout.
   if (record.kind === 'ended')
-    return record.end.reason === 'revoked' || subjects.wasJustCutOff(id.key) || isLongAgo(record.end.stamp.time)
+    return record.end.reason === 'revoked' || subjects.wasJustCutOff(id.key) || isLongAgo(record.end.timestamp.time)
   if (subjects.cutoffFor(id.key, record)) return true
   // A live session has another id now, which this browser probably has.
   return !isVisible(record, now) && clock.isTrusted && unknownIds.isUnknownToAll(id)

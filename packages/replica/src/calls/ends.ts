@@ -18,7 +18,7 @@ import {
   isSojournError,
   matchSecret,
   NO_SESSION,
-  nextStamp,
+  nextTimestamp,
   notFound,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
@@ -133,9 +133,9 @@ export class Ends {
     options: WriteOptions,
   ): Promise<false> {
     const { store, settings, clock } = this.#runtime
-    const stamp = nextStamp(undefined, clock.now(), store.actor)
-    const except = [{ key, since: known.identity?.authentication?.stamp }]
-    const entry = { stamp, reason, except, horizon: stamp.time + settings.maxLifetimeMs }
+    const timestamp = nextTimestamp(undefined, clock.now(), store.actor)
+    const except = [{ key, since: known.identity?.authentication?.timestamp }]
+    const entry = { timestamp, reason, except, horizon: timestamp.time + settings.maxLifetimeMs }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
       if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)

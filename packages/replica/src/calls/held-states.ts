@@ -73,7 +73,7 @@ export class HeldState {
   }
 
   get lastUsedAt(): number {
-    return this.#record.idle.stamp.time
+    return this.#record.idle.timestamp.time
   }
 
   get idleTimeoutMs(): number {

@@ -67,7 +67,7 @@ const hasEditedArray = (value: unknown): boolean =>
 
 /** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
 const bytesWithoutArrayIds = (liveRecord: LiveRecord, view = materialize(liveRecord.document)): number =>
-  createDocument(withBlankArrays(view.data), liveRecord.idle.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+  createDocument(withBlankArrays(view.data), liveRecord.idle.timestamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The encoded sizes of arrays, without their tag. Views share an array until it changes, so it is measured once. */
 const arrayBytes = new WeakMap<object, number>()

@@ -20,7 +20,7 @@ import {
   providerSubjectOf,
   recordVersion,
   sha256Of,
-  stampText,
+  timestampText,
 } from '@sojourn/core/internal'
 
 export const ID_BYTES = 16
@@ -109,7 +109,8 @@ export const isSession = (record: SessionRecord): boolean =>
  */
 export const stateOf = (key: SessionKey, record: SessionRecord, now: number): OutboxEvent => {
   const version = recordVersion(record)
-  if (record.kind === 'ended') return eventOf('state', key, version, record, record.end.stamp.time, record.end.reason)
+  if (record.kind === 'ended')
+    return eventOf('state', key, version, record, record.end.timestamp.time, record.end.reason)
   if (expiresAt(record) > now) return eventOf('state', key, version, record, now)
   return eventOf('state', key, `${version} expired`, record, expiresAt(record), causeOfExpiry(record))
 }
@@ -138,9 +139,12 @@ export const transitionEvents = (
 ): OutboxEvent[] => {
   if (before?.kind === 'ended' || !isSession(after)) return []
   if (after.kind === 'ended') {
-    const { reason, stamp } = after.end
-    // A session above the subject's limit is ended by each region under its own stamp, so the id omits the stamp.
-    return [eventOf('ended', key, reason === 'displaced' ? reason : stampText(stamp), before, stamp.time, reason)]
+    const { reason, timestamp } = after.end
+    // A session above the subject's limit is ended by each region under its own timestamp, so the id omits the
+    // timestamp.
+    return [
+      eventOf('ended', key, reason === 'displaced' ? reason : timestampText(timestamp), before, timestamp.time, reason),
+    ]
   }
   if (before === undefined) return [eventOf('created', key, after.limit.createdAt, after)]
   const events = identityEvents(key, before, after)
@@ -155,7 +159,7 @@ const identityEvents = (
 ): OutboxEvent[] => {
   const login = after.identity?.authentication
   if (login && compareAuthentications(previousIdentity?.authentication, login) !== 0)
-    return [eventOf('elevated', key, stampText(login.stamp), after, login.stamp.time)]
+    return [eventOf('elevated', key, timestampText(login.timestamp), after, login.timestamp.time)]
   return newSecrets(after.identity?.credentials, previousIdentity?.credentials).map((secret) =>
     eventOf('rotated', key, secret, after),
   )

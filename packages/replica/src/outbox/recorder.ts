@@ -106,9 +106,13 @@ export class Recorder {
    * Returns true if a live session that is absent here may have expired and been purged. A new store knows that exactly.
    * Otherwise, it takes a session that is older than `purgeGrace`, and whose first deadline was replaced.
    */
-  #mayHaveExpiredHere(key: SessionKey, { idle: { stamp }, limit: { createdAt } }: LiveRecord, now: number): boolean {
+  #mayHaveExpiredHere(
+    key: SessionKey,
+    { idle: { timestamp }, limit: { createdAt } }: LiveRecord,
+    now: number,
+  ): boolean {
     if (this.#expiredKeys) return this.#expiredKeys.has(key)
-    const isRenewed = stamp.time !== createdAt || stamp.count > 0
+    const isRenewed = timestamp.time !== createdAt || timestamp.count > 0
     return isRenewed && createdAt + this.#context.settings.purgeGraceMs <= now
   }
 
@@ -164,7 +168,7 @@ export class Recorder {
   /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */
   recordExpiry(key: SessionKey, entry: Entry): void {
     const record = entry.record as LiveRecord
-    const { actor: feed } = record.idle.stamp
+    const { actor: feed } = record.idle.timestamp
     const at = expiresAt(record)
     if (this.#expiredKeys && this.#expiredKeys.add(key).size > MAX_EXPIRED_KEYS) this.#expiredKeys = undefined
     this.#writeEvent(expiryEvent(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })

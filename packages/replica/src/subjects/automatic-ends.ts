@@ -27,7 +27,7 @@ export const endAutomatically = async (context: ReplicaContext, key: SessionKey,
   const committed = await store.transact(key, (reading) => {
     const isLive = reading.state === 'held' && reading.record.kind === 'live'
     if (!isLive) return NO_SESSION
-    return endSession(reading.record, clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
+    return endSession(reading.record, clock.now(), { key, reason, author: store.actor, maxLifetimeMs })
   })
   await committed.done
 }

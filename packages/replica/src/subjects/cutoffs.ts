@@ -157,6 +157,10 @@ const endBy = (cutoff: Cutoff, key: SessionKey, record: LiveRecord): CutoffEntry
     login?.subject && providerScopesOf(login.subject, providerSessionOf(record)).includes(cutoff.subject)
   if (!isOfProvider) return idEndThatEnds(cutoff, identity)
   // A provider's logout also ends the logins that it had granted earlier, even if they were stored later.
-  const grantStamp = { ...login.stamp, time: decodeDetails(login.details).time, count: Number.POSITIVE_INFINITY }
-  return entryThatEnds(cutoff.entries, key, login) ?? entryThatEnds(cutoff.entries, key, { stamp: grantStamp })
+  const grantTimestamp = {
+    ...login.timestamp,
+    time: decodeDetails(login.details).time,
+    count: Number.POSITIVE_INFINITY,
+  }
+  return entryThatEnds(cutoff.entries, key, login) ?? entryThatEnds(cutoff.entries, key, { timestamp: grantTimestamp })
 }

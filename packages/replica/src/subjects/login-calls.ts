@@ -108,10 +108,10 @@ export class LoginCalls {
     const { firstHandle, keptForMs, renewsExpired } = contextOf(options)
     const lifetimes = { idleTimeoutMs, lifetimeMs, prolongedMs, keptForMs, renewsExpired }
     const commitSession = (writeOptions: WriteOptions, cutoffs: readonly Cutoff[] = []) => {
-      // Stamp the login only now, so that it is later than the logouts that this call has waited for.
+      // Take the login's timestamp only now, so that it is later than the logouts that this call has waited for.
       const login = logins.createIdentity(secret, options, cutoffs, clock.now())
       const identity = firstHandle === undefined ? login : { ...login, firstHandle }
-      const request = { document, order, ...lifetimes, identity, stamps: store.actor }
+      const request = { document, order, ...lifetimes, identity, author: store.actor }
       return this.#commits.write(
         resolved,
         writeOptions,
@@ -252,7 +252,7 @@ export class LoginCalls {
         }))
       const newId = withNewSecret(id, random, chosenIdIn(options))
       const identity = newIdentity(resolveId(newId).secret)
-      const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
+      const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), author: store.actor }
       return this.#commits.write(
         resolved,
         options,
@@ -279,7 +279,7 @@ export class LoginCalls {
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
-    const request = { shown: secret, next: resolveId(newId).secret!, graceMs, renewal, stamps: store.actor }
+    const request = { shown: secret, next: resolveId(newId).secret!, graceMs, renewal, author: store.actor }
     return order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
@@ -377,7 +377,7 @@ export class LoginCalls {
       if (entry && !this.#commits.idOpensSession(id, entry, now)) throw notFound().refusal
       const decided = createSuccessorSession(entry?.record, now, {
         document: () => document(entry!),
-        stamps: store.actor,
+        author: store.actor,
         secret: newId.secret!,
         ...(login && { login }),
       })

@@ -1,7 +1,7 @@
 /**
  * Converts login details between the form in calls and the form in records. A record has the *subject* (the user) only
- * as a keyed hash and in encrypted form, and a *stamp* that orders the login against logouts. A *cutoff* ends all
- * earlier logins in its *scope*: a subject, or a session at an identity provider.
+ * as a keyed hash and in encrypted form, and an HLC timestamp that orders the login against logouts. A *cutoff* ends
+ * all earlier logins in its *scope*: a subject, or a session at an identity provider.
  */
 import type {
   Authentication,
@@ -14,13 +14,13 @@ import type {
   ProviderLink,
   ProviderSession,
   SecretHash,
-  Stamp,
   SubjectHash,
   SubjectSession,
+  Timestamp,
 } from '@sojourn/core/internal'
 import {
   checkOption,
-  compareStamps,
+  compareTimestamps,
   decodeDetails,
   encodeDetails,
   expiresAt,
@@ -28,7 +28,7 @@ import {
   isFarAhead,
   KEY_SUBJECT,
   MAX_AMR,
-  nextStamp,
+  nextTimestamp,
   providerLinkOf,
   providerSessionOf,
   refuseOption,
@@ -54,10 +54,10 @@ const timeInSecondsError = (time: number): SojournError =>
     option: 'auth.time',
   })
 
-const timeOf = ({ time }: Stamp): number => time
+const timeOf = ({ time }: Timestamp): number => time
 
-const stampsOf = (cutoffs: readonly Cutoff[]): Stamp[] =>
-  cutoffs.flatMap(({ entries }) => entries.map(({ stamp }) => stamp))
+const timestampsOf = (cutoffs: readonly Cutoff[]): Timestamp[] =>
+  cutoffs.flatMap(({ entries }) => entries.map(({ timestamp }) => timestamp))
 
 /** True for a step-up whose ID token lacks the `sid`. The provider's session is then still the same. */
 const keepsSid = (
@@ -78,8 +78,8 @@ export class Logins {
   /** Undefined without a configured key. */
   readonly keys: SubjectKeys | undefined
   readonly #context: LoginsContext
-  /** The stamp of the last login in this region. */
-  #lastStamp: Stamp | undefined
+  /** The timestamp of the last login in this region. */
+  #lastTimestamp: Timestamp | undefined
   readonly #decodedLogins = new WeakMap<Uint8Array, LoginInfo>()
 
   constructor(context: LoginsContext) {
@@ -151,20 +151,20 @@ export class Logins {
     const hash = subject === undefined ? undefined : this.hashOf(subject)
     const previous = current?.identity?.authentication
     const providerLink = keepsSid(current, hash, login) ? providerLinkOf(current) : this.#providerLinkOf(login)
-    const providerCutoffs = stampsOf(known.filter((cutoff) => cutoff.subject !== hash))
+    const providerCutoffs = timestampsOf(known.filter((cutoff) => cutoff.subject !== hash))
     // The provider's logout may have arrived before this login. For a former login, the caller checks all cutoffs.
     if (
       loggedInAt === undefined &&
-      providerCutoffs.some((stamp) => stamp.time >= (auth?.time ?? Infinity) && !isFarAhead({ stamp }, now))
+      providerCutoffs.some((timestamp) => timestamp.time >= (auth?.time ?? Infinity) && !isFarAhead({ timestamp }, now))
     )
       refuseOption(
         'auth.sid',
         'the provider has ended this session since `auth.time`. Send the user there to log in again',
       )
-    const stamp =
+    const timestamp =
       loggedInAt === undefined
-        ? this.#nextLoginStamp(previous, stampsOf(known), now)
-        : nextStamp(undefined, Math.min(loggedInAt, now), this.#context.store.actor)
+        ? this.#nextLoginTimestamp(previous, timestampsOf(known), now)
+        : nextTimestamp(undefined, Math.min(loggedInAt, now), this.#context.store.actor)
     const givenTime = auth?.time ?? loggedInAt
     // A provider's logout ends all logins with an earlier time, even if the clock of its region is ahead of ours.
     const time = Math.max(
@@ -173,28 +173,32 @@ export class Logins {
     )
     const encryptedSubject = this.#encryptSubject(subject)
     const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region })
-    return { secret, authentication: { stamp, subject: hash, details }, providerLink }
+    return { secret, authentication: { timestamp, subject: hash, details }, providerLink }
   }
 
   /**
-   * Creates the identity that gives a session's login other names. Its stamp comes just after that of the stored login,
-   * or is the session's creation, so every logout since then covers it, and every later login wins over it.
+   * Creates the identity that gives a session's login other names. Its timestamp comes just after that of the stored
+   * login, or is the session's creation, so every logout since then covers it, and every later login wins over it.
    * @throws INVALID_OPTION
    */
   reboundIdentity(current: LiveRecord, login: Login & { readonly subject: string | number }): NewIdentity {
     const previous = current.identity?.authentication
-    const stamp = nextStamp(previous?.stamp, previous?.stamp.time ?? current.limit.createdAt, this.#context.store.actor)
+    const timestamp = nextTimestamp(
+      previous?.timestamp,
+      previous?.timestamp.time ?? current.limit.createdAt,
+      this.#context.store.actor,
+    )
     const { device, auth } = withTruncatedLabels(login)
     const stored = previous && decodeDetails(previous.details)
     const details = encodeDetails({
       encryptedSubject: this.#encryptSubject(login.subject),
       device: stored?.device ?? device,
-      time: stored?.time ?? stamp.time,
+      time: stored?.time ?? timestamp.time,
       acr: stored?.acr ?? auth?.acr,
       amr: stored?.amr.length ? stored.amr : (auth?.amr ?? []).slice(0, MAX_AMR),
       region: stored?.region ?? this.#context.settings.region,
     })
-    const authentication = { stamp, subject: this.hashOf(login.subject), details }
+    const authentication = { timestamp, subject: this.hashOf(login.subject), details }
     return { secret: undefined, authentication, providerLink: this.#providerLinkOf(login) ?? providerLinkOf(current) }
   }
 
@@ -211,19 +215,20 @@ export class Logins {
   }
 
   /**
-   * Creates a stamp that is later than the session's last login, the latest cutoff in its scopes, and the last login
-   * in this region. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend
-   * on their keys.
+   * Creates a timestamp that is later than the session's last login, the latest cutoff in its scopes, and the last
+   * login in this region. Otherwise, two logins in the same millisecond could have equal timestamps, and their order
+   * would depend on their keys.
    */
-  #nextLoginStamp(previous: Authentication | undefined, cutoffs: readonly Stamp[], now: number): Stamp {
+  #nextLoginTimestamp(previous: Authentication | undefined, cutoffs: readonly Timestamp[], now: number): Timestamp {
     const { store, settings } = this.#context
-    // Ignore logins from a wrong clock, because other regions refuse later stamps. A cutoff from one would end the login.
-    const regionStamp =
-      this.#lastStamp && this.#lastStamp.time <= now + settings.maxClockSkewMs ? this.#lastStamp : undefined
-    const sessionStamp = previous && !isFarAhead(previous, now) ? previous.stamp : undefined
-    const candidates = [regionStamp, sessionStamp, ...cutoffs].filter((stamp) => stamp !== undefined)
-    this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, store.actor)
-    return this.#lastStamp
+    // Ignore logins from a wrong clock, because other regions refuse later timestamps.
+    // A cutoff from one would end the login.
+    const regionTimestamp =
+      this.#lastTimestamp && this.#lastTimestamp.time <= now + settings.maxClockSkewMs ? this.#lastTimestamp : undefined
+    const sessionTimestamp = previous && !isFarAhead(previous, now) ? previous.timestamp : undefined
+    const candidates = [regionTimestamp, sessionTimestamp, ...cutoffs].filter((timestamp) => timestamp !== undefined)
+    this.#lastTimestamp = nextTimestamp(candidates.sort(compareTimestamps).at(-1), now, store.actor)
+    return this.#lastTimestamp
   }
 
   /** Decodes and decrypts the details of a login. They rarely change, so they are cached as long as their record. */
@@ -262,10 +267,10 @@ export class Logins {
       handle,
       ...(device !== undefined && { device }),
       createdAt: limit.createdAt,
-      lastUsedAt: idle.stamp.time,
+      lastUsedAt: idle.timestamp.time,
       expiresAt: expiresAt(session),
       ...(auth && { auth }),
-      loggedInAt: authentication.stamp.time,
+      loggedInAt: authentication.timestamp.time,
       region: decodeDetails(authentication.details).region,
       ...(firstHandle !== undefined && { firstHandle }),
     }

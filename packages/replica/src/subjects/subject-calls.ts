@@ -13,16 +13,16 @@ import type {
   EndSubjectOptions,
   ProviderSession,
   SessionKey,
-  Stamp,
   SubjectHash,
   SubjectSession,
+  Timestamp,
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
   addCutoff,
   andThen,
   checkHandle,
-  compareStamps,
+  compareTimestamps,
   contextOf,
   cutoffKey,
   DEFAULT_END_REASON,
@@ -33,7 +33,7 @@ import {
   isSojournError,
   isVisible,
   MAX_EXCEPT,
-  nextStamp,
+  nextTimestamp,
   notFound,
   refuseOption,
   regionsNeeded,
@@ -209,9 +209,9 @@ export class SubjectCalls {
     const liveSessions = await subjects.liveSessionsOf(subject)
     const earlier = await store.readCutoff(cutoffKey(subject))
     const { entry, ended } = this.#newCutoff(earlier, liveSessions, except, reason)
-    // A login stamped by a wrong clock is later than any valid cutoff, so end its session individually.
+    // A login timestamped by a wrong clock is later than any valid cutoff, so end its session individually.
     const futureLogins = liveSessions.filter(
-      ({ key, authentication }) => isFarAhead(authentication, entry.stamp.time) && !except.includes(key),
+      ({ key, authentication }) => isFarAhead(authentication, entry.timestamp.time) && !except.includes(key),
     )
     for (const { key } of futureLogins) await this.#ends.endByKey(key, reason, { write: 'local' })
     const decide = (reading: RecordRead): DecisionOrRefusal =>
@@ -228,16 +228,16 @@ export class SubjectCalls {
   /** True if the clock is wrong, and so far behind a peer's that no valid cutoff is later than that peer's logins. */
   #isFarBehind(): boolean {
     const { clock } = this.#runtime
-    return !clock.isTrusted && this.#stampsAhead().some((stamp) => isFarAhead({ stamp }, clock.now()))
+    return !clock.isTrusted && this.#timestampsAhead().some((timestamp) => isFarAhead({ timestamp }, clock.now()))
   }
 
-  /** Returns the stamps that peers with later clocks give to a login now. */
-  #stampsAhead(): Stamp[] {
+  /** Returns the timestamps that peers with later clocks give to a login now. */
+  #timestampsAhead(): Timestamp[] {
     const { clock, store } = this.#runtime
-    return clock.timesAhead.map((time) => nextStamp(undefined, time, store.actor))
+    return clock.timesAhead.map((time) => nextTimestamp(undefined, time, store.actor))
   }
 
-  /** Creates a cutoff that is later than every known login, except those with invalid stamps. */
+  /** Creates a cutoff that is later than every known login, except those with invalid timestamps. */
   #newCutoff(
     earlier: Cutoff | undefined,
     liveSessions: readonly SubjectEntry[],
@@ -246,22 +246,22 @@ export class SubjectCalls {
   ): { readonly entry: CutoffEntry; readonly ended: number } {
     const { settings, clock, store } = this.#runtime
     const now = clock.now()
-    const stamps: Stamp[] = [
-      ...liveSessions.map(({ authentication }) => authentication.stamp),
-      ...(earlier?.entries ?? []).map(({ stamp }) => stamp),
+    const timestamps: Timestamp[] = [
+      ...liveSessions.map(({ authentication }) => authentication.timestamp),
+      ...(earlier?.entries ?? []).map(({ timestamp }) => timestamp),
       // Either clock may be the wrong one, and the cutoff must cover that peer's logins.
-      ...this.#stampsAhead(),
+      ...this.#timestampsAhead(),
     ]
-    const latest = stamps
-      .filter((stamp) => !isFarAhead({ stamp }, now))
-      .sort(compareStamps)
+    const latest = timestamps
+      .filter((timestamp) => !isFarAhead({ timestamp }, now))
+      .sort(compareTimestamps)
       .at(-1)
-    const stamp = nextStamp(latest, now, store.actor)
+    const timestamp = nextTimestamp(latest, now, store.actor)
     const exceptions = except.map((key) => ({
       key,
-      since: liveSessions.find((session) => session.key === key)?.authentication.stamp,
+      since: liveSessions.find((session) => session.key === key)?.authentication.timestamp,
     }))
-    const entry = { stamp, reason, except: exceptions, horizon: stamp.time + settings.maxLifetimeMs }
+    const entry = { timestamp, reason, except: exceptions, horizon: timestamp.time + settings.maxLifetimeMs }
     const ended = liveSessions.filter(({ key, authentication }) => entryThatEnds([entry], key, authentication)).length
     return { entry, ended }
   }

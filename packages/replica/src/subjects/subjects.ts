@@ -18,11 +18,11 @@ import type {
   ProviderSession,
   SessionKey,
   SessionRecord,
-  Stamp,
   SubjectHash,
+  Timestamp,
 } from '@sojourn/core/internal'
 import {
-  compareStamps,
+  compareTimestamps,
   cutoffKey,
   endByCutoff,
   firstHandleOf,
@@ -67,7 +67,7 @@ export interface SubjectEntry {
 /** A login with a provider session. The mapping from that session to its subject is stored until `horizon`. */
 interface ProviderLogin {
   readonly subject: SubjectHash
-  readonly stamp: Stamp
+  readonly timestamp: Timestamp
   readonly horizon: number
 }
 
@@ -149,12 +149,12 @@ export class Subjects {
   /** Checks a changed session: an earlier cutoff may end it, or it may exceed the limit. */
   #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
     this.cutoffs.loadInBackground(key, record)
-    const { stamp, subject } = record.identity?.authentication ?? {}
-    if (stamp === undefined || subject === undefined) return
+    const { timestamp, subject } = record.identity?.authentication ?? {}
+    if (timestamp === undefined || subject === undefined) return
     // The provider session is stored in `others`, which most records lack.
     const providerSession = record.others && providerSessionOf(record)
     if (providerSession && isLogin)
-      this.#providerLogins.set(providerSession, { subject: subject, stamp, horizon: record.limit.deadline })
+      this.#providerLogins.set(providerSession, { subject: subject, timestamp, horizon: record.limit.deadline })
     if (this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
     if (providerSession && isLogin) this.scheduleCheck(providerSession)
   }
@@ -203,7 +203,11 @@ export class Subjects {
     const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
     const { authentication, limit } = login
-    this.#providerLogins.set(session, { subject: subject, stamp: authentication.stamp, horizon: limit.deadline })
+    this.#providerLogins.set(session, {
+      subject: subject,
+      timestamp: authentication.timestamp,
+      horizon: limit.deadline,
+    })
     return true
   }
 
@@ -296,7 +300,7 @@ export class Subjects {
     if (login === undefined) return
     const committed = await this.#context.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
-      const subjectRecord = providerSubjectRecord(login.subject, login.stamp, login.horizon)
+      const subjectRecord = providerSubjectRecord(login.subject, login.timestamp, login.horizon)
       const next = current ? joinRecords(current, subjectRecord) : subjectRecord
       return current && sameRecord(current, next) ? NO_SESSION : { next, item: undefined, event: undefined }
     })
@@ -331,7 +335,9 @@ export class Subjects {
     }
   }
 
-  /** A login that a wrong clock has stamped is later than a peer's cutoff, and that peer has refused to store it. */
+  /**
+   * A login that a wrong clock has timestamped is later than a peer's cutoff, and that peer has refused to store it.
+   */
   async #endFutureLogins(scope: SubjectHash): Promise<void> {
     const { store, clock } = this.#context
     const entry = (await store.readCutoff(cutoffKey(scope), 'scan'))?.entries.at(-1)
@@ -347,7 +353,7 @@ export class Subjects {
     this.#scopesOfPeers.delete(scope)
   }
 
-  /** Ends the sessions above the limit, chosen by login stamp and key, so that all regions end the same ones. */
+  /** Ends the sessions above the limit, chosen by login timestamp and key, so that all regions end the same ones. */
   async #enforceLimit(subject: SubjectHash): Promise<void> {
     if (!this.#excess) return
     const { store, settings } = this.#context
@@ -358,7 +364,7 @@ export class Subjects {
         : (await this.liveSessionsOf(subject)).map(({ key, firstHandle, authentication }) => ({
             handle: key,
             firstHandle,
-            loggedInAt: authentication.stamp.time,
+            loggedInAt: authentication.timestamp.time,
           }))
     for (const key of await this.#excess.select(subject, list)) await this.#displace(key)
   }
@@ -372,4 +378,4 @@ const providerSubjectIn = (reading: RecordRead | undefined): SubjectHash | undef
   reading?.state === 'held' ? providerSubjectOf(reading.record) : undefined
 
 const byLogin = (a: SubjectEntry, b: SubjectEntry): number =>
-  compareStamps(a.authentication.stamp, b.authentication.stamp) || (a.key < b.key ? -1 : 1)
+  compareTimestamps(a.authentication.timestamp, b.authentication.timestamp) || (a.key < b.key ? -1 : 1)

@@ -3,7 +3,7 @@ import {
   type IdleDeadline,
   joinIdleDeadlines,
   newIdleDeadline,
-  nextStamp,
+  nextTimestamp,
   renewIdleDeadline,
   restoreIdleTimeout,
 } from '@sojourn/core/internal'
@@ -89,7 +89,8 @@ describe('[EXP-6] idle timeouts set by calls', () => {
           const before = leases[at]!
           const renewed = renewIdleDeadline(before, now, ACTORS[at]!, { idleTimeoutMs, granularityMs: 0 })
           if (renewed.idleTimeoutMs !== before.idleTimeoutMs) chosen = renewed.idleTimeoutMs
-          leases[at] = at === earlier ? { ...renewed, stamp: nextStamp(before.stamp, now, ACTORS[at]!) } : renewed
+          leases[at] =
+            at === earlier ? { ...renewed, timestamp: nextTimestamp(before.timestamp, now, ACTORS[at]!) } : renewed
           latestDeadline = Math.max(latestDeadline, renewed.deadline)
         }
         for (let round = 0; round < 4; round++)

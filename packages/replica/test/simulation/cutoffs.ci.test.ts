@@ -62,7 +62,7 @@ describe('wrong clocks', () => {
       regions.healAll()
       await until(async () => !(await eu.isLive(made.handle)), 'the earlier session to end')
 
-      // Sessions stamped by the wrong clock end too, and later ones live.
+      // Sessions timestamped by the wrong clock end too, and later ones live.
       await eu.endSubject('zoe')
       expect(await eu.get(early.id)).toBeUndefined()
       const again = await eu.create({}, { subject: 'zoe' })

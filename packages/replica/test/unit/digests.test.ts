@@ -17,7 +17,7 @@ let later: (() => void)[]
 const recordHere = () => {
   const { sequence, deadline } = ours
   const limit = { createdAt: NOW, deadline, horizon: deadline }
-  const idle = { stamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
+  const idle = { timestamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
   return { state: 'held', sequence, record: { kind: 'live', idle, limit } }
 }
 

@@ -53,10 +53,10 @@ class Receiver extends StoreMachine {
 
 const recordsAt = (now: number) => {
   const document = createDocument({}, actorOf(1), { maxDepth: 1 })
-  const lifetime = { idleTimeoutMs: HOUR_MS, lifetimeMs: HOUR_MS, stamps: actorOf(1) }
+  const lifetime = { idleTimeoutMs: HOUR_MS, lifetimeMs: HOUR_MS, author: actorOf(1) }
   const first = (createSession(undefined, now, { document, ...lifetime }) as Decision).next!
   const withField = (name: string, digit: number) => {
-    const writer = { stamps: actorOf(digit), actorFor: () => actorOf(digit) }
+    const writer = { author: actorOf(digit), actorFor: () => actorOf(digit) }
     const edit = () => [{ kind: 'set', path: `/${name}`, value: true } as const]
     const request = { key, edit, view: () => ({}), touch: false, renewal: {}, writer }
     return (changeSession(first, now, request) as Decision).next!

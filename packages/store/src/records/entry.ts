@@ -33,7 +33,7 @@ export class Entry {
     this.size = size
     this.createdAt = live ? live.limit.createdAt : 0
     this.expiresAt = live ? expiresAt(live) : 0
-    this.lastUsedAt = live ? live.idle.stamp.time : 0
+    this.lastUsedAt = live ? live.idle.timestamp.time : 0
     this.hasSubject = live?.identity?.authentication !== undefined
   }
 }

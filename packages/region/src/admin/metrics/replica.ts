@@ -96,7 +96,7 @@ const TOTALS = [
   [
     'refusedItems',
     'sojourn_refused_items_total',
-    'Invalid items from peers that were left out, such as leases stamped far ahead',
+    'Invalid items from peers that were left out, such as renewals with timestamps far ahead',
   ],
   [
     'expiredYoung',

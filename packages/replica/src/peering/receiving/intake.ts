@@ -140,7 +140,7 @@ export class Intake {
 
   #reportRefusedItems(region: string, count: number): void {
     this.#context.totals.refusedItems += count
-    const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
+    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
   }
 

@@ -1,13 +1,13 @@
-/** Stamps and operation numbers at the end of their ranges. */
+/** Timestamps and operation numbers at the end of their ranges. */
 import {
-  compareStamps,
+  compareTimestamps,
   decodeRecord,
   diff,
   encodeRecord,
   isSojournError,
   mutate,
   newIdleDeadline,
-  nextStamp,
+  nextTimestamp,
 } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
@@ -17,20 +17,20 @@ const OTHER = '0b'.repeat(16)
 const MOST = 2 ** 31
 const LATEST = 8.64e15 / 2
 
-describe('hybrid clock stamps', () => {
-  it("[HOST-10] nextStamp takes the clock's time if that is later than the previous stamp, and otherwise counts up", () => {
-    const stamp = { time: 1_000, count: 7, actor: OTHER }
-    expect(nextStamp(stamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
+describe('HLC timestamps', () => {
+  it("[HOST-10] nextTimestamp takes the clock's time if that is later than the previous timestamp, and otherwise counts up", () => {
+    const timestamp = { time: 1_000, count: 7, actor: OTHER }
+    expect(nextTimestamp(timestamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
     for (const now of [1_000, 999, 0, -1])
-      expect(nextStamp(stamp, now, ACTOR)).toEqual({ time: 1_000, count: 8, actor: ACTOR })
+      expect(nextTimestamp(timestamp, now, ACTOR)).toEqual({ time: 1_000, count: 8, actor: ACTOR })
   })
 
-  it('[HOST-10] nextStamp moves on by a millisecond when the count is exhausted', () => {
-    expect(nextStamp({ time: 1_000, count: MOST - 1, actor: OTHER }, 0, ACTOR).count).toBe(MOST)
+  it('[HOST-10] nextTimestamp moves on by a millisecond when the count is exhausted', () => {
+    expect(nextTimestamp({ time: 1_000, count: MOST - 1, actor: OTHER }, 0, ACTOR).count).toBe(MOST)
     const last = { time: 1_000, count: MOST, actor: OTHER }
-    const next = nextStamp(last, 0, ACTOR)
+    const next = nextTimestamp(last, 0, ACTOR)
     expect(next).toEqual({ time: 1_001, count: 0, actor: ACTOR })
-    expect(compareStamps(last, next)).toBeLessThan(0)
+    expect(compareTimestamps(last, next)).toBeLessThan(0)
   })
 })
 
@@ -52,11 +52,11 @@ describe('time limits in records', () => {
   )
 
   it.each(['time', 'count'] as const)(
-    '[HOST-10] a record is refused if the %s of a stamp exceeds its maximum',
+    '[HOST-10] a record is refused if the %s of a timestamp exceeds its maximum',
     (name) => {
       const most = name === 'time' ? LATEST : MOST
-      const at = (value: number) => ({ idle: { ...live.idle, stamp: { ...live.idle.stamp, [name]: value } } })
-      expect(read(at(most))).toMatchObject({ idle: { stamp: { [name]: most } } })
+      const at = (value: number) => ({ idle: { ...live.idle, timestamp: { ...live.idle.timestamp, [name]: value } } })
+      expect(read(at(most))).toMatchObject({ idle: { timestamp: { [name]: most } } })
       expect(() => read(at(most + 1))).toThrow(refused)
     },
   )
