@@ -17,18 +17,18 @@ export interface CookieValue {
   readonly issuedAt?: number
   /** True for the spare cookie, which holds a visitor's session without overwriting the main cookie. Not enumerable. */
   readonly isSpare?: boolean
-  /** For a spare cookie that was issued because the main one opened no session: a mark of that id. Not enumerable. */
+  /** For a spare cookie that was issued because the main one opened no session: a marker of that id. Not enumerable. */
   readonly standsInFor?: string | undefined
 }
 
 const STAND_IN = /^s[\da-f]{8}\./
 
 /**
- * @internal Returns the mark of a spare cookie that stands in for the session of an id. It goes before the position,
+ * @internal Returns the marker of a spare cookie that stands in for the session of an id. It goes before the position,
  * where earlier versions ignore it.
- * @example cookie.serialize(guest, { spare: true, after: standInMark(id) })
+ * @example cookie.serialize(guest, { spare: true, after: standInMarker(id) })
  */
-export const standInMark = (id: string): string => `s${sessionKey(`stand-in for ${id}`).slice(0, 8)}.`
+export const standInMarker = (id: string): string => `s${sessionKey(`stand-in for ${id}`).slice(0, 8)}.`
 
 /** Only the middleware needs the fields after `after`, so they are getters, which are not enumerable. */
 class IssuedValue implements CookieValue {

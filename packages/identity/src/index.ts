@@ -3,7 +3,7 @@
 export type { RequestHeaders } from '@sojourn/core'
 export { isHttpLocalhost } from './cookie-checks.js'
 export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-header.js'
-export { type CookieValue, standInMark } from './cookie-value.js'
+export { type CookieValue, standInMarker } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export type { SecretKey, SecretKeys } from './hmac.js'
 export { type IssuerKeys, type Jwks, type LogoutKeys, readIssuerKeys } from './issuer-keys.js'

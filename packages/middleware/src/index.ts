@@ -24,11 +24,11 @@ export {
   isEmptied,
   isEntryAhead,
   isSyncable,
-  markOf,
-  type SyncMark,
+  markerOf,
+  type SyncMarker,
   versionOfEntry,
-  withMark,
-} from './adoption/sync-marks.js'
+  withMarker,
+} from './adoption/sync-markers.js'
 export { describeTypedValue, foreignTypeOf, type TypedValue, typedValuesIn } from './adoption/typed-values.js'
 export { isRenewal } from './cookies/browser-cookies.js'
 export {

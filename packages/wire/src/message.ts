@@ -244,7 +244,7 @@ const messages = union({
   /** Sent just before `hello` by a side that has a key for subjects. Regions with different keys do not link. */
   subjectKey: [20, { fingerprint: hash }],
 
-  /** Follows paced data. The marks of a link are numbered from 1. */
+  /** A probe, which follows paced data. The probes of a link are numbered from 1. */
   mark: [21, { number: uint }],
 
   /** Answers a `mark` at once: everything before it has left the network. It may not be stored yet. */

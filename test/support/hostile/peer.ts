@@ -40,7 +40,7 @@ export const attend = (socket: WebSocket): Remote => {
   let ended: Remote['ended']
   socket.on('error', () => {})
   const parts = new PartJoiner(MAX_FRAME_BYTES)
-  /** Answers marks and joins parts, as every peer must, so that a test sees only whole messages. */
+  /** Answers probes and joins parts, as every peer must, so that a test sees only whole messages. */
   const receive = (frame: Uint8Array | undefined): void => {
     const message = frame && decodeMessage(frame, MAX_FRAME_BYTES)
     if (message?.type === 'mark') socket.send(encodeMessage({ type: 'reached', number: message.number }))

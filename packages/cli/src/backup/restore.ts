@@ -121,7 +121,7 @@ export const fillTarget = async (
       newShards,
       region,
       around: withEncryption,
-      // Store the mark "restored" inside the location. A server's data directory gets a marker file instead.
+      // Store the marker "restored" inside the location. A server's data directory gets a marker file instead.
       isNoted: location !== undefined,
       servesAtOnce,
     }))

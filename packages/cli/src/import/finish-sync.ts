@@ -20,11 +20,11 @@ import {
   createCopy,
   isAttached,
   isEntryAhead,
-  markOf,
+  markerOf,
   overwriteCopy,
-  type SyncMark,
+  type SyncMarker,
   versionOfEntry,
-  withMark,
+  withMarker,
 } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { usageError } from '../flags/flags.js'
@@ -63,8 +63,8 @@ export class SyncFinish {
   readonly #options: FinishOptions
   readonly #out: Output
   readonly #budget: MemoryBudget
-  /** The mark of each live session at the start. It takes about 200 bytes for each session of the region. */
-  readonly #marks = new Map<SessionKey, SyncMark>()
+  /** The marker of each live session at the start. It takes about 200 bytes for each session of the region. */
+  readonly #markers = new Map<SessionKey, SyncMarker>()
   /** The sessions that end with their entry, and whose entry has not been seen. */
   readonly #missing = new Set<SessionKey>()
   #sourceName: string | undefined
@@ -110,16 +110,16 @@ export class SyncFinish {
   async #listCopies(): Promise<void> {
     const progress = this.#out.progress()
     for await (const { key, data } of this.#sessions.sessions()) {
-      const mark = markOf(data)
-      this.#marks.set(key, mark)
-      if (isAttached(mark) && !this.#isAfterExport(mark)) this.#missing.add(key)
-      progress.report(() => `${this.#marks.size} sessions of Sojourn listed`)
+      const marker = markerOf(data)
+      this.#markers.set(key, marker)
+      if (isAttached(marker) && !this.#isAfterExport(marker)) this.#missing.add(key)
+      progress.report(() => `${this.#markers.size} sessions of Sojourn listed`)
     }
-    if (this.#marks.size === 0)
+    if (this.#markers.size === 0)
       this.#out.notice('Sojourn has no sessions here. If your app has users, check --location or --url')
   }
 
-  #isAfterExport({ sojournSyncedAt = 0 }: SyncMark): boolean {
+  #isAfterExport({ sojournSyncedAt = 0 }: SyncMarker): boolean {
     return sojournSyncedAt >= (this.#options.exportedAt ?? Number.POSITIVE_INFINITY)
   }
 
@@ -149,16 +149,16 @@ export class SyncFinish {
    */
   #spareIfRenewable({ id, data, remainingMs }: ImportedSession): void {
     const { exportedAt = Number.POSITIVE_INFINITY, clock } = this.#options
-    const mark = this.#marks.get(sessionKey(id))
-    if (mark && clock.now() + remainingMs! > exportedAt && !this.#isStale(mark, data))
+    const marker = this.#markers.get(sessionKey(id))
+    if (marker && clock.now() + remainingMs! > exportedAt && !this.#isStale(marker, data))
       this.#missing.delete(sessionKey(id))
   }
 
   /** Notes that the source has a session, and returns what the second pass will do with it. */
   #forecast({ id, data }: ImportedSession): Outcome {
     this.#missing.delete(sessionKey(id))
-    const mark = this.#marks.get(sessionKey(id))
-    if (mark !== undefined) return this.#isStale(mark, data) ? 'changed' : 'existing'
+    const marker = this.#markers.get(sessionKey(id))
+    if (marker !== undefined) return this.#isStale(marker, data) ? 'changed' : 'existing'
     const { isDryRun, limits, availableBytes } = this.#options
     if (isDryRun || availableBytes !== undefined) {
       const marked = this.#marked(data)
@@ -168,11 +168,11 @@ export class SyncFinish {
   }
 
   #marked(data: ImportedSession['data']): ImportedSession['data'] {
-    return withMark(data, Math.floor(this.#options.clock.now()), this.#sourceName)
+    return withMarker(data, Math.floor(this.#options.clock.now()), this.#sourceName)
   }
 
-  #isStale(mark: SyncMark, entry: ImportedSession['data']): boolean {
-    return !this.#isAfterExport(mark) && isEntryAhead(mark, versionOfEntry(entry))
+  #isStale(marker: SyncMarker, entry: ImportedSession['data']): boolean {
+    return !this.#isAfterExport(marker) && isEntryAhead(marker, versionOfEntry(entry))
   }
 
   /**
@@ -180,7 +180,7 @@ export class SyncFinish {
    * source by another name, as with a client's `keyPrefix`, so the name of each copy that was found counts as its own.
    */
   #spareOtherStores(attached: readonly SessionKey[]): number {
-    const nameOf = (key: SessionKey) => this.#marks.get(key)!.sojournSource
+    const nameOf = (key: SessionKey) => this.#markers.get(key)!.sojournSource
     const own = attached.filter((key) => !this.#missing.has(key) || nameOf(key) === this.#sourceName)
     // A source that no session comes from is probably mistyped, and must meet the objection.
     if (own.length === 0) return 0
@@ -210,9 +210,9 @@ export class SyncFinish {
     const marked = this.#marked(data)
     try {
       const found = await sessions.get(id)
-      if (found && !sameValue(markOf(found.data), this.#marks.get(found.handle))) return 'existing'
+      if (found && !sameValue(markerOf(found.data), this.#markers.get(found.handle))) return 'existing'
       const copy = found ?? (await createCopy(sessions, marked, { id, subject, idleTimeout }))
-      const isStale = this.#isStale(markOf(copy.data), data)
+      const isStale = this.#isStale(markerOf(copy.data), data)
       const current = isStale
         ? await overwriteCopy(sessions, copy, marked, idleTimeout)
         : await this.#extend(copy, session)

@@ -14,7 +14,7 @@ import {
   sessionKey,
   withContext,
 } from '@sojourn/core/internal'
-import { createFromEntry, hasTag, isSyncable, isUnstorable, withMark } from '@sojourn/middleware'
+import { createFromEntry, hasTag, isSyncable, isUnstorable, withMarker } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type ImportedSession, normalizeSession } from './imported-session.js'
@@ -121,8 +121,10 @@ export const importSessions = async (
   let isSynced = false
   const importOne = async (session: ImportedSession): Promise<Outcome> => {
     isSynced ||= hasTag(session.data)
-    // With the mark, an app that starts `syncWith` after this import notices the changes and logouts in between.
-    const data = isSyncable(session.data) ? withMark(session.data, Math.floor(clock.now()), source.name) : session.data
+    // With the marker, an app that starts `syncWith` after this import notices the changes and logouts in between.
+    const data = isSyncable(session.data)
+      ? withMarker(session.data, Math.floor(clock.now()), source.name)
+      : session.data
     if (sessions === undefined) {
       budget.add(checkedBytesOf(data, limits))
       return 'imported'

@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util'
 import { type Data, isPlainObject, mutableCopy } from '@sojourn/core/internal'
-import { bareCookieOf, markOf, toPlain } from '@sojourn/middleware'
+import { bareCookieOf, markerOf, toPlain } from '@sojourn/middleware'
 import type { Cookie } from 'express-session'
 
 type Fields = { readonly [name: string]: unknown }
@@ -33,8 +33,8 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
   const { originalMaxAge, expires = null } = plain
   if (typeof originalMaxAge === 'number') stored.originalMaxAge = withoutJitter(originalMaxAge, previous)
   else if (expires !== null) stored.expires = expires
-  // The app does not see the mark of a session that has moved, and must not remove it.
-  return Object.assign(stored, markOf({ cookie: previous }))
+  // The app does not see the marker of a session that has moved, and must not remove it.
+  return Object.assign(stored, markerOf({ cookie: previous }))
 }
 
 /**
@@ -42,7 +42,7 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
  * is a browser-session cookie or has a fixed expiry time.
  */
 export const fromStoredCookie = (stored: unknown, expiresAt: number, now: number): unknown => {
-  const isMarked = markOf({ cookie: stored }).sojournChecksum !== undefined
+  const isMarked = markerOf({ cookie: stored }).sojournChecksum !== undefined
   const cookie = mutableCopy<unknown>(isMarked ? bareCookieOf({ cookie: stored }) : stored)
   if (!isPlainObject(cookie)) return cookie
   cookie.originalMaxAge ??= null

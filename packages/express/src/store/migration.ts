@@ -1,6 +1,6 @@
 /**
  * The steps of `SojournStore` that depend on a move from another store. The app has `adoptFrom`, or `syncWith`, or
- * neither. Even with neither, a session can have the mark of a sync that other instances still run (ADR 105).
+ * neither. Even with neither, a session can have the marker of a sync that other instances still run (ADR 105).
  */
 import { andThen, type Data, fieldsOf, type MaybePromise, type Session, type SessionApi } from '@sojourn/core/internal'
 import {
@@ -12,8 +12,8 @@ import {
   isAttached,
   isEmptied,
   isSyncable,
-  markOf,
-  withMark,
+  markerOf,
+  withMarker,
 } from '@sojourn/middleware'
 import type { StoreSettings } from '../options.js'
 import type { FollowedRead } from './follow.js'
@@ -34,14 +34,14 @@ export const findOrAdopt = (settings: StoreSettings, adoption: Adoption, sid: st
 }
 
 /** Returns true if a sync has found the session's entry missing. The store then hides the session. */
-export const hasLostEntry = (data: Data): boolean => isEmptied(markOf(data))
+export const hasLostEntry = (data: Data): boolean => isEmptied(markerOf(data))
 
 /**
  * Records that a session no longer depends on the previous store. This instance does not renew its entry there, so an
  * instance with `syncWith` would otherwise take the entry's expiry for a logout. After a failure, the next read retries.
  */
 const detach = (sessions: SessionApi, found: Session): MaybePromise<Session> =>
-  isAttached(markOf(fieldsOf(found)))
+  isAttached(markerOf(fieldsOf(found)))
     ? sessions.update<Data>(found.id, DETACH_PATCH, { touch: false, write: 'local' }).catch(() => found)
     : found
 
@@ -50,8 +50,8 @@ export const clearPrevious = async ({ sync, adoptFrom, warnings }: StoreSettings
   if (sync ? !(await sync.previous.clear()) : adoptFrom) warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
 }
 
-/** Converts an adopted entry to the stored form. Its mark lets the app change to `syncWith` later. */
+/** Converts an adopted entry to the stored form. Its marker lets the app change to `syncWith` later. */
 const dataOf = (entry: object): Data => {
   const data = dataOfEntry(entry)
-  return isSyncable(data) ? withMark(data) : data
+  return isSyncable(data) ? withMarker(data) : data
 }

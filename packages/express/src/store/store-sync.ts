@@ -32,7 +32,7 @@ import {
   keptWithEntry,
   type LoginOptions,
   loginIn,
-  markOf,
+  markerOf,
   overwriteCopy,
   PreviousStore,
   type ResilientSessions,
@@ -40,7 +40,7 @@ import {
   type SyncedStore,
   type TypedValue,
   versionOfEntry,
-  withMark,
+  withMarker,
 } from '@sojourn/middleware'
 import { EntryTypes } from './entry-types.js'
 import { dataOfEntry } from './snapshot.js'
@@ -157,24 +157,29 @@ export class StoreSync implements StoreSource {
     isForced: boolean,
   ): Promise<Session | undefined> {
     const { id, data } = copy
-    const mark = markOf(data)
+    const marker = markerOf(data)
     const version = entry && versionOfEntry(entry)
     const target = isForced ? { id } : copy
-    if (!entry && isAttached(mark)) {
-      if (isEmptied(mark)) return undefined
+    if (!entry && isAttached(marker)) {
+      if (isEmptied(marker)) return undefined
       const now = Math.floor(this.#settings.clock.now())
-      await overwriteCopy(this.#sessions, target, emptiedCopy(mark, now), Math.max(1, Math.ceil(copy.expiresAt - now)))
+      await overwriteCopy(
+        this.#sessions,
+        target,
+        emptiedCopy(marker, now),
+        Math.max(1, Math.ceil(copy.expiresAt - now)),
+      )
       this.counts.removed++
       return undefined
     }
-    if (version && isEntryAhead(mark, version)) {
+    if (version && isEntryAhead(marker, version)) {
       const idleTimeout = this.#idleTimeoutOf(id, entry)
       const followed = await overwriteCopy(this.#sessions, target, this.#marked(entry), idleTimeout)
       if (version.tag === undefined) this.counts.changed++
       return followed
     }
     const checksum = checksumOf(data)
-    if (isAttached(mark) && checksum === version?.checksum && checksum === mark.sojournChecksum) return copy
+    if (isAttached(marker) && checksum === version?.checksum && checksum === marker.sojournChecksum) return copy
     // An instance without `syncWith`, or a call of the session API, has used only the copy.
     if (checksum === version?.checksum) await this.previous.touch(id, data, typedValues)
     else await this.previous.set(id, data, 'repair', typedValues)
@@ -186,16 +191,16 @@ export class StoreSync implements StoreSource {
    * leaves no entry. The copy is attached only once the entry is there, or `sojourn import` could end it.
    */
   async #create(data: Data, options: CreateOptions): Promise<Session> {
-    const detached = withMark(data)
+    const detached = withMarker(data)
     const { id } = await this.#sessions.create(detached, keptWithEntry(options, detached))
     const typedValues = this.types.of(id)
     await this.previous.set(id, data, 'save', typedValues)
     return this.types.remember(await this.#attach(id, data), typedValues)
   }
 
-  /** Records that the entry has this data. It changes only the mark, and so undoes no concurrent write. */
+  /** Records that the entry has this data. It changes only the marker, and so undoes no concurrent write. */
   #attach(id: string, data: Data): Promise<Session> {
-    return this.#sessions.update(id, { cookie: markOf(this.#marked(data)) }, { touch: false, write: 'local' })
+    return this.#sessions.update(id, { cookie: markerOf(this.#marked(data)) }, { touch: false, write: 'local' })
   }
 
   /** Saves a session whole, as old instances do. It reads first, so that the save cannot undo a logout. */
@@ -231,7 +236,7 @@ export class StoreSync implements StoreSource {
   }
 
   #marked(data: Data): Data {
-    return withMark(data, Math.floor(this.#settings.clock.now()), this.previous.name)
+    return withMarker(data, Math.floor(this.#settings.clock.now()), this.previous.name)
   }
 
   /** Returns the idle timeout that an entry's cookie asks for. A fixed end that has passed gives the shortest one. */

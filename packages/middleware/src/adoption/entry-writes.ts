@@ -36,7 +36,7 @@ export const keptWithEntry = (options: CreateOptions, { cookie }: Data): CreateO
 /**
  * Stores the copy of an entry. If there is a copy that has expired because only old instances have used the session, it
  * is renewed and returned with its earlier data, so compare the result with the entry.
- * @param marked the entry's data, with its mark
+ * @param marked the entry's data, with its marker
  * @throws SESSION_EXISTS if the session is live, has ended, or has reached its maximum lifetime
  */
 export const createCopy = (sessions: SessionApi, marked: Data, options: CreateOptions): Promise<Session> =>
@@ -52,5 +52,5 @@ export const overwriteCopy = (
   marked: Data,
   idleTimeout: number | undefined,
 ): Promise<Session> =>
-  // An older server ignores the condition. If it overwrites a newer copy, the mark shows that to the next read.
+  // An older server ignores the condition. If it overwrites a newer copy, the marker shows that to the next read.
   sessions.replace(id, marked, withContext({ idleTimeout, write: 'local' } as const, { unlessAfter: written }))

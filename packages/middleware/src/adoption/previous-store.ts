@@ -9,7 +9,7 @@ import {
   SojournError,
   warnOnce,
 } from '@sojourn/core/internal'
-import { bareCookieOf, type EntryTag, tagFor } from './sync-marks.js'
+import { bareCookieOf, type EntryTag, tagFor } from './sync-markers.js'
 import { describeTypedValue, type TypedValue, typedValuesIn, withTypesRestored } from './typed-values.js'
 
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */

@@ -10,7 +10,7 @@
  * cookie has the maximum lifetime of a session instead. The third kind ends with the browser.
  */
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
-import { type CookieValue, standInMark } from '@sojourn/identity'
+import { type CookieValue, standInMarker } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
@@ -25,13 +25,13 @@ const MAX_COOKIE_MS = 34_560_000_000
  * of three numbers that are too small to be real times. This one means that the time is not known.
  */
 const UNKNOWN_ISSUE_TIME = 0
-/** The mark of a lasting cookie. */
-const LASTING_MARK = 1
+/** The marker of a lasting cookie. */
+const LASTING_MARKER = 1
 /**
- * The mark of a cookie that ends with the browser. The cookie carries the app's choice itself, so every region respects
- * that when it gives the session a new cookie (ADR 86).
+ * The marker of a cookie that ends with the browser. The cookie carries the app's choice itself, so every region
+ * respects that when it gives the session a new cookie (ADR 86).
  */
-const BROWSER_END_MARK = 2
+const BROWSER_END_MARKER = 2
 
 export const NO_COOKIES: readonly string[] = []
 
@@ -86,7 +86,7 @@ export class BrowserCookies {
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
   #lastSent: CookieFields | undefined
   /**
-   * The cookie's time of issue: the last use that its expiry reflects, in ms since the epoch, or one of the marks. A
+   * The cookie's time of issue: the last use that its expiry reflects, in ms since the epoch, or one of the markers. A
    * WebSocket may have used the session later.
    */
   #renewedAt: number
@@ -113,12 +113,12 @@ export class BrowserCookies {
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
     this.#spareId = values.at(-1)?.isSpare ? values.at(-1)!.id : undefined
     this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0 && !areDead
-    this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMark(values[0]!.id) : values.at(-1)?.standsInFor
+    this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMarker(values[0]!.id) : values.at(-1)?.standsInFor
     this.#lastSent = matchingCookie && found
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
     this.#endsWithBrowser = matchingCookie
-      ? this.#renewedAt === BROWSER_END_MARK
+      ? this.#renewedAt === BROWSER_END_MARKER
       : found !== undefined && settings.adoptFrom?.endsWithBrowser?.(found.id) === true
   }
 
@@ -157,12 +157,12 @@ export class BrowserCookies {
 
   /** The options that make a cookie end with the browser, if it must. */
   get #browserEndOptions() {
-    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: BROWSER_END_MARK } : undefined
+    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: BROWSER_END_MARKER } : undefined
   }
 
   /** Describes a cookie whose expiry is not that of the stored session. `lastUsedAt` becomes its time of issue. */
   #withLifetime({ id, written }: Pick<CookieFields, 'id' | 'written'>, lifetimeMs: number | undefined): CookieFields {
-    const lastUsedAt = this.#lastingIn ? LASTING_MARK : UNKNOWN_ISSUE_TIME
+    const lastUsedAt = this.#lastingIn ? LASTING_MARKER : UNKNOWN_ISSUE_TIME
     const livesForMs = Math.min(lifetimeMs || MAX_COOKIE_MS, MAX_COOKIE_MS)
     return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt }
   }
@@ -179,7 +179,7 @@ export class BrowserCookies {
     if (id !== lastSent?.id || this.#hasStaleSpare) return true
     if (this.#endsWithBrowser) return false
     // A cookie that expires with its session, as from another framework, is replaced once.
-    if (this.#lastingIn) return this.#renewedAt !== LASTING_MARK
+    if (this.#lastingIn) return this.#renewedAt !== LASTING_MARKER
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
 
@@ -242,7 +242,7 @@ export class BrowserCookies {
   /** Reports the data of another session in the spare cookie as lost, because that cookie is about to be cleared. */
   #reportStaleSpare(id: string): void {
     if (!this.#hasStaleSpare || sessionKey(this.#spareId!) === sessionKey(id)) return
-    reportDrop(this.#spareStandsInFor === standInMark(id) ? 'away' : 'displaced', this.#settings.onDropped)
+    reportDrop(this.#spareStandsInFor === standInMarker(id) ? 'away' : 'displaced', this.#settings.onDropped)
   }
 
   /** Returns true if the session goes into the spare cookie. A login always takes the main one. */

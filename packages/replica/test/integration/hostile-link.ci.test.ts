@@ -39,7 +39,7 @@ describe('hostile authenticated peers', () => {
     const whole = (bytes: Uint8Array) => ({ ...part, total: bytes.length, bytes })
     const ahead = { type: 'ahead', number: 1, through: 1, versions: [] } as const
     test.each<[string, string, Message]>([
-      ['answers a mark that was never sent', 'FRAME_INVALID', { type: 'reached', number: 1_000 }],
+      ['answers a probe that was never sent', 'FRAME_INVALID', { type: 'reached', number: 1_000 }],
       ['confirms commits that were never sent ahead', 'FRAME_INVALID', { type: 'stored', number: 9, differing: [] }],
       ['announces a frame above the limit', 'FRAME_TOO_LARGE', { ...part, total: 2 ** 40 }],
       ['sends a part that ends after its frame', 'FRAME_INVALID', { ...part, offset: 8 }],

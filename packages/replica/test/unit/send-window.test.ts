@@ -1,6 +1,6 @@
 /**
  * Runs the windows of one or more processes over a modelled network in virtual time. Each direction of the network is
- * one queue with a bandwidth, and the answer to a mark waits in the queue of the other direction.
+ * one queue with a bandwidth, and the answer to a probe waits in the queue of the other direction.
  */
 import { DEFAULT_LIMITS, type Timer } from '@sojourn/core/internal'
 import type { Lane } from '@sojourn/wire'

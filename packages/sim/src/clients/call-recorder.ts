@@ -108,7 +108,7 @@ const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefi
 }
 
 /** The values and cart items that name steps. Step 17, for example, writes the value `v17` or the cart item `i17`. */
-const stepMarksIn = ({ f0, f1, f2, cart }: { readonly [name: string]: unknown }): unknown[] => [
+const stepMarkersIn = ({ f0, f1, f2, cart }: { readonly [name: string]: unknown }): unknown[] => [
   f0,
   f1,
   f2,
@@ -117,8 +117,8 @@ const stepMarksIn = ({ f0, f1, f2, cart }: { readonly [name: string]: unknown })
 
 /** Finds the step that wrote this data, by what it has added to the data that it read. */
 const stepNumberInData = (data: object, base: object = {}): number | undefined => {
-  const read = stepMarksIn({ ...base })
-  const values = stepMarksIn({ ...data }).filter((mark) => !read.includes(mark))
+  const read = stepMarkersIn({ ...base })
+  const values = stepMarkersIn({ ...data }).filter((marker) => !read.includes(marker))
   for (const value of values) {
     const [, digits] = (typeof value === 'string' && /^[vi](\d+)$/.exec(value)) || []
     if (digits !== undefined) return Number(digits)

@@ -3,22 +3,22 @@
  * partition costs what has changed, and not a whole record for each change (ADR 81).
  *
  * Peers know their position as a sequence in the *feed* (the numbered commits), while the journal is read by the number
- * of an entry. *Marks* connect the two: about once a second, the log notes the entry at which a sequence begins. The
- * marks also give the size and the age of a backlog. Each checkpoint stores them, so they survive a restart.
+ * of an entry. *Offsets* connect the two: about once a second, the log notes the entry at which a sequence begins. The
+ * offsets also give the size and the age of a backlog. Each checkpoint stores them, so they survive a restart.
  *
  * Checkpoints keep the entries that the slowest peer still needs, up to a size and an age. Beyond either, that peer's
  * entries are given up altogether, because the rest would be of no use to it. It then gets whole records.
  */
 import type { StoreContext } from '../context.js'
-import type { FeedMark, StoredFeedLog } from '../opening/state.js'
+import type { FeedOffset, StoredFeedLog } from '../opening/state.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
 import { entriesBetween } from './readers.js'
 
-/** The time, or the bytes of commits, after which the next entry gets a mark. */
-const MARK_INTERVAL_MS = 1_000
-const MARK_INTERVAL_BYTES = 256 * 1024
-/** The most marks that are kept. Beyond that, the mark that is closest to its neighbours is removed. */
-const MAX_MARKS = 128
+/** The time, or the bytes of commits, after which the next entry gets an offset. */
+const OFFSET_INTERVAL_MS = 1_000
+const OFFSET_INTERVAL_BYTES = 256 * 1024
+/** The most offsets that are kept. Beyond that, the offset that is closest to its neighbours is removed. */
+const MAX_OFFSETS = 128
 /** The weight of each new record in the average size of records. */
 const RECORD_WEIGHT = 1 / 64
 
@@ -37,10 +37,10 @@ type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions' |
 
 export class FeedLog {
   readonly #context: FeedLogContext
-  /** The marks, oldest first. The journal has all entries after the first one. */
-  #marks: FeedMark[]
-  /** The position after the last entry with commits. Its `time` is that of the last mark. */
-  readonly #end: { -readonly [field in keyof FeedMark]: number }
+  /** The offsets, oldest first. The journal has all entries after the first one. */
+  #offsets: FeedOffset[]
+  /** The position after the last entry with commits. Its `time` is that of the last offset. */
+  readonly #end: { -readonly [field in keyof FeedOffset]: number }
   #recordBytes: number
   /** The position that is assumed for a peer that has not linked since the store was opened. */
   #startAtOpening = 0
@@ -50,21 +50,21 @@ export class FeedLog {
   /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
   constructor(context: FeedLogContext, stored: StoredFeedLog | undefined) {
     this.#context = context
-    this.#marks = [...(stored?.marks ?? [])]
-    this.#end = { entry: 0, sequence: 0, ownBytes: 0, allBytes: 0, time: 0, ...this.#marks.at(-1) }
+    this.#offsets = [...(stored?.offsets ?? [])]
+    this.#end = { entry: 0, sequence: 0, ownBytes: 0, allBytes: 0, time: 0, ...this.#offsets.at(-1) }
     this.#recordBytes = stored?.recordBytes ?? 0
     this.acksAtOpening = new Map(stored?.acks)
   }
 
   /**
-   * Checks the marks at the end of the recovery, after {@link addReplayed} has seen all entries since the checkpoint.
+   * Checks the offsets at the end of the recovery, after {@link addReplayed} has seen all entries since the checkpoint.
    * They are dropped unless they lead up to the head without a gap.
    * @param head the last sequence of the feed
-   * @param isIntact false if recovery found a loss, after which the marks may name other entries than they did
+   * @param isIntact false if recovery found a loss, after which the offsets may name other entries than they did
    */
   finishRecovery(head: number, isIntact: boolean): void {
     const isComplete = isIntact && this.#end.sequence === head
-    this.#marks = isComplete ? this.#marks.filter(({ sequence }) => sequence < head) : []
+    this.#offsets = isComplete ? this.#offsets.filter(({ sequence }) => sequence < head) : []
     if (!isComplete) this.acksAtOpening = new Map()
     this.#end.sequence = head
     this.#startAtOpening = this.start
@@ -72,7 +72,7 @@ export class FeedLog {
 
   /** The log has all commits after this sequence. */
   get start(): number {
-    return this.#marks[0]?.sequence ?? this.#end.sequence
+    return this.#offsets[0]?.sequence ?? this.#end.sequence
   }
 
   /** The average size of the records that were committed lately. 0 if there were none. */
@@ -82,27 +82,27 @@ export class FeedLog {
 
   /** Notes an entry that the journal has just accepted. */
   add(entry: number, commits: readonly JournalCommit[]): void {
-    // A journal that cannot be read while it is written is of no use to peers, so it gets no marks.
+    // A journal that cannot be read while it is written is of no use to peers, so it gets no offsets.
     if (!this.#context.journal.readsAnytime) {
       this.#count(entry, commits)
       return
     }
     const now = this.#context.clock.now()
-    const last = this.#marks.at(-1)
-    const isMarkDue =
+    const last = this.#offsets.at(-1)
+    const isOffsetDue =
       last === undefined ||
-      Math.abs(now - last.time) >= MARK_INTERVAL_MS ||
-      this.#end.allBytes - last.allBytes >= MARK_INTERVAL_BYTES
+      Math.abs(now - last.time) >= OFFSET_INTERVAL_MS ||
+      this.#end.allBytes - last.allBytes >= OFFSET_INTERVAL_BYTES
     // An entry with nothing but purges adds nothing to the feed.
-    if (isMarkDue && commits.some(({ item }) => item !== undefined)) {
+    if (isOffsetDue && commits.some(({ item }) => item !== undefined)) {
       this.#end.time = now
-      this.#marks.push({ ...this.#end, entry: entry - 1 })
-      if (this.#marks.length > MAX_MARKS) this.#removeClosestMark()
+      this.#offsets.push({ ...this.#end, entry: entry - 1 })
+      if (this.#offsets.length > MAX_OFFSETS) this.#removeClosestOffset()
     }
     this.#count(entry, commits)
   }
 
-  /** Notes an entry that recovery replays. It gets no mark, because its time is unknown. */
+  /** Notes an entry that recovery replays. It gets no offset, because its time is unknown. */
   addReplayed(entry: number, commits: readonly JournalCommit[]): void {
     this.#count(entry, commits)
   }
@@ -124,34 +124,35 @@ export class FeedLog {
     }
   }
 
-  /** Removes the mark whose loss costs the least precision. The first and the last one always stay. */
-  #removeClosestMark(): void {
-    const marks = this.#marks
-    const spanAround = (index: number) => marks[index + 1]!.allBytes - marks[index - 1]!.allBytes
+  /** Removes the offset whose loss costs the least precision. The first and the last one always stay. */
+  #removeClosestOffset(): void {
+    const offsets = this.#offsets
+    const spanAround = (index: number) => offsets[index + 1]!.allBytes - offsets[index - 1]!.allBytes
     let closest = 1
-    for (let index = 2; index < marks.length - 1; index++) if (spanAround(index) < spanAround(closest)) closest = index
-    marks.splice(closest, 1)
+    for (let index = 2; index < offsets.length - 1; index++)
+      if (spanAround(index) < spanAround(closest)) closest = index
+    offsets.splice(closest, 1)
   }
 
-  /** Returns the index of the mark from which the commits after a sequence are read, or -1 if there is none. */
-  #markIndexFor(after: number): number {
-    return after >= this.#end.sequence ? -1 : this.#marks.findLastIndex(({ sequence }) => sequence <= after)
+  /** Returns the index of the offset from which the commits after a sequence are read, or -1 if there is none. */
+  #offsetIndexFor(after: number): number {
+    return after >= this.#end.sequence ? -1 : this.#offsets.findLastIndex(({ sequence }) => sequence <= after)
   }
 
   /** Describes the commits after a sequence. Undefined if there are none, or if the log lacks some of them. */
   sizeAfter(after: number): BacklogSize | undefined {
-    const mark = this.#marks[this.#markIndexFor(after)]
-    return mark && { bytes: this.#bytesAfter(after, 'ownBytes'), since: mark.time }
+    const offset = this.#offsets[this.#offsetIndexFor(after)]
+    return offset && { bytes: this.#bytesAfter(after, 'ownBytes'), since: offset.time }
   }
 
-  /** Estimates the bytes after a sequence, as if all commits between two marks had the same size. */
+  /** Estimates the bytes after a sequence, as if all commits between two offsets had the same size. */
   #bytesAfter(after: number, measure: 'ownBytes' | 'allBytes'): number {
-    const index = this.#markIndexFor(after)
-    const mark = this.#marks[index]
-    if (mark === undefined) return 0
-    const next = this.#marks[index + 1] ?? this.#end
-    const shareBefore = (after - mark.sequence) / (next.sequence - mark.sequence)
-    return Math.round(this.#end[measure] - mark[measure] - shareBefore * (next[measure] - mark[measure]))
+    const index = this.#offsetIndexFor(after)
+    const offset = this.#offsets[index]
+    if (offset === undefined) return 0
+    const next = this.#offsets[index + 1] ?? this.#end
+    const shareBefore = (after - offset.sequence) / (next.sequence - offset.sequence)
+    return Math.round(this.#end[measure] - offset[measure] - shareBefore * (next[measure] - offset[measure]))
   }
 
   /**
@@ -160,9 +161,9 @@ export class FeedLog {
    * @throws STORE_FAILED
    */
   async *read(after: number): AsyncIterable<readonly JournalCommit[]> {
-    const mark = this.#marks[this.#markIndexFor(after)]
-    if (mark === undefined) return
-    for await (const entries of entriesBetween(this.#context.journal, mark.entry, this.#end.entry))
+    const offset = this.#offsets[this.#offsetIndexFor(after)]
+    if (offset === undefined) return
+    for await (const entries of entriesBetween(this.#context.journal, offset.entry, this.#end.entry))
       for (const { number, bytes } of entries) {
         const commits = bytes && decodeCommits(bytes)
         if (commits === undefined) return this.dropThrough(number)
@@ -175,7 +176,7 @@ export class FeedLog {
   get #positionsBehind(): number[] {
     return (this.#context.peerPositions?.() ?? [])
       .map((position) => position ?? this.#startAtOpening)
-      .filter((position) => this.#markIndexFor(position) >= 0)
+      .filter((position) => this.#offsetIndexFor(position) >= 0)
       .sort((a, b) => a - b)
   }
 
@@ -188,30 +189,30 @@ export class FeedLog {
   /** The last entry that no peer needs. Infinity if they need none. */
   get neededAfter(): number {
     const [slowest] = this.#positionsBehind
-    return slowest === undefined ? Number.POSITIVE_INFINITY : this.#marks[this.#markIndexFor(slowest)]!.entry
+    return slowest === undefined ? Number.POSITIVE_INFINITY : this.#offsets[this.#offsetIndexFor(slowest)]!.entry
   }
 
   /** Gives up the entries that have reached the age limit. */
   dropOld(): void {
     const oldestTime = this.#context.clock.now() - this.#context.maxAgeMs
-    this.#marks.splice(0, this.#marks.findLastIndex(({ time }) => time <= oldestTime) + 1)
+    this.#offsets.splice(0, this.#offsets.findLastIndex(({ time }) => time <= oldestTime) + 1)
   }
 
   /** Forgets the entries through a number, because the journal drops them or cannot read them. */
   dropThrough(entry: number): void {
-    this.#marks = this.#marks.filter((mark) => mark.entry >= entry)
+    this.#offsets = this.#offsets.filter((offset) => offset.entry >= entry)
   }
 
   /**
-   * Returns the part of the log that a checkpoint stores: the marks that peers need, and one at the end, from which
+   * Returns the part of the log that a checkpoint stores: the offsets that peers need, and one at the end, from which
    * recovery continues.
    * @param head the journal's last entry
    */
   toStored(head: number): StoredFeedLog {
     const { neededAfter } = this
     const end = { ...this.#end, entry: head, time: this.#context.clock.now() }
-    const marks = [...this.#marks.filter(({ entry }) => entry >= neededAfter), end]
+    const offsets = [...this.#offsets.filter(({ entry }) => entry >= neededAfter), end]
     const acks = [...(this.#context.peerAcks?.() ?? this.acksAtOpening)]
-    return { marks, recordBytes: Math.round(this.#recordBytes), acks }
+    return { offsets, recordBytes: Math.round(this.#recordBytes), acks }
   }
 }

@@ -101,11 +101,11 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
 }
 
 /**
- * Returns the feed log of a store without a checkpoint. Its journal has all commits, so one mark at the start is
+ * Returns the feed log of a store without a checkpoint. Its journal has all commits, so one offset at the start is
  * enough.
  */
 const logOfNewStore = (time: number): StoredFeedLog => ({
-  marks: [{ entry: 0, sequence: 0, allBytes: 0, ownBytes: 0, time }],
+  offsets: [{ entry: 0, sequence: 0, allBytes: 0, ownBytes: 0, time }],
   recordBytes: 0,
 })
 

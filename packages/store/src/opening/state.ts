@@ -30,7 +30,7 @@ export interface StoreProgress {
 }
 
 /** A position in the journal and in the feed. See `feed-log.ts`. */
-export interface FeedMark {
+export interface FeedOffset {
   /** The entries after this one have exactly the commits after {@link sequence}. */
   readonly entry: number
   readonly sequence: number
@@ -44,9 +44,9 @@ export interface FeedMark {
 
 export type PeerAck = readonly [region: string, through: number]
 
-/** The part of the journal that is kept for peers. The last mark is at the checkpoint. */
+/** The part of the journal that is kept for peers. The last offset is at the checkpoint. */
 export interface StoredFeedLog {
-  readonly marks: readonly FeedMark[]
+  readonly offsets: readonly FeedOffset[]
   /** The average size of a record. */
   readonly recordBytes: number
   /** The sequence that each peer had acknowledged. It comes last, so that earlier versions ignore it. */
@@ -64,10 +64,10 @@ export interface StoreState extends Incarnation, StoreProgress {
   /** True if the store was closed cleanly, so that no entry follows {@link checkpoint}. */
   readonly isClosed?: boolean
   /**
-   * The marks of the entries that are kept for peers. Undefined in a restored store, which has another journal.
+   * The offsets of the entries that are kept for peers. Undefined in a restored store, which has another journal.
    *
    * They come last in the row. Earlier versions do not read that far, and leave them out when they write the row, so
-   * the marks never outlive the entries that such a version drops.
+   * the offsets never outlive the entries that such a version drops.
    */
   readonly feedLog?: StoredFeedLog | undefined
 }
@@ -104,9 +104,9 @@ export const readProgress = (reader: ByteReader): StoreProgress => ({
   vector: readFeedPositions(reader),
 })
 
-const writeFeedLog = (writer: ByteWriter, { marks, recordBytes, acks = [] }: StoredFeedLog): void => {
-  writer.uint(recordBytes).uint(marks.length)
-  for (const { entry, sequence, allBytes, ownBytes, time } of marks)
+const writeFeedLog = (writer: ByteWriter, { offsets, recordBytes, acks = [] }: StoredFeedLog): void => {
+  writer.uint(recordBytes).uint(offsets.length)
+  for (const { entry, sequence, allBytes, ownBytes, time } of offsets)
     writer.uint(entry).uint(sequence).uint(allBytes).uint(ownBytes).f64(time)
   if (acks.length > 0) writer.uint(acks.length)
   for (const [region, through] of acks) writer.text(region).uint(through)
@@ -117,7 +117,7 @@ const readAcks = (reader: ByteReader): PeerAck[] =>
 
 const readFeedLog = (reader: ByteReader): StoredFeedLog => ({
   recordBytes: reader.uint(),
-  marks: Array.from({ length: reader.uint(reader.left) }, () => ({
+  offsets: Array.from({ length: reader.uint(reader.left) }, () => ({
     entry: reader.uint(),
     sequence: reader.uint(),
     allBytes: reader.uint(),

@@ -6,8 +6,8 @@
  * `SendWindow` decides which lane may send its next frame, and when. Small messages, such as questions,
  * acknowledgements and heartbeats, use no lane, and so pass them all.
  *
- * To learn what is still in the network, the sender follows its data with a numbered *mark*, which the peer answers on
- * arrival. The bytes between two marks are a *flight*.
+ * To learn what is still in the network, the sender follows its data with a numbered *probe*, which the peer answers on
+ * arrival. The bytes between two probes are a *flight*.
  *
  * A frame that would fill the window by itself travels in *parts*. Other lanes can then pass it, and the peer does not
  * take a slow link for a silent one.
@@ -19,12 +19,12 @@ import { MAX_LAG_MS } from './loop-lag.js'
 import type { SendWindow, WindowUser } from './send-window.js'
 import { MIN_WINDOW_BYTES, type WindowFlight } from './window-size.js'
 
-/** The bytes that a link with room may send without a mark. A mark after each small frame would double the frames. */
-const UNMARKED_BYTES = 2 * 1024
+/** The bytes that a link with room may send without a probe. A probe after each small frame would double the frames. */
+const PROBE_INTERVAL_BYTES = 2 * 1024
 
 export interface LanesOptions {
   readonly connection: Connection
-  /** Undefined for a peer of an earlier version, which answers no marks. Its frames go out at once. */
+  /** Undefined for a peer of an earlier version, which answers no probes. Its frames go out at once. */
   readonly window: SendWindow | undefined
   readonly limits: Pick<Limits, 'maxBufferedBytes' | 'targetFrameBytes'>
   /** Called when a lane has sent its last waiting frame. */
@@ -44,10 +44,10 @@ export class Lanes implements WindowUser {
   readonly #options: LanesOptions
   readonly #queues = new Map<Lane, WaitingFrame[]>(LANES.map((lane) => [lane, []]))
   #waitingBytes = 0
-  /** The flights whose marks are unanswered, oldest first. */
+  /** The flights whose probes are unanswered, oldest first. */
   readonly #flights: WindowFlight[] = []
-  #lastMark = 0
-  #unmarkedBytes = 0
+  #lastProbe = 0
+  #unprobedBytes = 0
   #isClosed = false
 
   constructor(options: LanesOptions) {
@@ -86,8 +86,8 @@ export class Lanes implements WindowUser {
     if (window === undefined) connection.send(frame)
     else if (this.#waitingBytes === 0 && window.isFree && !this.#isBlocked && !this.#needsParts(frame)) {
       connection.send(frame)
-      this.#unmarkedBytes += frame.length
-      if (this.#unmarkedBytes >= UNMARKED_BYTES) this.#mark()
+      this.#unprobedBytes += frame.length
+      if (this.#unprobedBytes >= PROBE_INTERVAL_BYTES) this.#sendProbe()
     } else {
       this.#queues.get(lane)!.push({ frame, sentBytes: 0 })
       this.#waitingBytes += frame.length
@@ -112,35 +112,35 @@ export class Lanes implements WindowUser {
     connection.send(isWhole ? frame : encodeMessage({ type: 'part', lane, offset, total: frame.length, bytes }))
     next.sentBytes += bytes.length
     this.#waitingBytes -= bytes.length
-    this.#unmarkedBytes += bytes.length
-    this.#mark()
+    this.#unprobedBytes += bytes.length
+    this.#sendProbe()
     if (next.sentBytes === frame.length) queue.shift()
     if (queue.length > 0) window!.request(this, lane)
     else onIdle()
     return bytes.length
   }
 
-  /** Sends a mark, which makes the bytes since the previous one a flight. */
-  #mark(): void {
-    this.#flights.push(this.#options.window!.depart(this.#unmarkedBytes))
-    this.#unmarkedBytes = 0
-    this.#options.connection.send(encodeMessage({ type: 'mark', number: ++this.#lastMark }))
+  /** Sends a probe, which makes the bytes since the previous one a flight. */
+  #sendProbe(): void {
+    this.#flights.push(this.#options.window!.depart(this.#unprobedBytes))
+    this.#unprobedBytes = 0
+    this.#options.connection.send(encodeMessage({ type: 'mark', number: ++this.#lastProbe }))
   }
 
   /**
-   * Handles the answer to a mark, which also answers the earlier ones.
+   * Handles the answer to a probe, which also answers the earlier ones.
    * @throws FRAME_INVALID
    */
-  reached(mark: number): void {
-    if (mark > this.#lastMark) throw new SojournError('FRAME_INVALID', `mark ${mark} was answered but never sent`)
-    const arrived = this.#flights.splice(0, this.#flights.length - (this.#lastMark - mark))
+  reached(probe: number): void {
+    if (probe > this.#lastProbe) throw new SojournError('FRAME_INVALID', `probe ${probe} was answered but never sent`)
+    const arrived = this.#flights.splice(0, this.#flights.length - (this.#lastProbe - probe))
     const window = this.#options.window!
     const lagMs = window.loopLag.measure() + Math.min(MAX_LAG_MS, this.peerLagMs)
     for (const flight of arrived) window.arrive(flight, lagMs)
     this.resume()
   }
 
-  /** Tells the peer the lag of our event loop, if that has changed. Call it before answering a mark. */
+  /** Tells the peer the lag of our event loop, if that has changed. Call it before answering a probe. */
   reportLag(): void {
     const { connection, window } = this.#options
     const ms = window!.loopLag.measure()
@@ -156,12 +156,12 @@ export class Lanes implements WindowUser {
     window?.grant()
   }
 
-  /** Called with each heartbeat. Repeats the last mark if it is overdue, in case a transport has lost it. */
+  /** Called with each heartbeat. Repeats the last probe if it is overdue, in case a transport has lost it. */
   tick(rttMs?: number): void {
     if (rttMs !== undefined) this.#options.window?.noteRoundTrip(rttMs)
     this.resume()
     if (this.#isBlocked && !this.#isSocketFull)
-      this.#options.connection.send(encodeMessage({ type: 'mark', number: this.#lastMark }))
+      this.#options.connection.send(encodeMessage({ type: 'mark', number: this.#lastProbe }))
   }
 
   close(): void {

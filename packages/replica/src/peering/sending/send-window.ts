@@ -131,7 +131,7 @@ export class SendWindow {
 
   /**
    * Counts the arrival of a flight. Call {@link grant} afterwards.
-   * @param lagMs for how long its mark and the answer may have lain unread in the two processes
+   * @param lagMs for how long its probe and the answer may have lain unread in the two processes
    */
   arrive(flight: WindowFlight, lagMs = 0): void {
     this.#release(flight)

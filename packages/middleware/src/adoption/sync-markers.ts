@@ -3,7 +3,7 @@
  * store has an *entry*, and Sojourn has a *copy*. Old instances change only the entry, instances with `syncWith` change
  * both, and instances without it change only the copy.
  *
- * So a copy has a *mark*: the checksum of the entry that it last agreed with. An entry that Sojourn has written has a
+ * So a copy has a *marker*: the checksum of the entry that it last agreed with. An entry that Sojourn has written has a
  * *tag*, which the next save of an old instance removes. Both are attributes of express-session's `cookie` object,
  * which is the one part of a session that does not belong to the app.
  */
@@ -11,7 +11,7 @@ import { createHash } from 'node:crypto'
 import { types } from 'node:util'
 import { type Data, isPlainObject } from '@sojourn/core/internal'
 
-export interface SyncMark {
+export interface SyncMarker {
   /** The checksum of the entry that the copy last agreed with. */
   readonly sojournChecksum?: string
   /**
@@ -36,8 +36,8 @@ type WithCookie = { readonly cookie?: unknown }
 
 const cookieIn = ({ cookie }: WithCookie): Data => (isPlainObject(cookie) ? (cookie as Data) : {})
 
-/** Returns the mark of a copy. It is empty if the session has never had an entry. */
-export const markOf = (data: WithCookie): SyncMark => {
+/** Returns the marker of a copy. It is empty if the session has never had an entry. */
+export const markerOf = (data: WithCookie): SyncMarker => {
   const { sojournChecksum, sojournSyncedAt, sojournSource } = cookieIn(data)
   if (typeof sojournChecksum !== 'string') return {}
   return {
@@ -48,26 +48,26 @@ export const markOf = (data: WithCookie): SyncMark => {
 }
 
 /** Returns true if the session ends with its entry. */
-export const isAttached = (mark: SyncMark): boolean => mark.sojournSyncedAt !== undefined
+export const isAttached = (marker: SyncMarker): boolean => marker.sojournSyncedAt !== undefined
 
 /** Takes the place of the checksum while the entry is missing. */
 const NO_ENTRY = 'none'
 
 /**
- * Returns the data of a copy whose entry is missing: only its mark. That is usually a logout. But the instance may have
- * asked the wrong store, or the store may be restored, so the copy is not ended, which would be final.
+ * Returns the data of a copy whose entry is missing: only its marker. That is usually a logout. But the instance may
+ * have asked the wrong store, or the store may be restored, so the copy is not ended, which would be final.
  */
-export const emptiedCopy = (mark: SyncMark, syncedAt: number): Data => ({
-  cookie: { ...mark, sojournChecksum: NO_ENTRY, sojournSyncedAt: syncedAt },
+export const emptiedCopy = (marker: SyncMarker, syncedAt: number): Data => ({
+  cookie: { ...marker, sojournChecksum: NO_ENTRY, sojournSyncedAt: syncedAt },
 })
 
 /** Returns true if the copy counts as no session, unless its entry is found again. */
-export const isEmptied = (mark: SyncMark): boolean => mark.sojournChecksum === NO_ENTRY
+export const isEmptied = (marker: SyncMarker): boolean => marker.sojournChecksum === NO_ENTRY
 
 /** The merge patch that detaches a copy. */
 export const DETACH_PATCH = { cookie: { sojournSyncedAt: null } }
 
-/** Returns the attributes of a session's cookie, without a mark or a tag. */
+/** Returns the attributes of a session's cookie, without a marker or a tag. */
 export const bareCookieOf = (data: WithCookie): Data => {
   const {
     sojournChecksum: _checksum,
@@ -80,7 +80,7 @@ export const bareCookieOf = (data: WithCookie): Data => {
 }
 
 /** Marks data as equal to its entry. @param syncedAt undefined for a detached copy */
-export const withMark = (data: Data, syncedAt?: number, source?: string): Data => ({
+export const withMarker = (data: Data, syncedAt?: number, source?: string): Data => ({
   ...data,
   cookie: {
     originalMaxAge: null,
@@ -127,10 +127,10 @@ export const versionOfEntry = (entry: Data): EntryVersion => {
 }
 
 /** Returns true if an entry has a change that its copy lacks. Read the copy first, because it is written last. */
-export const isEntryAhead = (mark: SyncMark, { checksum, tag }: EntryVersion): boolean => {
-  if (isEmptied(mark)) return true
-  if (checksum === mark.sojournChecksum) return false
+export const isEntryAhead = (marker: SyncMarker, { checksum, tag }: EntryVersion): boolean => {
+  if (isEmptied(marker)) return true
+  if (checksum === marker.sojournChecksum) return false
   // A save that has reached only the entry is still running, has failed, or has overlapped another. It must not undo
   // the later writes of an instance without `syncWith`. A repair never has anything new.
-  return tag === undefined || (tag === 'save' && isAttached(mark))
+  return tag === undefined || (tag === 'save' && isAttached(marker))
 }
