@@ -73,7 +73,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, region: eu }
             exp_annotations:
-              summary: The purge in eu has waited 20m 0s for the archive
+              summary: Garbage collection in eu has waited 20m 0s for the archive
       - eval_time: 60m
         alertname: SojournArchiveMissed
         exp_alerts: []

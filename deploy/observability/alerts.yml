@@ -169,7 +169,7 @@ groups:
         expr: sojourn_archive_purge_delay_seconds > sojourn_archive_max_purge_delay_seconds / 4
         labels: { severity: page }
         annotations:
-          summary: "The purge in {{ $labels.region }} has waited {{ $value | humanizeDuration }} for the archive"
+          summary: "Garbage collection in {{ $labels.region }} has waited {{ $value | humanizeDuration }} for the archive"
 
       - alert: SojournArchiveMissed
         expr: increase(sojourn_archive_missed_total[15m]) > 0

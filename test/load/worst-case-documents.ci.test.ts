@@ -16,7 +16,7 @@ import { MAX_DEPTH, RECORD_LIMITS } from '#support/documents/worlds.js'
 import { applyChange, changeFault, joinFolds } from '../../packages/core/src/document/fold.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
-const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }
 const MANY = 2 ** 24
 
 const scalar = (counter: number, value: string | number): LiveOp => ({

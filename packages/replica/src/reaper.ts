@@ -1,7 +1,7 @@
 /**
- * The reaper is the background task that expires sessions. It emits `expired` when a deadline passes, and purges the
- * record from the disk `purgeGrace` later. The store's index orders the records by the time of their next check, and
- * the reaper sleeps until the first one is due.
+ * Garbage collection of sessions, as a background task. The reaper emits `expired` when a deadline passes, and purges
+ * the record from the disk `purgeGrace` later. The store's index orders the records by the time of their next check,
+ * and the reaper sleeps until the first one is due.
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
@@ -16,7 +16,7 @@ const MAX_SLEEP_MS = 10_000
 /** The delay after a failure, such as a full disk. */
 const RETRY_MS = 1_000
 
-/** How long a purge is postponed while a CLI command runs the shard, which leaves purges to the app. */
+/** How long a purge is postponed while a CLI command runs the shard, which leaves garbage collection to the app. */
 const DEFERRED_PURGE_MS = 60_000
 
 const RECORDS_PER_TICK = 128

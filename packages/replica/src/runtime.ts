@@ -239,7 +239,7 @@ export class Runtime implements ReplicaContext {
     const seconds = (clock.offByMs / 1_000).toFixed(1)
     const problem = clock.isDisputed
       ? `the wall clock differs from that of the only peer by ${seconds} s, and either may be wrong. Sessions expire by the earlier one`
-      : `the wall clock is off by ${seconds} s: it jumped, or most regions disagree with it. The replica purges nothing`
+      : `the wall clock is off by ${seconds} s: it jumped, or most regions disagree with it. Garbage collection is paused`
     this.reportFault(new SojournError('CLOCK_UNTRUSTED', `${problem} until they agree`))
   }
 

@@ -2,8 +2,8 @@
 import type { StoreMove } from '@sojourn/store'
 
 /**
- * Set when a CLI command runs the shard instead of an app. The command leaves expiries, purges and the choice of the
- * encryption key to the app.
+ * Set when a CLI command runs the shard instead of an app. The command leaves expiries, garbage collection and the
+ * choice of the encryption key to the app.
  */
 export interface Visit {
   /** False if the command lacks the app's subject key. With a different key, a logout would miss its sessions. */

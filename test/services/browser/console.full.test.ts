@@ -363,7 +363,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     const client = await connect({ url: server.url('clients'), token: TOKENS.write, timeout: '1m' })
     await client.create({}).finally(() => client.close())
     await page.getByRole('row', { name: /in eu failing .*503/ }).waitFor()
-    await see(page, 'none waits for the archive')
+    await see(page, 'does not wait for the archive')
     await expectAccessible(page)
     await visit(page, 'Overview')
     await see(page, 'of eu is failing')

@@ -35,7 +35,7 @@ export const newRecordOf = (
   kind: 'live',
   document,
   idle: newIdleDeadline(idleMs, now, actor),
-  limit: { createdAt: now, deadline: now + lifeMs, horizon: now + lifeMs },
+  limit: { createdAt: now, deadline: now + lifeMs, retainUntil: now + lifeMs },
 })
 
 const timestamps: fc.Arbitrary<Timestamp> = fc.record({
@@ -49,7 +49,7 @@ const drawnFrom = ({ time, count, actor }: Timestamp): number => (time * 31 + co
 
 export const leases: fc.Arbitrary<IdleDeadline> = fc.tuple(timestamps, fc.nat(300)).map(([timestamp, beyond]) => {
   const deadline = timestamp.time + 1_000 + drawnFrom(timestamp) * 10
-  return { timestamp, idleTimeoutMs: 1_000 + drawnFrom(timestamp), deadline, horizon: deadline + beyond }
+  return { timestamp, idleTimeoutMs: 1_000 + drawnFrom(timestamp), deadline, retainUntil: deadline + beyond }
 })
 
 export const limits: fc.Arbitrary<LifetimeLimit> = fc
@@ -57,13 +57,13 @@ export const limits: fc.Arbitrary<LifetimeLimit> = fc
   .map(({ createdAt, lifetime, more }) => ({
     createdAt,
     deadline: createdAt + lifetime,
-    horizon: createdAt + lifetime + more,
+    retainUntil: createdAt + lifetime + more,
   }))
 
-export const ends: fc.Arbitrary<End> = fc.tuple(timestamps, fc.nat(9_000)).map(([timestamp, horizon]) => ({
+export const ends: fc.Arbitrary<End> = fc.tuple(timestamps, fc.nat(9_000)).map(([timestamp, retainUntil]) => ({
   reason: END_REASONS[drawnFrom(timestamp) % END_REASONS.length]!,
   timestamp,
-  horizon,
+  retainUntil,
 }))
 
 /** The hash of a secret, the time when it was added, and the time until which it is valid (0: not superseded). */
@@ -131,7 +131,7 @@ const entry = fc
     timestamp,
     reason: END_REASONS[drawnFrom(timestamp) % END_REASONS.length]!,
     except,
-    horizon: timestamp.time + 3 + (drawnFrom(timestamp) % 3),
+    retainUntil: timestamp.time + 3 + (drawnFrom(timestamp) % 3),
   }))
 
 /** Cutoffs of one subject that do not cover each other, like those made one after the other. */

@@ -161,7 +161,7 @@ export const liveRecord = (more: Partial<LiveRecord> = {}, now = Date.now()): Li
   kind: 'live',
   document: mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'b' }])!.fold,
   idle: newIdleDeadline(60_000, now, ACTOR),
-  limit: { createdAt: now, deadline: now + 120_000, horizon: now + 120_000 },
+  limit: { createdAt: now, deadline: now + 120_000, retainUntil: now + 120_000 },
   ...more,
 })
 export const record = (more: Partial<LiveRecord> = {}, key = KEY): Item => ({

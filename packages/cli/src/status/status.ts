@@ -136,7 +136,7 @@ export const sinkText = (reports: readonly RegionReport[], paint: Paint): string
   for (const { region, status } of reports) {
     const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
     const waited = `${formatDuration(purgeDelayMs)} of at most ${formatDuration(maxPurgeDelayMs)}`
-    if (purgeDelayMs) lines.push(paint('yellow', `${region}: the purge has waited ${waited} for the archive`))
+    if (purgeDelayMs) lines.push(paint('yellow', `${region}: garbage collection has waited ${waited} for the archive`))
     if (purgedUnarchived)
       lines.push(paint('red', `${region}: ${purgedUnarchived} sessions were purged before they were archived`))
   }

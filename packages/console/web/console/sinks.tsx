@@ -9,11 +9,11 @@ export const Sinks = ({ regions }: { regions: readonly Region[] }) => {
     Object.entries(sinks).map(([name, sink]) => ({ ...sink, name: `${name} in ${region}`, state: sinkState(sink) })),
   )
   const purges = all.map(({ region, archive }) => [
-    `Purges in ${region}`,
+    `Garbage collection in ${region}`,
     archive &&
       (archive.purgeDelayMs > 0
-        ? `have waited ${duration(archive.purgeDelayMs)} of at most ${duration(archive.maxPurgeDelayMs)} for the archive`
-        : 'none waits for the archive'),
+        ? `has waited ${duration(archive.purgeDelayMs)} of at most ${duration(archive.maxPurgeDelayMs)} for the archive`
+        : 'does not wait for the archive'),
   ])
   return (
     <Card title="Sinks and archive" aside={rows.length > 0 && 'Counted since each store was opened'}>

@@ -26,7 +26,7 @@ export interface CutoffEntry {
   /** Ordered by key. */
   readonly except: readonly SparedSession[]
   /** The time by which all sessions that it can end have expired, in milliseconds since the epoch. */
-  readonly horizon: number
+  readonly retainUntil: number
 }
 
 /**
@@ -53,7 +53,7 @@ export const cutoffKey = (subject: SubjectHash): SessionKey =>
 
 /** True if `other` ends every session that the entry ends. Transitive, so the order of merging does not matter. */
 const isCovered = (entry: CutoffEntry, other: CutoffEntry): boolean =>
-  entry.horizon <= other.horizon &&
+  entry.retainUntil <= other.retainUntil &&
   compareTimestamps(entry.timestamp, other.timestamp) <= 0 &&
   other.except.every((exception) => isSparedBy(entry, exception))
 
@@ -75,14 +75,14 @@ const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   const latest = Math.max(0, ...all.map(({ timestamp }) => timestamp.time))
   return all.filter(
     (entry, index) =>
-      entry.horizon >= latest &&
+      entry.retainUntil >= latest &&
       // Of two entries that cover each other, the later one in the order stays.
       !all.some((by, byIndex) => by !== entry && isCovered(entry, by) && (!isCovered(by, entry) || byIndex > index)),
   )
 }
 
-const entryText = ({ timestamp, reason, except, horizon }: CutoffEntry): string =>
-  `${timestampText(timestamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${timestampText(since)}` : '')).join(',')}`
+const entryText = ({ timestamp, reason, except, retainUntil }: CutoffEntry): string =>
+  `${timestampText(timestamp)} ${reason} ${retainUntil} ${except.map(({ key, since }) => key + (since ? `@${timestampText(since)}` : '')).join(',')}`
 
 /** Merges cutoffs. Returns `a` itself if `b` adds nothing. */
 export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutoff | undefined => {
@@ -124,8 +124,8 @@ export const entryThatEnds = (
 
 export const writeCutoff = (out: ByteWriter, { subject, entries }: Cutoff): ByteWriter => {
   out.hex(subject).uint(entries.length)
-  for (const { timestamp, reason, except, horizon } of entries) {
-    writeTimestamp(out, timestamp).u8(END_REASONS.indexOf(reason)).uint(horizon).uint(except.length)
+  for (const { timestamp, reason, except, retainUntil } of entries) {
+    writeTimestamp(out, timestamp).u8(END_REASONS.indexOf(reason)).uint(retainUntil).uint(except.length)
     for (const { key, since } of except) {
       out.hex(key).u8(since ? 1 : 0)
       if (since) writeTimestamp(out, since)
@@ -140,13 +140,13 @@ export const readCutoff = (reader: ByteReader): Cutoff => {
   for (let count = reader.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
     const timestamp = readTimestamp(reader)
     const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
-    const horizon = reader.uint()
+    const retainUntil = reader.uint()
     const except: SparedSession[] = []
     for (let left = reader.uint(MAX_EXCEPT); left > 0; left--)
       except.push({ key: reader.hex(KEY_BYTES), since: reader.flag() ? readTimestamp(reader) : undefined })
     if (except.some(({ key }, index) => index > 0 && except[index - 1]!.key >= key))
       reader.fail('exceptions are not in order')
-    entries.push({ timestamp, reason, except, horizon })
+    entries.push({ timestamp, reason, except, retainUntil })
   }
   // Refuse entries that are not reduced: they would change when merged with themselves, and never converge.
   const cutoff = { subject, entries }
@@ -178,7 +178,7 @@ export const withOwnCutoff = (before: Cutoff | undefined, subject: SubjectHash, 
   while (cutoff.entries.length > MAX_OWN_ENTRIES) {
     const [first, second] = cutoff.entries as [CutoffEntry, CutoffEntry]
     const except = second.except.filter((exception) => isSparedBy(first, exception))
-    const merged = { ...second, except, horizon: Math.max(first.horizon, second.horizon) }
+    const merged = { ...second, except, retainUntil: Math.max(first.retainUntil, second.retainUntil) }
     cutoff = withCutoff({ subject, entries: cutoff.entries.slice(2) }, subject, merged)
   }
   return cutoff

@@ -30,11 +30,11 @@ export const elevateSession = (
 ): DecisionOrRefusal => {
   if (!isVisible(current, now)) return notFound()
   const { identity, lifetimeMs, renewal, author } = request
-  const { createdAt, horizon } = current.limit
+  const { createdAt, retainUntil } = current.limit
   const deadline = timeOfUse(current.idle, now, renewal) + lifetimeMs
   const elevated = withParts(current, {
     idle: renewIdleDeadline(current.idle, now, author, renewal),
-    limit: { createdAt, deadline, horizon: Math.max(horizon, deadline) },
+    limit: { createdAt, deadline, retainUntil: Math.max(retainUntil, deadline) },
     identity: newIdentity(identity, current.identity?.authentication?.timestamp, now, author),
     others: current.others,
   })
@@ -85,7 +85,7 @@ export const rotateSecret = (
 
 /** Ends a session by a cutoff. Its tombstone (the record of an ended session) is the same in every region. */
 export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, timestamp }: CutoffEntry): Decision => {
-  const end = { reason, timestamp, horizon: record.limit.horizon }
+  const end = { reason, timestamp, retainUntil: record.limit.retainUntil }
   return { next: { kind: 'ended', end }, item: { type: 'end', key, end }, event: { name: 'ended', reason } }
 }
 
@@ -93,8 +93,8 @@ export const endByCutoff = (key: SessionKey, record: LiveRecord, { reason, times
 export const addCutoff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decision => {
   const before = current?.kind === 'ended' ? current : undefined
   const cutoff = withOwnCutoff(before?.cutoff, subject, entry)
-  const { reason, timestamp, horizon } = entry
-  const end = before ? joinEnds(before.end, entry) : { reason, timestamp, horizon }
+  const { reason, timestamp, retainUntil } = entry
+  const end = before ? joinEnds(before.end, entry) : { reason, timestamp, retainUntil }
   const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }
   return { next, item: undefined, event: undefined }
 }
@@ -130,7 +130,7 @@ export const createSuccessorSession = (
   const next = new CompactRecord(document(), {
     idle: newIdleDeadline(login?.idleTimeoutMs ?? current.idle.idleTimeoutMs, now, author),
     limit: login
-      ? { createdAt: current.limit.createdAt, deadline, horizon: deadline + login.prolongedMs }
+      ? { createdAt: current.limit.createdAt, deadline, retainUntil: deadline + login.prolongedMs }
       : current.limit,
     identity: (login && newIdentity(login.identity, authentication?.timestamp, now, author)) ?? {
       authentication,

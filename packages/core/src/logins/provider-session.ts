@@ -78,8 +78,12 @@ export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefine
   record.kind === 'ended' ? hashIn(record.others?.get(SUBJECT_TAG)) : undefined
 
 /** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
-export const providerSubjectRecord = (subject: SubjectHash, timestamp: Timestamp, horizon: number): EndedRecord => ({
+export const providerSubjectRecord = (
+  subject: SubjectHash,
+  timestamp: Timestamp,
+  retainUntil: number,
+): EndedRecord => ({
   kind: 'ended',
-  end: { reason: 'logout', timestamp, horizon },
+  end: { reason: 'logout', timestamp, retainUntil },
   others: withPart(undefined, SUBJECT_TAG, new Uint8Array(Buffer.from(subject, 'hex'))),
 })

@@ -61,7 +61,7 @@ const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefine
   } else {
     const { idle, limit, identity } = record
     writer.u8(KIND.live).uint(PART.idle).nested(writeIdleDeadline(partWriter, idle))
-    partWriter.uint(limit.createdAt).uint(limit.deadline).uint(limit.horizon)
+    partWriter.uint(limit.createdAt).uint(limit.deadline).uint(limit.retainUntil)
     writer.uint(PART.limit).nested(partWriter).uint(PART.document)
     if (document) writer.bytes(document)
     else writer.nested(writeDocument(partWriter, record.document))
@@ -134,7 +134,7 @@ export const decodeParts = <Document>(
 const readLimit = (reader: ByteReader): LifetimeLimit => ({
   createdAt: reader.uint(MAX_TIME),
   deadline: reader.uint(MAX_TIME),
-  horizon: reader.uint(MAX_TIME),
+  retainUntil: reader.uint(MAX_TIME),
 })
 
 const readPart = <T>(reader: ByteReader, tag: number, read: (reader: ByteReader) => T): T => {
@@ -189,21 +189,21 @@ export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWrit
   writeTimestamp(out, idle.timestamp)
     .uint(idle.idleTimeoutMs)
     .uint(idle.deadline)
-    .uint(idle.horizon - idle.deadline)
+    .uint(idle.retainUntil - idle.deadline)
 export const readIdleDeadline = (reader: ByteReader): IdleDeadline => {
   const timestamp = readTimestamp(reader)
   const idleTimeoutMs = reader.uint(MAX_TIME)
   const deadline = reader.uint(MAX_TIME)
-  const horizon = deadline + reader.uint(MAX_TIME)
+  const retainUntil = deadline + reader.uint(MAX_TIME)
   // Checked here, because a merge with a later deadline must still give a valid record.
-  if (horizon > MAX_TIME) reader.fail('a lease is remembered for too long')
+  if (retainUntil > MAX_TIME) reader.fail('a lease is remembered for too long')
   // Created field by field, because a spread would give each object its own hidden class, which is larger than it.
-  return { timestamp, idleTimeoutMs, deadline, horizon }
+  return { timestamp, idleTimeoutMs, deadline, retainUntil }
 }
 
 export const writeEnd = (out: ByteWriter, end: End): ByteWriter =>
-  writeTimestamp(out.u8(END_REASONS.indexOf(end.reason)), end.timestamp).uint(end.horizon)
+  writeTimestamp(out.u8(END_REASONS.indexOf(end.reason)), end.timestamp).uint(end.retainUntil)
 export const readEnd = (reader: ByteReader): End => {
   const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
-  return { reason, timestamp: readTimestamp(reader), horizon: reader.uint(MAX_TIME) }
+  return { reason, timestamp: readTimestamp(reader), retainUntil: reader.uint(MAX_TIME) }
 }

@@ -129,8 +129,8 @@ export const createSession = (
   const keptUntil = now + Math.min(request.keptForMs ?? 0, MAX_KEPT_MS)
   const idle = newIdleDeadline(idleTimeoutMs, now, author)
   const next = new CompactRecord(document, {
-    idle: keptUntil > idle.horizon ? { ...idle, horizon: keptUntil } : idle,
-    limit: { createdAt: now, deadline, horizon: Math.max(deadline + prolongedMs, keptUntil) },
+    idle: keptUntil > idle.retainUntil ? { ...idle, retainUntil: keptUntil } : idle,
+    limit: { createdAt: now, deadline, retainUntil: Math.max(deadline + prolongedMs, keptUntil) },
     identity: identity && newIdentity(identity, undefined, now, author),
     others: order === SORTED ? undefined : partsOfCreation(order),
   })
@@ -280,8 +280,8 @@ export const endSession = (
 ): Decision => {
   if (current?.kind === 'ended') return NO_SESSION
   const { key, reason, author, maxLifetimeMs } = request
-  const horizon = current?.limit.horizon ?? now + longestLifeMs(maxLifetimeMs)
-  const end = { reason, timestamp: nextTimestamp(undefined, now, author), horizon }
+  const retainUntil = current?.limit.retainUntil ?? now + longestLifeMs(maxLifetimeMs)
+  const end = { reason, timestamp: nextTimestamp(undefined, now, author), retainUntil }
   return {
     next: { kind: 'ended', end },
     item: { type: 'end', key, end },

@@ -21,8 +21,8 @@ import {
 import { compareTimestamps } from './timestamp.js'
 
 /**
- * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later horizon (the time
- * until which a record is kept), so that it outlives every live replica.
+ * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later `retainUntil` (the
+ * time until which a record is kept), so that it outlives every live replica.
  */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
@@ -30,8 +30,8 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
     const others = joinOtherParts(a.others, b.others)
     return { kind: 'ended', end: joinEnds(a.end, b.end), ...(cutoff && { cutoff }), ...(others && { others }) }
   }
-  if (a.kind === 'ended') return { ...a, end: withLaterHorizon(a.end, b as LiveRecord) }
-  if (b.kind === 'ended') return { ...b, end: withLaterHorizon(b.end, a) }
+  if (a.kind === 'ended') return { ...a, end: withLongerRetention(a.end, b as LiveRecord) }
+  if (b.kind === 'ended') return { ...b, end: withLongerRetention(b.end, a) }
   const parts: RecordParts = {
     idle: joinIdleDeadlines(a.idle, b.idle),
     limit: joinLifetimes(a, b),
@@ -55,9 +55,9 @@ const withPartsIfChanged = (record: LiveRecord, parts: RecordParts): LiveRecord 
     ? record
     : withParts(record, parts)
 
-/** Renewals with equal timestamps can still differ in their horizon. */
+/** Renewals with equal timestamps can still differ in their `retainUntil`. */
 const sameIdleDeadline = (a: IdleDeadline, b: IdleDeadline): boolean =>
-  a === b || (a.horizon === b.horizon && compareTimestamps(a.timestamp, b.timestamp) === 0)
+  a === b || (a.retainUntil === b.retainUntil && compareTimestamps(a.timestamp, b.timestamp) === 0)
 
 /** A login starts a new lifetime, so the deadline of the later login wins. */
 const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
@@ -66,7 +66,7 @@ const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
   return {
     createdAt: Math.min(a.limit.createdAt, b.limit.createdAt),
     deadline: order === 0 ? Math.min(a.limit.deadline, b.limit.deadline) : later.limit.deadline,
-    horizon: Math.max(a.limit.horizon, b.limit.horizon),
+    retainUntil: Math.max(a.limit.retainUntil, b.limit.retainUntil),
   }
 }
 
@@ -81,5 +81,5 @@ const joinOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined
   return new Map([...joined].sort(([x], [y]) => x - y))
 }
 
-const withLaterHorizon = (end: End, live: LiveRecord): End =>
-  end.horizon >= live.limit.horizon ? end : { ...end, horizon: live.limit.horizon }
+const withLongerRetention = (end: End, live: LiveRecord): End =>
+  end.retainUntil >= live.limit.retainUntil ? end : { ...end, retainUntil: live.limit.retainUntil }

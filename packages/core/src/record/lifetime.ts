@@ -1,8 +1,8 @@
 /**
  * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline
- * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end (`End`). Each has a horizon, the time until
- * which the record must be kept so that a stale replica in another region cannot revive the session. Points in time are
- * milliseconds since the epoch.
+ * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end (`End`). Each has a `retainUntil`, the time
+ * until which the record must be kept so that a stale replica in another region cannot revive the session. Points in
+ * time are milliseconds since the epoch.
  */
 import type { ActorId } from '../document/automerge/op.js'
 import { compareTimestamps, MAX_TIMESTAMP_COUNT, nextTimestamp, type Timestamp } from './timestamp.js'
@@ -19,7 +19,7 @@ export interface IdleDeadline {
    * The latest of this deadline and all earlier ones. If the idle timeout was shortened, a region that has not received
    * that yet shows the session until then, so the record must be kept. In a merge, the larger value wins.
    */
-  readonly horizon: number
+  readonly retainUntil: number
 }
 
 /** The absolute lifetime, set at creation and at each login. If two regions created the id, the stricter one wins. */
@@ -32,7 +32,7 @@ export interface LifetimeLimit {
    * The time after which no region can have a live replica, including those that an unknown login has extended. A
    * tombstone is kept until then. In a merge, the larger value wins.
    */
-  readonly horizon: number
+  readonly retainUntil: number
 }
 
 export const END_REASONS = ['logout', 'revoked', 'rotated', 'displaced', 'reused'] as const
@@ -42,8 +42,8 @@ export type EndReason = (typeof END_REASONS)[number]
 export interface End {
   readonly reason: EndReason
   readonly timestamp: Timestamp
-  /** See {@link LifetimeLimit.horizon}. In a merge, the larger value wins. */
-  readonly horizon: number
+  /** See {@link LifetimeLimit.retainUntil}. In a merge, the larger value wins. */
+  readonly retainUntil: number
 }
 
 /** The default touch granularity, as a fraction of the idle timeout. */
@@ -73,7 +73,7 @@ export const newIdleDeadline = (idleTimeoutMs: number, now: number, actor: Actor
   timestamp: nextTimestamp(undefined, now, actor),
   idleTimeoutMs,
   deadline: now + idleTimeoutMs,
-  horizon: now + idleTimeoutMs,
+  retainUntil: now + idleTimeoutMs,
 })
 
 export interface Renewal {
@@ -134,17 +134,17 @@ export const renewIdleDeadline = (
     timestamp: keepsTimeout ? timestampKeepingTimeout(idle, now, actor) : nextTimestamp(idle.timestamp, now, actor),
     idleTimeoutMs,
     deadline,
-    horizon: Math.max(idle.horizon, deadline),
+    retainUntil: Math.max(idle.retainUntil, deadline),
   }
 }
 
 /** Returns `a` itself if `b` adds nothing. */
 export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
   const later = compareTimestamps(a.timestamp, b.timestamp) >= 0 ? a : b
-  const horizon = Math.max(a.horizon, b.horizon)
-  if (later.horizon === horizon) return later
+  const retainUntil = Math.max(a.retainUntil, b.retainUntil)
+  if (later.retainUntil === retainUntil) return later
   const { timestamp, idleTimeoutMs, deadline } = later
-  return { timestamp, idleTimeoutMs, deadline, horizon }
+  return { timestamp, idleTimeoutMs, deadline, retainUntil }
 }
 
 /**
@@ -168,11 +168,11 @@ export const restoreIdleTimeout = (
     timestamp: timestampKeepingTimeout(before, time + 1, actor),
     idleTimeoutMs,
     deadline,
-    horizon: merged.horizon,
+    retainUntil: merged.retainUntil,
   }
 }
 
 export const joinEnds = (a: End, b: End): End => {
   const { reason, timestamp } = compareTimestamps(a.timestamp, b.timestamp) <= 0 ? a : b
-  return { reason, timestamp, horizon: Math.max(a.horizon, b.horizon) }
+  return { reason, timestamp, retainUntil: Math.max(a.retainUntil, b.retainUntil) }
 }

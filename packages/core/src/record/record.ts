@@ -70,7 +70,7 @@ export const otherPartsText = (others: UnknownParts | undefined): string =>
   [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
 
 export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
-  a.createdAt === b.createdAt && a.deadline === b.deadline && a.horizon === b.horizon
+  a.createdAt === b.createdAt && a.deadline === b.deadline && a.retainUntil === b.retainUntil
 
 /** The first millisecond at which the session is expired. */
 export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'idle' | 'limit'>): number =>
@@ -86,8 +86,8 @@ export const isVisible = (record: SessionRecord | undefined, now: number): recor
  */
 export const invisibleEverywhereAt = (record: SessionRecord): number =>
   record.kind === 'live'
-    ? Math.max(expiresAt(record), Math.min(record.idle.horizon, record.limit.horizon))
-    : record.end.horizon
+    ? Math.max(expiresAt(record), Math.min(record.idle.retainUntil, record.limit.retainUntil))
+    : record.end.retainUntil
 
 /**
  * Identifies the state of a record: 32 hex digits that are equal in two regions if and only if the records are. The
@@ -96,17 +96,17 @@ export const invisibleEverywhereAt = (record: SessionRecord): number =>
 export const recordVersion = (record: SessionRecord): string => {
   const text =
     record.kind === 'ended'
-      ? `ended ${record.end.reason} ${timestampText(record.end.timestamp)} ${record.end.horizon}${cutoffText(record.cutoff)}`
+      ? `ended ${record.end.reason} ${timestampText(record.end.timestamp)} ${record.end.retainUntil}${cutoffText(record.cutoff)}`
       : [
           'live',
           ...frontierOf(record).heads.map((head) => head.hash),
           timestampText(record.idle.timestamp),
           record.idle.idleTimeoutMs,
           record.idle.deadline,
-          record.idle.horizon,
+          record.idle.retainUntil,
           record.limit.createdAt,
           record.limit.deadline,
-          record.limit.horizon,
+          record.limit.retainUntil,
         ].join(' ') + identityText(record.identity)
   return hash('sha256', text + otherPartsText(record.others), 'hex').slice(0, 32)
 }
@@ -117,7 +117,7 @@ export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
   if (a.kind === 'ended')
     return (
       b.kind === 'ended' &&
-      a.end.horizon === b.end.horizon &&
+      a.end.retainUntil === b.end.retainUntil &&
       a.end.reason === b.end.reason &&
       sameTimestamp(a.end, b.end) &&
       sameCutoff(a.cutoff, b.cutoff)
@@ -128,7 +128,7 @@ export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
     sameTimestamp(a.idle, b.idle) &&
     a.idle.idleTimeoutMs === b.idle.idleTimeoutMs &&
     a.idle.deadline === b.idle.deadline &&
-    a.idle.horizon === b.idle.horizon &&
+    a.idle.retainUntil === b.idle.retainUntil &&
     sameLimit(a.limit, b.limit) &&
     sameIdentity(a.identity, b.identity)
   )

@@ -33,7 +33,7 @@ export const reopenRecord = (
   const deadline = now + lifetimeMs
   return withParts(current, {
     idle: isVisible(current, now) ? idle : renewIdleDeadline(idle, now, author, { idleTimeoutMs, granularityMs: 0 }),
-    limit: { createdAt: limit.createdAt, deadline, horizon: Math.max(limit.horizon, deadline + prolongedMs) },
+    limit: { createdAt: limit.createdAt, deadline, retainUntil: Math.max(limit.retainUntil, deadline + prolongedMs) },
     identity: newIdentity(identity, current.identity?.authentication?.timestamp, now, author),
     others,
   })

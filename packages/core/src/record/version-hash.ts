@@ -24,7 +24,7 @@ export const versionHash = (
   for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
   const timestamped = record.kind === 'ended' ? record.end : record.idle
   mixTimestamp(timestamped.timestamp)
-  mixNumber(timestamped.horizon)
+  mixNumber(timestamped.retainUntil)
   if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
   else {
     const { idle, limit } = record
@@ -33,7 +33,7 @@ export const versionHash = (
     mixNumber(idle.deadline)
     mixNumber(limit.createdAt)
     mixNumber(limit.deadline)
-    mixNumber(limit.horizon)
+    mixNumber(limit.retainUntil)
     if (record.identity) mixIdentity(record.identity)
   }
   if (record.kind === 'ended' && record.cutoff) mix(wordOf(hash('sha256', cutoffText(record.cutoff), 'hex'), 0))

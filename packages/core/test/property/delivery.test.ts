@@ -163,7 +163,7 @@ const write = (replica: Replica, step: Step, now: number): Delta[] => {
     const end: End = {
       reason: 'logout',
       timestamp: nextTimestamp(undefined, now, actor),
-      horizon: record.limit.horizon,
+      retainUntil: record.limit.retainUntil,
     }
     replica.join({ kind: 'ended', end })
     return [{ kind: 'end', end }]

@@ -230,9 +230,9 @@ test('[EXP-3] a login or rotation in a region whose clock is days behind does no
       timestamp: { time: later, count: 0, actor: ACTORS[0]! },
       idleTimeoutMs: day,
       deadline: later + day,
-      horizon: later + day,
+      retainUntil: later + day,
     },
-    limit: { createdAt: later, deadline: later + day, horizon: later + 2 * day },
+    limit: { createdAt: later, deadline: later + day, retainUntil: later + 2 * day },
   }
   const use = { renewal: { isClockVerified: false }, author: ACTORS[0]! }
   const secrets = { shown: secretOf(0), next: secretOf(1), graceMs: 0 }
@@ -261,7 +261,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
   test('[WIRE-2] logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
-      end: { reason: 'revoked', timestamp: { time: 1, count: 0, actor: ACTORS[0]! }, horizon: 9 },
+      end: { reason: 'revoked', timestamp: { time: 1, count: 0, actor: ACTORS[0]! }, retainUntil: 9 },
       cutoff,
     })
     fc.assert(
@@ -289,7 +289,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
   const keyOf = (n: number): string => `a${n}`.repeat(16)
   const entry: fc.Arbitrary<CutoffEntry> = fc
     .tuple(timestamp, exceptions([0, 1, 2].map(keyOf), timestamp))
-    .map(([at, except]) => ({ timestamp: at, reason: 'revoked', except, horizon: 1_000 }))
+    .map(([at, except]) => ({ timestamp: at, reason: 'revoked', except, retainUntil: 1_000 }))
 
   test('[CUT-1] a logout cutoff ends the sessions that logged in at or before it, except those that it exempts', () => {
     fc.assert(
@@ -320,7 +320,12 @@ describe('cutoffs (logging a user out everywhere)', () => {
     const at = (time: number): Timestamp => ({ time, count: 0, actor: ACTORS[0]! })
     for (let n = 1; n <= 1_000; n++) {
       const except = [{ key: n.toString(16).padStart(32, '0'), since: at(2 * n) }]
-      cutoff = withCutoff(cutoff, SUBJECT, { timestamp: at(2 * n + 1), reason: 'revoked', except, horizon: 1e6 + n })
+      cutoff = withCutoff(cutoff, SUBJECT, {
+        timestamp: at(2 * n + 1),
+        reason: 'revoked',
+        except,
+        retainUntil: 1e6 + n,
+      })
     }
     expect(cutoff!.entries).toHaveLength(1)
   })
@@ -334,7 +339,12 @@ describe('cutoffs (logging a user out everywhere)', () => {
       },
     })
     const before = { time: NOW, count: 0, actor: ACTORS[0]! }
-    const cut: CutoffEntry = { timestamp: { ...before, time: NOW + 1 }, reason: 'revoked', except: [], horizon: 1e6 }
+    const cut: CutoffEntry = {
+      timestamp: { ...before, time: NOW + 1 },
+      reason: 'revoked',
+      except: [],
+      retainUntil: 1e6,
+    }
     const record = loggedIn(1, before)
     const here = endByCutoff(KEY, record, cut).next!
     const rotated = nextOf(rotateSecret(record, NOW, { shown: secretOf(1), next: secretOf(2), graceMs: 0, ...USE }))

@@ -88,7 +88,7 @@ const act = (replicas: readonly Replica[], step: Exclude<Step, { kind: 'wait' }>
   } else if (step.kind === 'end') {
     if (record.kind === 'ended') return
     const timestamp = nextTimestamp(undefined, now, ACTORS[step.at]!)
-    take(replica, { kind: 'ended', end: { reason: 'logout', timestamp, horizon: record.limit.horizon } })
+    take(replica, { kind: 'ended', end: { reason: 'logout', timestamp, retainUntil: record.limit.retainUntil } })
   } else if (now >= invisibleEverywhereAt(record)) replica.record = undefined
 }
 

@@ -54,7 +54,7 @@ const lostKeys = (lost: MapNode['overwritten']): string[] =>
 
 const LIFE = {
   idle: newIdleDeadline(1_000, 0, '0a'.repeat(16)),
-  limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 },
+  limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 },
 }
 
 const decode = (bytes: Uint8Array): SessionRecord => decodeRecord(bytes, RECORD_LIMITS)
@@ -118,10 +118,10 @@ describe('the encoding of records', () => {
 
   test('[WIRE-2] an encoded tombstone takes at most 48 bytes', () => {
     fc.assert(
-      fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, horizon, count) => {
+      fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, retainUntil, count) => {
         const bytes = encodeRecord({
           kind: 'ended',
-          end: { ...end, horizon, timestamp: { ...end.timestamp, time, count } },
+          end: { ...end, retainUntil, timestamp: { ...end.timestamp, time, count } },
         })
         expect(bytes.length).toBeLessThanOrEqual(48)
       }),

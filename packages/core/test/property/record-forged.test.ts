@@ -7,7 +7,7 @@ import type { ValueSummary } from '../../src/document/live.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
-const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }
 
 const op = (actor: string, counter: number, more: Partial<LiveOp> = {}): LiveOp => ({
   actor,

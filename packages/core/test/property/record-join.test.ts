@@ -66,13 +66,13 @@ describe('merging records', () => {
 
   test('[CONV-1] changing any field of a record changes its version', () => {
     const timestamp: Timestamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
-    const idle: IdleDeadline = { timestamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
-    const end: End = { reason: 'logout', timestamp, horizon: 9 }
+    const idle: IdleDeadline = { timestamp, idleTimeoutMs: 5, deadline: 6, retainUntil: 7 }
+    const end: End = { reason: 'logout', timestamp, retainUntil: 9 }
     const live: LiveRecord = {
       kind: 'live',
       document: createdFold({ a: 1 }, timestamp.actor),
       idle,
-      limit: { createdAt: 1, deadline: 8, horizon: 9 },
+      limit: { createdAt: 1, deadline: 8, retainUntil: 9 },
     }
     const otherTimestamps: Timestamp[] = [
       { ...timestamp, time: 2 },
@@ -88,13 +88,13 @@ describe('merging records', () => {
       ...otherTimestamps.map((other): SessionRecord => ({ ...live, idle: { ...idle, timestamp: other } })),
       { ...live, idle: { ...idle, idleTimeoutMs: 6 } },
       { ...live, idle: { ...idle, deadline: 7 } },
-      { ...live, idle: { ...idle, horizon: 8 } },
+      { ...live, idle: { ...idle, retainUntil: 8 } },
       { ...live, limit: { ...live.limit, createdAt: 0 } },
       { ...live, limit: { ...live.limit, deadline: 7 } },
-      { ...live, limit: { ...live.limit, horizon: 10 } },
+      { ...live, limit: { ...live.limit, retainUntil: 10 } },
       { kind: 'ended', end },
       { kind: 'ended', end: { ...end, reason: 'revoked' } },
-      { kind: 'ended', end: { ...end, horizon: 8 } },
+      { kind: 'ended', end: { ...end, retainUntil: 8 } },
       ...otherTimestamps.map((other): SessionRecord => ({ kind: 'ended', end: { ...end, timestamp: other } })),
     ]
     expect(new Set(all.map(recordVersion)).size).toBe(all.length)
@@ -127,12 +127,14 @@ describe('ended sessions', () => {
   })
 })
 
-/** The earliest end gives the reason. The latest horizon of any record, live or ended, says how long it is kept. */
+/**
+ * The earliest end gives the reason. The latest `retainUntil` of any record, live or ended, says how long it is kept.
+ */
 const expectedEnd = (list: readonly SessionRecord[]): End => {
   const all = list.flatMap((record) => (record.kind === 'ended' ? [record.end] : []))
   const rank = ({ timestamp }: End) =>
     [timestamp.time, timestamp.count, Number.parseInt(timestamp.actor.slice(0, 2), 16)] as const
   const [first] = all.toSorted((a, b) => rank(a)[0] - rank(b)[0] || rank(a)[1] - rank(b)[1] || rank(a)[2] - rank(b)[2])
-  const horizons = list.map((record) => (record.kind === 'ended' ? record.end.horizon : record.limit.horizon))
-  return { ...first!, horizon: Math.max(...horizons) }
+  const expiries = list.map((record) => (record.kind === 'ended' ? record.end.retainUntil : record.limit.retainUntil))
+  return { ...first!, retainUntil: Math.max(...expiries) }
 }

@@ -37,7 +37,7 @@ const live = (others?: UnknownParts): SessionRecord => ({
 })
 const ended = (others?: UnknownParts): SessionRecord => ({
   kind: 'ended',
-  end: { reason: 'logout', timestamp: nextTimestamp(undefined, 1_000, ACTOR), horizon: 90_000 },
+  end: { reason: 'logout', timestamp: nextTimestamp(undefined, 1_000, ACTOR), retainUntil: 90_000 },
   ...(others && { others }),
 })
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))

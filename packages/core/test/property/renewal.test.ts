@@ -12,7 +12,7 @@ const idle = fc
   .record({ time, count: fc.nat(3), actor: fc.constantFrom(...ACTORS), idleTimeoutMs, more: idleTimeoutMs })
   .map(({ time, count, actor, idleTimeoutMs, more }): IdleDeadline => {
     const deadline = time + idleTimeoutMs
-    return { timestamp: { time, count, actor }, idleTimeoutMs, deadline, horizon: deadline + more }
+    return { timestamp: { time, count, actor }, idleTimeoutMs, deadline, retainUntil: deadline + more }
   })
 
 it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', () => {

@@ -67,8 +67,8 @@ describe('creating a session', () => {
     expect(decision).toMatchObject({ item: undefined, event: { name: 'created' } })
     expect(decision.next).toMatchObject({
       kind: 'live',
-      idle: { idleTimeoutMs: 30 * MINUTE, deadline: T + 30 * MINUTE, horizon: T + 30 * MINUTE },
-      limit: { createdAt: T, deadline: T + 24 * HOUR, horizon: T + 24 * HOUR },
+      idle: { idleTimeoutMs: 30 * MINUTE, deadline: T + 30 * MINUTE, retainUntil: T + 30 * MINUTE },
+      limit: { createdAt: T, deadline: T + 24 * HOUR, retainUntil: T + 24 * HOUR },
     })
     expect(dataOf(decision.next)).toEqual({ n: 1 })
   })
@@ -150,7 +150,7 @@ describe('touching a session', () => {
 
   test('[EXP-2] a touch that shortens the idle timeout keeps the purge time, so a stale copy cannot revive the session', () => {
     const { next } = touched(T + 2 * MINUTE, { idleTimeoutMs: MINUTE, granularityMs: 0 })
-    expect((next as LiveRecord).idle).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
+    expect((next as LiveRecord).idle).toMatchObject({ deadline: T + 3 * MINUTE, retainUntil: T + 30 * MINUTE })
   })
 })
 
@@ -160,14 +160,14 @@ describe('ending a session', () => {
     expect(decision).toMatchObject({ event: { name: 'ended', reason: 'logout' }, wasVisible: true })
     expect(decision.next).toEqual({
       kind: 'ended',
-      end: { reason: 'logout', timestamp: { time: T + MINUTE, count: 0, actor: OURS }, horizon: T + 24 * HOUR },
+      end: { reason: 'logout', timestamp: { time: T + MINUTE, count: 0, actor: OURS }, retainUntil: T + 24 * HOUR },
     })
     expect(decision.item).toMatchObject({ type: 'end', key: KEY })
   })
 
   test('[END-1] ending a session that is unknown here leaves a tombstone for its copies in other regions', () => {
     const decision = endSession(undefined, T, END)
-    expect(decision).toMatchObject({ wasVisible: false, next: { end: { horizon: T + 60 * 24 * HOUR } } })
+    expect(decision).toMatchObject({ wasVisible: false, next: { end: { retainUntil: T + 60 * 24 * HOUR } } })
   })
 
   test('[END-1] ending an ended session writes nothing, and ending an expired one reports that it was not live', () => {

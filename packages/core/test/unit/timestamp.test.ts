@@ -34,7 +34,7 @@ describe('HLC timestamps', () => {
   })
 })
 
-const live = { idle: newIdleDeadline(1_000, 0, ACTOR), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const live = { idle: newIdleDeadline(1_000, 0, ACTOR), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }
 const read = (change: Partial<typeof live>) =>
   decodeRecord(
     encodeRecord({ kind: 'live', ...live, ...change, document: createdFold({ a: 1 }, ACTOR) }),
@@ -43,7 +43,7 @@ const read = (change: Partial<typeof live>) =>
 const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
 describe('time limits in records', () => {
-  it.each(['createdAt', 'deadline', 'horizon'] as const)(
+  it.each(['createdAt', 'deadline', 'retainUntil'] as const)(
     '[HOST-10] a record is refused if the %s of its lifetime exceeds the latest representable time',
     (name) => {
       expect(read({ limit: { ...live.limit, [name]: LATEST } })).toMatchObject({ limit: { [name]: LATEST } })

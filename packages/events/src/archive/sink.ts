@@ -51,7 +51,7 @@ const startPruning = async (store: ArchiveStore, keepMs: number, destination: De
 
 /**
  * Creates the sink behind the `archive` option of a region. With that option, an expired session is purged from the
- * disk only once it is archived. If you list the sink in `events` instead, purges do not wait for it.
+ * disk only once it is archived. If you list the sink in `events` instead, garbage collection does not wait for it.
  * @example archiveSink({ to: 'postgres://audit@db.example.net/shop', keep: '90d', data: ['/user'] })
  * @throws INVALID_OPTION
  */

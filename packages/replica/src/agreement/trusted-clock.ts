@@ -205,7 +205,7 @@ export class TrustedClock implements Clock {
     const isJumpAccepted = range !== undefined && this.#mayAcceptJump(offset, peerOffsets.length, monotonic)
     const clampRange = isJumpAccepted ? undefined : range
     const wasTrusted = this.#plausibleRange === undefined
-    // Delay purges after an unconfirmed jump, because they cannot be undone if the clock was wrong.
+    // Delay garbage collection after an unconfirmed jump, because it cannot be undone if the clock was wrong.
     if (isJumpAccepted) this.#noPurgeBefore = (wasTrusted ? monotonic : this.#untrustedSince) + JUMP_GRACE_MS
     else if (clampRange === undefined && peerOffsets.length > 0) this.#noPurgeBefore = Number.NEGATIVE_INFINITY
     if (clampRange === undefined) {

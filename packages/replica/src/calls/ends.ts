@@ -135,7 +135,7 @@ export class Ends {
     const { store, settings, clock } = this.#runtime
     const timestamp = nextTimestamp(undefined, clock.now(), store.actor)
     const except = [{ key, since: known.identity?.authentication?.timestamp }]
-    const entry = { timestamp, reason, except, horizon: timestamp.time + settings.maxLifetimeMs }
+    const entry = { timestamp, reason, except, retainUntil: timestamp.time + settings.maxLifetimeMs }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
       if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)

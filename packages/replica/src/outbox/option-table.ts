@@ -79,7 +79,7 @@ export const EVENTS_OPTION: Option<EventsInput, SettingsOf<typeof EVENTS_TABLE> 
 
 export const ARCHIVE_TABLE = {
   ...ARCHIVE_OPTIONS,
-  maxPurgeDelay: option(DURATION_RULE, '1h', 'How long the purge of a session waits until the archive has it'),
+  maxPurgeDelay: option(DURATION_RULE, '1h', 'How long garbage collection waits until the archive has a session'),
 }
 
 export const ARCHIVE_OPTION = optionalGroup(ARCHIVE_TABLE, 'Where ended and expired sessions are kept', 'nowhere')

@@ -202,6 +202,6 @@ export const selectedDataJson = (
   return view && JSON.stringify(dataToJson(select(view.data, selection!)))
 }
 
-/** Returns true if a peer ended a session that it did not have, which shows in a later horizon than the session's. */
+/** True if a peer ended a session that it did not have, which shows in a later `retainUntil` than the session's. */
 const knowsMoreThanSender = (before: Entry | undefined, { record }: Entry): boolean =>
-  record.kind === 'ended' && before?.record.kind === 'live' && record.end.horizon > before.record.limit.horizon
+  record.kind === 'ended' && before?.record.kind === 'live' && record.end.retainUntil > before.record.limit.retainUntil

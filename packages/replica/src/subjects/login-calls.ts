@@ -400,7 +400,7 @@ export class LoginCalls {
 /**
  * Returns true if a login needs a new handle, for one of these reasons:
  * - The id has no secret that could be replaced.
- * - The new deadline is after the session's `horizon`, when other regions may forget that it has ended.
+ * - The new deadline is after the session's `retainUntil`, when other regions may forget that it has ended.
  * - The previous login is far ahead, so that the new one could not outrank it, whichever clock is wrong.
  * - The subject changes. A handle that was issued for one subject, for example in a token, must not stand for another.
  */
@@ -416,5 +416,5 @@ const needsSuccessor = (
   const { limit, identity } = entry.record
   const previous = identity?.authentication
   if (previous && isFarAhead(previous, now)) return true
-  return now + lifetimeMs > limit.horizon || (previous?.subject ?? subject) !== subject
+  return now + lifetimeMs > limit.retainUntil || (previous?.subject ?? subject) !== subject
 }

@@ -261,7 +261,7 @@ export class SubjectCalls {
       key,
       since: liveSessions.find((session) => session.key === key)?.authentication.timestamp,
     }))
-    const entry = { timestamp, reason, except: exceptions, horizon: timestamp.time + settings.maxLifetimeMs }
+    const entry = { timestamp, reason, except: exceptions, retainUntil: timestamp.time + settings.maxLifetimeMs }
     const ended = liveSessions.filter(({ key, authentication }) => entryThatEnds([entry], key, authentication)).length
     return { entry, ended }
   }

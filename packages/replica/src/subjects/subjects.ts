@@ -64,11 +64,11 @@ export interface SubjectEntry {
   readonly firstHandle: SessionKey | undefined
 }
 
-/** A login with a provider session. The mapping from that session to its subject is stored until `horizon`. */
+/** A login with a provider session. The mapping from that session to its subject is stored until `retainUntil`. */
 interface ProviderLogin {
   readonly subject: SubjectHash
   readonly timestamp: Timestamp
-  readonly horizon: number
+  readonly retainUntil: number
 }
 
 /** Finds the sessions in a scope, and runs the background task. */
@@ -154,7 +154,7 @@ export class Subjects {
     // The provider session is stored in `others`, which most records lack.
     const providerSession = record.others && providerSessionOf(record)
     if (providerSession && isLogin)
-      this.#providerLogins.set(providerSession, { subject: subject, timestamp, horizon: record.limit.deadline })
+      this.#providerLogins.set(providerSession, { subject: subject, timestamp, retainUntil: record.limit.deadline })
     if (this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
     if (providerSession && isLogin) this.scheduleCheck(providerSession)
   }
@@ -206,7 +206,7 @@ export class Subjects {
     this.#providerLogins.set(session, {
       subject: subject,
       timestamp: authentication.timestamp,
-      horizon: limit.deadline,
+      retainUntil: limit.deadline,
     })
     return true
   }
@@ -300,7 +300,7 @@ export class Subjects {
     if (login === undefined) return
     const committed = await this.#context.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
-      const subjectRecord = providerSubjectRecord(login.subject, login.timestamp, login.horizon)
+      const subjectRecord = providerSubjectRecord(login.subject, login.timestamp, login.retainUntil)
       const next = current ? joinRecords(current, subjectRecord) : subjectRecord
       return current && sameRecord(current, next) ? NO_SESSION : { next, item: undefined, event: undefined }
     })

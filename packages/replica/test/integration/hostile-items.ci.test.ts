@@ -219,12 +219,12 @@ describe('invalid input from an authenticated peer', () => {
 
   test('[HOST-10] a region keeps serving after a peer sends an idle deadline with the highest possible timestamp counter', () => {
     const timestamp = { time: Date.now() + 3_600_000, count: MAX, actor: ACTOR }
-    const idle = { timestamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
+    const idle = { timestamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, retainUntil: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
   })
   test('[HOST-10] a region keeps serving after a peer sends an idle timeout that overflows its deadline', () => {
     const timestamp = { time: Date.now(), count: 1, actor: ACTOR }
-    const idle = { timestamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
+    const idle = { timestamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, retainUntil: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
   })
   test.each([
@@ -241,17 +241,17 @@ describe('invalid input from an authenticated peer', () => {
     },
   )
   test('[HOST-10] a region keeps serving after a peer sends a session whose deadlines exceed every limit', async () => {
-    const limit = { createdAt: Date.now(), deadline: MAX, horizon: MAX }
+    const limit = { createdAt: Date.now(), deadline: MAX, retainUntil: MAX }
     const idle = {
       timestamp: { time: Date.now(), count: 0, actor: ACTOR },
       idleTimeoutMs: 60_000,
       deadline: MAX,
-      horizon: MAX,
+      retainUntil: MAX,
     }
     await refusedOrHarmless(record({ limit, idle }), 'what the hostile peer makes')
   })
   test('[HOST-10] a region keeps serving after a peer sends a tombstone that never expires', async () => {
-    const end = { reason: 'logout' as const, timestamp: { time: MAX, count: MAX, actor: ACTOR }, horizon: MAX }
+    const end = { reason: 'logout' as const, timestamp: { time: MAX, count: MAX, actor: ACTOR }, retainUntil: MAX }
     await refusedOrHarmless({ type: 'end', key: KEY, end }, 'what the hostile peer makes')
   })
 })

@@ -100,7 +100,7 @@ describe('consistency levels', () => {
     })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
-    // A stored renewal extends the horizon, so the following renewals need no write.
+    // A stored renewal extends the retention, so the following renewals need no write.
     clock.advance(60_000)
     await eu.touch(id, { write: 'all' })
     await regions.settled()

@@ -16,8 +16,8 @@ let later: (() => void)[]
 
 const recordHere = () => {
   const { sequence, deadline } = ours
-  const limit = { createdAt: NOW, deadline, horizon: deadline }
-  const idle = { timestamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
+  const limit = { createdAt: NOW, deadline, retainUntil: deadline }
+  const idle = { timestamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, retainUntil: deadline }
   return { state: 'held', sequence, record: { kind: 'live', idle, limit } }
 }
 

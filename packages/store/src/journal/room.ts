@@ -53,7 +53,7 @@ export class Room {
     return this.#context.clock.monotonic() < this.#lastFull.at + CAUTION_MS
   }
 
-  /** True if nothing should delay a purge. */
+  /** True if nothing should delay garbage collection. */
   get isShort(): boolean {
     return this.wasFullLately || (this.#freeBytes ?? Infinity) <= SHORT_SHARE * this.#mostFreeBytes
   }

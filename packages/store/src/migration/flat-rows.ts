@@ -105,7 +105,7 @@ const readFlatRecord = (reader: ByteReader): SessionRecord => {
     return { kind: 'ended', end }
   }
   const idle = readIdleDeadline(reader)
-  const limit = { createdAt: reader.uint(), deadline: reader.uint(), horizon: reader.uint() }
+  const limit = { createdAt: reader.uint(), deadline: reader.uint(), retainUntil: reader.uint() }
   // The format is the current one, except that keys are pointers.
   const { document } = new CompactRecord(reader.raw(reader.left), { idle, limit })
   return { kind: 'live', idle, limit, document: nestedDocument(document) }

@@ -33,8 +33,8 @@ const flat = (registers: Record<string, readonly LiveOp[]>): FoldedDocument => {
 
 /** Converts a document, and passes its record through the codec. */
 const recordOf = (fold: FoldedDocument): LiveRecord => {
-  const idle = { timestamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
-  const limit = { createdAt: 1, deadline: 2, horizon: 2 }
+  const idle = { timestamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, retainUntil: 2 }
+  const limit = { createdAt: 1, deadline: 2, retainUntil: 2 }
   const record = { kind: 'live', idle, limit, document: nestedDocument(fold) } as const
   return decodeRecord(encodeRecord(record), NO_RECORD_LIMITS) as LiveRecord
 }

@@ -120,7 +120,7 @@ const sink = struct({
 
 const events = struct({
   sinks: record(sink),
-  /** How long a purge has waited for the archive at most, the limit for that, and the records purged at the limit. */
+  /** Garbage collection's longest wait for the archive, the limit for that, and the records purged at the limit. */
   archive: maybe(struct({ purgeDelayMs: finiteNumber, maxPurgeDelayMs: finiteNumber, purgedUnarchived: count })),
 })
 

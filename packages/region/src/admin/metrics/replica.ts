@@ -221,7 +221,7 @@ const SINK_TOTALS = [
 ] as const
 
 const ARCHIVE_DELAYS = [
-  ['purgeDelayMs', 'sojourn_archive_purge_delay_seconds', 'How long the purge has waited for the archive'],
+  ['purgeDelayMs', 'sojourn_archive_purge_delay_seconds', 'How long garbage collection has waited for the archive'],
   ['maxPurgeDelayMs', 'sojourn_archive_max_purge_delay_seconds', 'The setting archive.maxPurgeDelay'],
 ] as const
 
