@@ -22,8 +22,8 @@ export { loadLevel } from './engines/level-module.js'
 export type { FeedCursor } from './index/feed-order.js'
 export type { FeedSnapshot } from './index/feed-snapshot.js'
 export type { IndexView } from './index/index-view.js'
+export type { VersionDigest } from './index/range-digests.js'
 export { type Origin, RANGE_BITS } from './index/session-index.js'
-export type { VersionSum } from './index/version-sums.js'
 export type {
   Commit,
   CommitResult,

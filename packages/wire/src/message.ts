@@ -5,7 +5,7 @@
  * 1. Handshake: `greet`, `prove` and `accept` authenticate both sides, and each sends `hello`.
  * 2. Replication: each side streams its feed one `segment` at a time, and gets `acks`. A feed is a store's numbered
  *    sequence of commits, and has a new id each time the store is opened.
- * 3. Repair: `digest`, `versions`, `want` and `records` find and mend differences. `ask` and `tell` serve quorum reads.
+ * 3. Anti-entropy: `digest`, `versions`, `want` and `records` mend differences. `ask` and `tell` serve quorum reads.
  * 4. Lanes: `mark` and `reached` pace the large messages, so that small ones can pass them. `ahead` carries the ends
  *    and the awaited writes that must not wait for their segment.
  */

@@ -60,7 +60,7 @@ export const expectIndex = ({ index, counts }: RecordStore, readings: ReadonlyMa
   expect([...index.keys()].flat()).toEqual(known.sort())
   const sum = (half: 'high' | 'low') =>
     held.reduce((total, { key, record }) => (total + versionHash(key, record)[half]) >>> 0, 0)
-  expect(index.sum).toEqual({ high: sum('high'), low: sum('low') })
+  expect(index.rootDigest).toEqual({ high: sum('high'), low: sum('low') })
   const tombstones = held.filter(({ record }) => record.kind === 'ended').length
   // The saved index still knows that a corrupt record had ended. Otherwise, such a record counts as a session.
   const endedCorrupt = Math.max(0, Math.min(known.length - held.length, counts.tombstones - tombstones))

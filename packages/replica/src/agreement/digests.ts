@@ -1,8 +1,8 @@
 /**
  * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause (ADR 14). It works like a
  * Merkle tree whose nodes are *ranges*: all keys that share their first `bits` bits.
- * 1. Every heartbeat carries the sum of the version hashes of all records.
- * 2. If the sums differ, the regions take turns to send a *digest*, the sums of the subranges of each differing range.
+ * 1. Every heartbeat carries the *root digest*, the sum of the version hashes of all records.
+ * 2. If the digests differ, the regions take turns to send the digests of the subranges of each differing range.
  * 3. For a small range, one region lists the version of each record instead.
  * 4. The other waits until the commits that were in flight have arrived, and exchanges the records that still differ.
  *
@@ -11,14 +11,14 @@
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'
 import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
-import { RANGE_BITS, type VersionSum } from '@sojourn/store'
+import { RANGE_BITS, type VersionDigest } from '@sojourn/store'
 import type { Digest, Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer, PeerLink } from '../peering/peer.js'
 import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
 import { scanRecords } from '../record-scan.js'
 
-/** Each step splits a differing range into eight. Larger steps would send more sums, and longer lists at the end. */
+/** Each step splits a differing range into eight. Larger steps would send more digests, and longer lists at the end. */
 const STEP_BITS = 3
 /** The length of the key prefix of the smallest ranges, in bits. */
 const MAX_BITS = RANGE_BITS + 3 * STEP_BITS
@@ -26,7 +26,7 @@ const MAX_BITS = RANGE_BITS + 3 * STEP_BITS
 const MAX_LISTED_RECORDS = 8
 /** The maximum number of ranges or records in a message. The next comparison finds the remaining differences. */
 const MAX_ENTRIES_PER_MESSAGE = 2_048
-/** The approximate size of a range with its sums. A key with its version is smaller. */
+/** The approximate size of a range with its digests. A key with its version is smaller. */
 const ENTRY_BYTES = 40
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
@@ -45,7 +45,7 @@ type KeyVersion = { readonly key: SessionKey; readonly version: string }
 interface Comparison {
   /** The ranges that differed last time. Commits are always in flight, so a range is examined if it differs twice. */
   suspects: ReadonlySet<number>
-  /** The time on the monotonic clock when sums were last sent. */
+  /** The time on the monotonic clock when digests were last sent. */
   sentAt: number
   /** Recent repairs. A key keeps differing if one side refuses its record, so the pause between repairs doubles. */
   readonly repairs: Map<SessionKey, { readonly at: number; readonly pauseMs: number }>
@@ -63,8 +63,8 @@ export class Digests {
     this.#task = new Task(context.clock)
   }
 
-  get sum(): string {
-    return versionText(this.#context.store.index.sum)
+  get rootDigest(): string {
+    return versionText(this.#context.store.index.rootDigest)
   }
 
   #comparisonWith(peer: Peer): Comparison {
@@ -77,12 +77,12 @@ export class Digests {
   }
 
   /**
-   * Handles the sum in the heartbeat of a peer that has caught up. Returns the first message of a comparison if it is
-   * time for one. Only the region whose name sorts first starts comparisons.
+   * Handles the root digest in the heartbeat of a peer that has caught up. Returns the first message of a comparison if
+   * it is time for one. Only the region whose name sorts first starts comparisons.
    */
-  receivedSum(peer: Peer, sum: string): Digest | undefined {
+  receivedRootDigest(peer: Peer, rootDigest: string): Digest | undefined {
     const { settings, clock } = this.#context
-    if (sum === this.sum || peer.region < settings.region) return undefined
+    if (rootDigest === this.rootDigest || peer.region < settings.region) return undefined
     const comparison = this.#comparisonWith(peer)
     const now = clock.monotonic()
     if (now - comparison.sentAt < settings.digestIntervalMs) return undefined
@@ -90,26 +90,26 @@ export class Digests {
     return this.topLevelDigest(false)
   }
 
-  /** Returns the sums of all top-level ranges. Normally the peer examines a range only if it differs twice. */
+  /** Returns the digests of all top-level ranges. Normally the peer examines a range only if it differs twice. */
   topLevelDigest(skipsConfirmation: boolean): Digest {
-    const sums = encodeSums(this.#context.store.index.rangeSums)
+    const sums = encodeDigests(this.#context.store.index.rangeDigests)
     return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure: skipsConfirmation }
   }
 
   /**
-   * Compares a peer's sums with ours, and returns the next message for the ranges that differ. `bits` is the prefix
-   * length of the summed ranges, and `parentBits` that of their parents in `ranges` (0 at the top level).
+   * Compares a peer's digests with ours, and returns the next message for the ranges that differ. `bits` is the prefix
+   * length of the compared ranges, and `parentBits` that of their parents in `ranges` (0 at the top level).
    * @throws FRAME_INVALID
    */
   compareDigest(peer: Peer, digest: Digest): Digest | Versions | undefined {
     const { store } = this.#context
     const { bits, above: parentBits, ranges } = digest
     checkDigest(digest)
-    const ours = parentBits === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, parentBits, bits)
-    const theirs = decodeSums(digest.sums)
+    const ours = parentBits === 0 ? store.index.rangeDigests : store.index.digestsBelow(ranges, parentBits, bits)
+    const theirs = decodeDigests(digest.sums)
     const childCount = 2 ** (bits - parentBits)
     const differing: number[] = []
-    // The sums are those of each parent's children in order. A child's number is its parent's with more bits appended.
+    // The digests are of each parent's children, in order. A child's number is its parent's with more bits appended.
     for (let index = 0; index < ours.length; index++)
       if (ours[index] !== theirs[index])
         differing.push(
@@ -126,7 +126,7 @@ export class Digests {
     return confirmed
   }
 
-  /** Returns the sums of the subranges, or the versions of the records if the ranges are small. */
+  /** Returns the digests of the subranges, or the versions of the records if the ranges are small. */
   #descend(ranges: readonly number[], bits: number): Digest | Versions | undefined {
     const { store } = this.#context
     if (ranges.length === 0) return undefined
@@ -134,7 +134,7 @@ export class Digests {
     if (bits >= MAX_BITS || store.index.size / 2 ** bits <= MAX_LISTED_RECORDS)
       return this.#listVersions(examinedRanges, bits)
     const childBits = bits + STEP_BITS
-    const sums = encodeSums(store.index.sumsBelow(examinedRanges, bits, childBits))
+    const sums = encodeDigests(store.index.digestsBelow(examinedRanges, bits, childBits))
     return { type: 'digest', bits: childBits, above: bits, ranges: examinedRanges, sums, isSure: true }
   }
 
@@ -271,19 +271,19 @@ export class Digests {
 }
 
 /** Returns a version hash, or a sum of them, as messages carry it. */
-export const versionText = ({ high, low }: VersionSum): string =>
+export const versionText = ({ high, low }: VersionDigest): string =>
   high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0')
 
 /** Returns the number of a key's range: its first `bits` bits. */
 const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.slice(0, 8), 16) >>> (32 - bits)
 
-const encodeSums = (sums: Uint32Array): Uint8Array => {
+const encodeDigests = (sums: Uint32Array): Uint8Array => {
   const bytes = Buffer.allocUnsafe(4 * sums.length)
   for (const [index, sum] of sums.entries()) bytes.writeUInt32LE(sum, 4 * index)
   return bytes
 }
 
-const decodeSums = (bytes: Uint8Array): Uint32Array => {
+const decodeDigests = (bytes: Uint8Array): Uint32Array => {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   return Uint32Array.from({ length: bytes.length / 4 }, (_, index) => buffer.readUInt32LE(4 * index))
 }

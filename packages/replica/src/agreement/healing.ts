@@ -10,7 +10,7 @@ import type { ReplicaContext } from '../context.js'
 import type { PeerLink } from '../peering/peer.js'
 import type { QuorumReads } from './quorum-reads.js'
 
-/** The maximum number of keys in one request. Digest comparisons repair any further corrupt records. */
+/** The maximum number of keys in one request. Anti-entropy repairs any further corrupt records. */
 const MAX_KEYS_PER_REQUEST = 1_024
 
 const MAX_CONCURRENT_CONFIRMS = 64

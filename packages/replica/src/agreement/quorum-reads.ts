@@ -11,7 +11,7 @@ import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/in
 import type { RecordReply, Records, VersionReply } from '@sojourn/wire'
 import { tooManyWaiting } from '../options.js'
 import type { Peer } from '../peering/peer.js'
-import { mergeAnswer, type RepairContext, versionOf } from './record-repair.js'
+import { mergeAnswer, type ReadRepairContext, versionOf } from './read-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An `unsure` (unverified) one counts later. */
 const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: QuorumTally) => tally, unreadable: withFailure }
@@ -41,8 +41,8 @@ interface Question {
   readonly settle: (tally: QuorumTally) => void
 }
 
-interface ReadsContext extends RepairContext {
-  readonly links: RepairContext['links'] & { readonly syncTracker: { isOutOfReach(region: string): boolean } }
+interface ReadsContext extends ReadRepairContext {
+  readonly links: ReadRepairContext['links'] & { readonly syncTracker: { isOutOfReach(region: string): boolean } }
 }
 
 export class QuorumReads {

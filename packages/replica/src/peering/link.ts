@@ -10,7 +10,7 @@
  *     RecordSupply  whole records, on request     ─┘
  *
  *     the peer ─┬─▶ Inbound        its feed, and our acknowledgements of it
- *               └─▶ SideMessages   questions, repairs and notices
+ *               └─▶ SideMessages   questions, anti-entropy and notices
  *
  * `LinkLag` judges whether the link keeps up.
  */
@@ -455,7 +455,7 @@ export class Link {
       type: 'heartbeat',
       ...this.heartbeat.timingFields(),
       head: store.committed,
-      sum: this.#context.digests.sum,
+      sum: this.#context.digests.rootDigest,
       vector: progress.vectorEntries(),
       linked: this.#host.directFeeds,
     })
@@ -477,7 +477,7 @@ export class Link {
     this.#host.syncTracker.onHeartbeat(this)
     this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
-    this.#sideMessages.compareSum(message)
+    this.#sideMessages.compareRootDigest(message)
   }
 
   /**

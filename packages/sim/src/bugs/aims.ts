@@ -121,7 +121,7 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
   },
 }
 
-/** The same for bugs that digests would repair, or that show only when a region is sent whole records. */
+/** The same for bugs that anti-entropy would repair, or that show only when a region is sent whole records. */
 const SCAN_STEPS_BY_BUG: typeof STEPS_BY_BUG = {
   // The older of two sessions changes, so it must move behind the other one in the feed.
   'keep-the-old-place-in-the-feed': (plan, lastRegion) => [

@@ -1,14 +1,14 @@
 /** The data that the in-memory index keeps about one record, so that most queries need not read the record. */
 import type { SubjectHash } from '@sojourn/core/internal'
 import type { Origin } from './columns.js'
-import type { VersionSum } from './version-sums.js'
+import type { VersionDigest } from './range-digests.js'
 
 export interface IndexEntry {
   /** The sequence number of the record's latest commit. */
   readonly sequence: number
   readonly origin: Origin | undefined
   /** The hash of key and version, in two halves of 32 bits. */
-  readonly version: VersionSum
+  readonly version: VersionDigest
   readonly isEnded: boolean
   /** True if the record's deadline has passed and its expiry was reported. */
   readonly isExpired: boolean

@@ -23,8 +23,8 @@ export type IndexView = Pick<
   | 'closeFeed'
   | 'nextDue'
   | 'firstDue'
-  | 'sum'
-  | 'rangeSums'
-  | 'sumsBelow'
+  | 'rootDigest'
+  | 'rangeDigests'
+  | 'digestsBelow'
   | 'versionsIn'
 >

@@ -13,8 +13,8 @@ import { FeedSnapshot } from './feed-snapshot.js'
 import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
 import { keysInOrder } from './key-slices.js'
 import { KEY_WORDS, KeyTable, writeKeyWords } from './key-table.js'
+import { RANGE_BITS, RangeDigests, type VersionDigest } from './range-digests.js'
 import { SubjectLists } from './subject-lists.js'
-import { RANGE_BITS, type VersionSum, VersionSums } from './version-sums.js'
 
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */
@@ -27,7 +27,7 @@ export class SessionIndex {
   readonly #table: KeyTable
   readonly #order = new FeedOrder()
   readonly #dueHeap = new DueHeap()
-  readonly #sums = new VersionSums()
+  readonly #digests = new RangeDigests()
   readonly #columns = new Columns()
   readonly #subjects = new SubjectLists()
   #capacity = 0
@@ -177,7 +177,7 @@ export class SessionIndex {
     const { words, versions } = this.#columns
     const flags = this.#columns.flags[slot]!
     if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
-      this.#sums.add(words[slot * KEY_WORDS]!, delta * versions[2 * slot]!, delta * versions[2 * slot + 1]!)
+      this.#digests.add(words[slot * KEY_WORDS]!, delta * versions[2 * slot]!, delta * versions[2 * slot + 1]!)
     this.#counts.records += delta
     if (flags & FLAG.ended) this.#counts.ended += delta
     else if (flags & FLAG.expired) this.#counts.expired += delta
@@ -208,7 +208,7 @@ export class SessionIndex {
   }
 
   /**
-   * Marks a record as unreadable. That excludes it from the sums, so digests reveal the difference to the peers.
+   * Marks a record as unreadable. That excludes it from the digests, so anti-entropy finds the difference.
    * @param dueAt when to give up on its repair and purge it, in milliseconds since the epoch
    */
   markCorrupt(key: SessionKey, dueAt: number): void {
@@ -463,28 +463,30 @@ export class SessionIndex {
   }
 
   /** The sum of the version hashes of all records, except due and corrupt ones. */
-  get sum(): VersionSum {
-    return this.#sums.total
+  get rootDigest(): VersionDigest {
+    return this.#digests.total
   }
 
-  /** The low halves of the sums by *range*: the keys that share their first {@link RANGE_BITS} bits. */
-  get rangeSums(): Uint32Array {
-    return this.#sums.ranges
+  /** The low halves of the digests by *range*: the keys that share their first {@link RANGE_BITS} bits. */
+  get rangeDigests(): Uint32Array {
+    return this.#digests.ranges
   }
 
-  /** Splits ranges (key prefixes of `parentBits` bits) into prefixes of `bits` bits. Returns the sums' low halves. */
-  sumsBelow(ranges: readonly number[], parentBits: number, bits: number): Uint32Array {
+  /**
+   * Splits ranges (key prefixes of `parentBits` bits) into prefixes of `bits` bits. Returns the digests' low halves.
+   */
+  digestsBelow(ranges: readonly number[], parentBits: number, bits: number): Uint32Array {
     const childCount = 2 ** (bits - parentBits)
     const offsets = new Map(ranges.map((range, index) => [range, index * childCount]))
-    const sums = new Uint32Array(ranges.length * childCount)
+    const digests = new Uint32Array(ranges.length * childCount)
     const { words, versions } = this.#columns
     for (let slot = 0; slot < this.#firstUnusedSlot; slot++) {
       const word = words[slot * KEY_WORDS]!
       const offset = offsets.get(word >>> (32 - parentBits))
-      if (offset !== undefined && this.#isSummed(slot))
-        sums[offset + ((word >>> (32 - bits)) % childCount)]! += versions[2 * slot + 1]!
+      if (offset !== undefined && this.#isInDigests(slot))
+        digests[offset + ((word >>> (32 - bits)) % childCount)]! += versions[2 * slot + 1]!
     }
-    return sums
+    return digests
   }
 
   /** Returns the version hashes of the records whose first `bits` key bits are one of `ranges`. */
@@ -495,12 +497,12 @@ export class SessionIndex {
     const entries = []
     const { words, versions } = this.#columns
     for (let slot = 0; slot < this.#firstUnusedSlot; slot++)
-      if (ranges.has(words[slot * KEY_WORDS]! >>> (32 - bits)) && this.#isSummed(slot))
+      if (ranges.has(words[slot * KEY_WORDS]! >>> (32 - bits)) && this.#isInDigests(slot))
         entries.push({ key: this.#columns.keyAt(slot), high: versions[2 * slot]!, low: versions[2 * slot + 1]! })
     return entries
   }
 
-  #isSummed(slot: number): boolean {
+  #isInDigests(slot: number): boolean {
     return (this.#columns.flags[slot]! & (FLAG.used | FLAG.due | FLAG.corrupt)) === FLAG.used
   }
 

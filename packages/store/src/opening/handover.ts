@@ -21,14 +21,19 @@ export interface Handover {
 const WITH_HANDOFF_STATE = 0
 
 /** Identifies a store's final state: its files (`place`), last feed, journal head, and the digest of its records. */
-const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
+const fingerprintOf = (
+  { place }: Storage,
+  { rootDigest, size }: SessionIndex,
+  feed: FeedId,
+  head: number,
+): Uint8Array =>
   new ByteWriter()
     .text(place ?? '')
     .hex(feed)
     .uint(head)
     .uint(size)
-    .uint(sum.high)
-    .uint(sum.low)
+    .uint(rootDigest.high)
+    .uint(rootDigest.low)
     .finish()
 
 /**

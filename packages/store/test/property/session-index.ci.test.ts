@@ -77,12 +77,12 @@ class Model {
       .map(([key, { version }]) => ({ key, ...version }))
   }
 
-  get sum() {
+  get rootDigest() {
     const add = (half: 'high' | 'low') => this.summed.reduce((sum, version) => (sum + version[half]) >>> 0, 0)
     return { high: add('high'), low: add('low') }
   }
 
-  sumsOf(ranges: readonly number[], bits: number): number[] {
+  digestsOf(ranges: readonly number[], bits: number): number[] {
     return ranges.map((range) =>
       this.summed.reduce((sum, { key, low }) => (rangeOf(key, bits) === range ? (sum + low) >>> 0 : sum), 0),
     )
@@ -251,7 +251,7 @@ class Pair {
     const isCutoff = (key: SessionKey) => model.records.get(key)!.isCutoff
     expect([...index.cutoffKeys()].sort()).toEqual(model.keys.filter(isCutoff))
     this.#checkAbsent()
-    this.#checkSums()
+    this.#checkDigests()
     expect(index.nextDue).toBe(model.nextDue)
     const first = index.firstDue(Math.min(model.nextDue, LATER))
     if (model.records.size === 0) expect(first).toBeUndefined()
@@ -271,15 +271,15 @@ class Pair {
     }
   }
 
-  #checkSums(): void {
+  #checkDigests(): void {
     const { index, model } = this
-    expect(index.sum).toEqual(model.sum)
+    expect(index.rootDigest).toEqual(model.rootDigest)
     const bits = RANGE_BITS + 4
     const ranges = [...new Set(model.keys.map((key) => rangeOf(key, RANGE_BITS)))].slice(0, 20)
-    const all = index.rangeSums
-    expect(ranges.map((range) => all[range])).toEqual(model.sumsOf(ranges, RANGE_BITS))
+    const all = index.rangeDigests
+    expect(ranges.map((range) => all[range])).toEqual(model.digestsOf(ranges, RANGE_BITS))
     const children = ranges.flatMap((range) => Array.from({ length: 16 }, (_, child) => range * 16 + child))
-    expect([...index.sumsBelow(ranges, RANGE_BITS, bits)]).toEqual(model.sumsOf(children, bits))
+    expect([...index.digestsBelow(ranges, RANGE_BITS, bits)]).toEqual(model.digestsOf(children, bits))
     const some = new Set(children.filter((_, place) => place % 3 > 0))
     const byKey = (versions: { key: SessionKey }[]) => versions.sort((a, b) => (a.key < b.key ? -1 : 1))
     expect(byKey(index.versionsIn(some, bits))).toEqual(

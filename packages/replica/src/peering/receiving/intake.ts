@@ -1,6 +1,6 @@
 /**
  * Merges the data that peers send into the store: the *items* of their streams of writes (each a delta, a renewal or a
- * whole record), and the records that they supply for repairs. `Inbound` and record-repair.ts call it.
+ * whole record), and the records that they supply for repairs. `Inbound` and read-repair.ts call it.
  */
 import type { Decision, IdleDeadline, Item, MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {

@@ -2,7 +2,7 @@
  * Handles the messages that a link carries besides the two feeds:
  *
  * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
- * - *repairs*, in which the two sides compare digests and exchange the records that differ;
+ * - *anti-entropy*, in which the two sides compare digests and exchange the records that differ;
  * - notices about the catch-up, options, formats, splits and delivered events.
  *
  * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
@@ -10,7 +10,7 @@
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
 import type { Heartbeat, Lane, Message, Records, Versions } from '@sojourn/wire'
-import { answerQuestion } from '../../agreement/record-repair.js'
+import { answerQuestion } from '../../agreement/read-repair.js'
 import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
 import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
@@ -174,12 +174,13 @@ export class SideMessages {
   }
 
   /**
-   * Compares the sum over all records in a heartbeat with ours, which may begin a repair. On a lagging link, the
-   * sums differ anyway, so they are ignored.
+   * Compares the root digest in a heartbeat with ours, which may begin anti-entropy. On a lagging link, the
+   * digests differ anyway, so they are ignored.
    */
-  compareSum({ sum }: Heartbeat): void {
+  compareRootDigest({ sum }: Heartbeat): void {
     const { link } = this.#options
-    if (link.isInSync && link.can('digest')) this.#sendIfAny(this.#context.digests.receivedSum(link.peer, sum), 'bulk')
+    if (link.isInSync && link.can('digest'))
+      this.#sendIfAny(this.#context.digests.receivedRootDigest(link.peer, sum), 'bulk')
   }
 
   /** Answers a peer that is catching up. If its backlog has not touched the record, ours can only be the older one. */

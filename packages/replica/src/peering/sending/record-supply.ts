@@ -1,5 +1,5 @@
 /**
- * Sends whole records to a peer: those that it has requested, and those in which a repair has found a difference.
+ * Sends whole records to a peer: those that it has requested, and those in which anti-entropy has found a difference.
  *
  * A request can name thousands of records. Reading them all at once would fill the memory, and sending them would block
  * the link. So only their keys are queued, and each frame is read from the store when the bulk lane has room for it.

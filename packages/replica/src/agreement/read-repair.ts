@@ -1,6 +1,6 @@
 /**
- * Repairs single records between regions, for quorum reads and lookups. A peer sends `ask` with the version of its
- * record, and gets a `tell` with our record if that differs. It merges ours. After a quorum read, it sends the
+ * Read repair: merges single records between regions, for quorum reads and lookups. A peer sends `ask` with the version
+ * of its record, and gets a `tell` with our record if that differs. It merges ours. After a quorum read, it sends the
  * result back if we lack part of it.
  */
 import type { SessionKey } from '@sojourn/core/internal'
@@ -12,7 +12,7 @@ import type { Peer } from '../peering/peer.js'
 import type { Intake } from '../peering/receiving/intake.js'
 import { recordItem } from '../peering/sending/segments.js'
 
-export interface RepairContext extends ReplicaContext {
+export interface ReadRepairContext extends ReplicaContext {
   readonly intake: Intake
 }
 
@@ -54,7 +54,7 @@ const mergeRecord = async (
 
 /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's record lacks anything. */
 export const mergeAnswer = async (
-  { store, settings, intake, totals }: RepairContext,
+  { store, settings, intake, totals }: ReadRepairContext,
   peer: Peer,
   key: SessionKey,
   reply: VersionReply | RecordReply,

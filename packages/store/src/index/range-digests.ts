@@ -1,6 +1,6 @@
 /**
- * Running sums of the records' version hashes, in total and for each range of keys. Stores with the same records have
- * equal sums, so regions compare them to find differences cheaply.
+ * Digests for anti-entropy: running sums of the records' version hashes, in total and for each range of keys. Stores
+ * with the same records have equal digests, so regions compare them to find differences cheaply.
  */
 
 /** A range consists of the keys that share this many leading bits. */
@@ -8,13 +8,13 @@ export const RANGE_BITS = 10
 const RANGES = 2 ** RANGE_BITS
 
 /** A sum of version hashes, in two halves of 32 bits, each modulo 2^32. */
-export interface VersionSum {
+export interface VersionDigest {
   readonly high: number
   readonly low: number
 }
 
-export class VersionSums {
-  /** The low halves of the sums of all ranges, which are enough to find differences. */
+export class RangeDigests {
+  /** The low halves of the digests of all ranges, which are enough to find differences. */
   readonly ranges = new Uint32Array(RANGES)
   #totalHigh = 0
   #totalLow = 0
@@ -26,8 +26,8 @@ export class VersionSums {
     this.#totalLow = (this.#totalLow + low) >>> 0
   }
 
-  /** The sum over all keys. */
-  get total(): VersionSum {
+  /** The digest of all keys. */
+  get total(): VersionDigest {
     return { high: this.#totalHigh, low: this.#totalLow }
   }
 }
