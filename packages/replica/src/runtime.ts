@@ -82,7 +82,10 @@ export class Runtime implements ReplicaContext {
     this.settings = settings
     this.clock = clock
     this.store = store
-    const sinks = { head: () => store.notes.head, whenDelivered: (entry: number) => this.outbox.whenDelivered(entry) }
+    const sinks = {
+      head: () => store.annotations.head,
+      whenDelivered: (entry: number) => this.outbox.whenDelivered(entry),
+    }
     const hasSinks = settings.events.sinks.length > 0
     this.rekey = storage.encryption && new Rekey(storage.encryption, store, clock, hasSinks ? sinks : undefined)
     this.succession = new Succession(this)

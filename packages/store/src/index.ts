@@ -24,6 +24,7 @@ export type { FeedSnapshot } from './index/feed-snapshot.js'
 export type { IndexView } from './index/index-view.js'
 export type { VersionDigest } from './index/range-digests.js'
 export { type Origin, RANGE_BITS } from './index/session-index.js'
+export type { AnnotatedEntry } from './journal/annotations.js'
 export type {
   Commit,
   CommitResult,
@@ -32,7 +33,6 @@ export type {
   TransactOptions,
 } from './journal/commit.js'
 export type { JournalCommit } from './journal/entry.js'
-export type { NotedEntry } from './journal/notes.js'
 export type { JournalPart, JournalReader, ReaderPositions } from './journal/readers.js'
 export type { JournalTail } from './journal/tail.js'
 export type { Migration } from './migration/flat-directory.js'

@@ -70,7 +70,7 @@ export class RecordStore {
   readonly tail: JournalTail
   /** The earlier commits that peers may still need. */
   readonly feedLog: Pick<FeedLog, 'start' | 'acksAtOpening' | 'recordBytes' | 'sizeAfter' | 'read'>
-  readonly notes: StoreParts['writer']['notes']
+  readonly annotations: StoreParts['writer']['annotations']
   readonly writeIds: Pick<StoreParts['writeIds'], 'has' | 'markIncomplete'>
   readonly unverified: StoreParts['unverified']
   readonly format: StoreParts['format']
@@ -95,7 +95,7 @@ export class RecordStore {
     this.recovered = recovered
     this.inherited = parts.inherited.bytes
     this.handoffState = parts.inherited.handoffState
-    this.notes = parts.writer.notes
+    this.annotations = parts.writer.annotations
     this.feedLog = parts.feedLog
     ;({ writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
@@ -351,7 +351,7 @@ export class RecordStore {
       bookmark: options.bookmark,
       done: undefined,
     }
-    this.notes.annotator?.(commit, reading, options)
+    this.annotations.annotator?.(commit, reading, options)
     return { key, decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#enqueueCommit(commit) }
   }
 

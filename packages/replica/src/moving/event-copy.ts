@@ -1,13 +1,13 @@
 /**
  * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 53).
- * Events are stored in the *notes* of journal entries, and an entry without notes is a *gap*: events are
+ * Events are stored in the annotations of journal entries, and an entry without an annotation is a *gap*: events are
  * missing there.
  *
  * Many source entries become one entry of a successor, so the positions of the readers (sinks and the replay history)
  * are translated. If a successor's entries 2 and 3 cover the source through 40 and 90, position 55 becomes 2.
  */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
-import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
+import type { AnnotatedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
 import { decodeEvents, writeEvent } from '../outbox/event-codec.js'
 import { renumberEntries } from '../outbox/journal-position.js'
 
@@ -66,16 +66,16 @@ export class EventCopy {
 
   /** Copies the next entries. Returns true at the end of the journal. @throws STORE_FAILED, STORE_FENCED */
   async step(): Promise<boolean> {
-    const { notes, parts } = this.#options.store
+    const { annotations, parts } = this.#options.store
     const { positions } = parts.readers
     if (positions.size === 0) return true
     const slowestPosition = Math.min(...[...positions.values()].map(({ through }) => through))
     await (this.#readThrough === undefined
       ? this.#initializeJournals(slowestPosition)
       : this.#dropOldEntries(slowestPosition))
-    const { head } = notes
+    const { head } = annotations
     let batches = 0
-    for await (const entries of notes.read(this.#readThrough!, head))
+    for await (const entries of annotations.read(this.#readThrough!, head))
       for (const entry of entries) {
         if (this.#mustAppendBefore(entry)) {
           await this.#appendBatch()
@@ -90,23 +90,25 @@ export class EventCopy {
   /** Starts each journal with an entry without events, followed by a gap if older events are no longer retained. */
   async #initializeJournals(slowestPosition: number): Promise<void> {
     await this.#forEachTarget(async (target) => {
-      await target.successor.appendNotes({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
-      if (slowestPosition > 1) await target.successor.appendNotes(undefined)
+      await target.successor.appendAnnotation({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
+      if (slowestPosition > 1) await target.successor.appendAnnotation(undefined)
       target.base = target.successor.journal.head
     })
     this.#readThrough = slowestPosition
   }
 
-  #mustAppendBefore({ notes }: NotedEntry): boolean {
+  #mustAppendBefore({ annotation }: AnnotatedEntry): boolean {
     const batch = this.#batch
-    return batch !== undefined && (!notes || batch.bytes >= BATCH_BYTES || notes.time - batch.since >= BATCH_MS)
+    return (
+      batch !== undefined && (!annotation || batch.bytes >= BATCH_BYTES || annotation.time - batch.since >= BATCH_MS)
+    )
   }
 
-  async #copyEntry({ number, notes }: NotedEntry): Promise<void> {
-    if (notes === undefined) return this.#copyGap(number)
+  async #copyEntry({ number, annotation }: AnnotatedEntry): Promise<void> {
+    if (annotation === undefined) return this.#copyGap(number)
     this.#readThrough = number
-    if (notes.bytes.length === 0) return
-    const { time, sequence, bytes } = notes
+    if (annotation.bytes.length === 0) return
+    const { time, sequence, bytes } = annotation
     this.#batch ??= { since: time, time, sequence, bytes: 0 }
     this.#batch.time = Math.max(this.#batch.time, time)
     this.#batch.sequence = Math.max(this.#batch.sequence, sequence)
@@ -120,7 +122,7 @@ export class EventCopy {
   async #copyGap(number: number): Promise<void> {
     await this.#forEachTarget(async ({ successor, sourceEntries }) => {
       if (this.#isInGap && sourceEntries.length > 0) sourceEntries.pop()
-      else await successor.appendNotes(undefined)
+      else await successor.appendAnnotation(undefined)
       sourceEntries.push(number)
     })
     this.#isInGap = true
@@ -134,7 +136,7 @@ export class EventCopy {
     this.#isInGap = false
     await this.#forEachTarget(async ({ successor, sourceEntries, events }) => {
       if (events.length === 0) return
-      await successor.appendNotes({ time, sequence, bytes: events.finish() })
+      await successor.appendAnnotation({ time, sequence, bytes: events.finish() })
       sourceEntries.push(this.#readThrough!)
     })
   }

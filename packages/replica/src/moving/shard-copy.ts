@@ -154,5 +154,5 @@ export class ShardCopy {
  * @throws STORE_FENCED, STORE_FAILED
  */
 export const proveOwnership = async (runtime: Runtime): Promise<void> => {
-  await runtime.store.notes.write()
+  await runtime.store.annotations.write()
 }

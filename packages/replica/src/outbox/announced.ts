@@ -26,12 +26,12 @@ export class AnnouncedSessions {
 
   /** Loads the announcements of the earlier runs, and has checkpoints save them. @throws STORE_FAILED, STORE_CORRUPT */
   async load(): Promise<void> {
-    const { memos, notes } = this.#context.store
+    const { memos, annotations } = this.#context.store
     for (const reader = new ByteReader(memos.outbox.stored, 'STORE_CORRUPT'); reader.left > 0; )
       this.add(reader.hex(KEY_BYTES))
-    for await (const entries of notes.read(memos.checkpoint, notes.head))
+    for await (const entries of annotations.read(memos.checkpoint, annotations.head))
       for (const { kind, key, sender } of entries.flatMap((entry) =>
-        entry.notes ? decodeEvents(entry.notes.bytes) : [],
+        entry.annotation ? decodeEvents(entry.annotation.bytes) : [],
       ))
         if (sender === undefined && (kind === 'revived' || kind === 'state')) this.add(key)
     memos.outbox.encode = () => Buffer.from([...this.#announcedAt.keys()].slice(-MAX_SAVED_SESSIONS).join(''), 'hex')

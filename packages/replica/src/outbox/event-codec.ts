@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes outbox events. A journal entry has them in its `notes`, next to its commits.
+ * Encodes and decodes outbox events. A journal entry has them in its `annotation`, next to its commits.
  * An event is its kind, key and id, then a tag and a value for each field that is set, and then 0 (see formats.md).
  */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'
@@ -22,11 +22,11 @@ export const writeEvent = (writer: ByteWriter, event: OutboxEvent): void => {
   writer.u8(0)
 }
 
-/** Decodes the events in the notes of an entry. Their byte strings share memory with `notes`. @throws STORE_CORRUPT */
-export const decodeEvents = (notes: Uint8Array): OutboxEvent[] => {
+/** Decodes the events in the annotation of an entry. Their byte strings share its memory. @throws STORE_CORRUPT */
+export const decodeEvents = (annotation: Uint8Array): OutboxEvent[] => {
   const events: OutboxEvent[] = []
-  if (notes.length === 0) return events
-  for (const reader = new ByteReader(notes, 'STORE_CORRUPT'); reader.left > 0; ) events.push(readEvent(reader))
+  if (annotation.length === 0) return events
+  for (const reader = new ByteReader(annotation, 'STORE_CORRUPT'); reader.left > 0; ) events.push(readEvent(reader))
   return events
 }
 

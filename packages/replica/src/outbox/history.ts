@@ -3,7 +3,7 @@
  * `sojourn events` and the admin API.
  */
 import { type CloudEvent, yieldToLoop } from '@sojourn/core/internal'
-import type { NotedEntry } from '@sojourn/store'
+import type { AnnotatedEntry } from '@sojourn/store'
 import type { EventOffset } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
@@ -64,7 +64,7 @@ export class EventReader {
 
   async #readLocalPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock } = this.#context
-    const { head } = store.notes
+    const { head } = store.annotations
     // A position beyond the end belongs to a journal that was lost, so fall back to the time.
     const start = position && position.entry <= head + 1 ? position : await this.#positionAt(time)
     const events: EventPage['events'][number][] = []
@@ -72,28 +72,28 @@ export class EventReader {
     let bytes = 0
     // A reader that starts at the oldest event gets no gap for the entries that were dropped before it.
     let isBeforeOldest = time === 0 && position === undefined
-    for await (const entries of store.notes.read(start.entry - 1, head))
+    for await (const entries of store.annotations.read(start.entry - 1, head))
       for (const entry of entries) {
         const firstIndex = next.index
         next = { entry: entry.number + 1, index: 0 }
-        if (entry.notes) for (const item of this.#eventsOf(entry, firstIndex, filter)) events.push(item)
-        // An entry without notes means that events are missing. Report consecutive ones as one gap, and ignore entry 1,
-        // which has no events and which a database drops at the first checkpoint.
+        if (entry.annotation) for (const item of this.#eventsOf(entry, firstIndex, filter)) events.push(item)
+        // An entry without an annotation means that events are missing. Report consecutive ones as one gap, and ignore
+        // entry 1, which has no events and which a database drops at the first checkpoint.
         else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
           events.push({ event: this.#envelopes.gapEvent(entry.number, since, clock.now()), next, time: since })
         }
-        if (entry.notes?.time) isBeforeOldest = false
-        bytes += entry.notes?.bytes.length ?? 0
+        if (entry.annotation?.time) isBeforeOldest = false
+        bytes += entry.annotation?.bytes.length ?? 0
         if (events.length >= PAGE_EVENTS || bytes >= BATCH_BYTES || next.entry - start.entry >= PAGE_ENTRIES)
           return { events, next, head }
       }
     return { events, next, head }
   }
 
-  #eventsOf({ number: entry, notes }: NotedEntry, firstIndex: number, filter: Filter): EventPage['events'] {
+  #eventsOf({ number: entry, annotation }: AnnotatedEntry, firstIndex: number, filter: Filter): EventPage['events'] {
     const { settings, progress } = this.#context
-    const { time, bytes } = notes!
+    const { time, bytes } = annotation!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
     const position = this.#envelopes.positionPrefix(entry, time)
@@ -107,7 +107,7 @@ export class EventReader {
 
   async #positionAt(time: number | undefined): Promise<EventOffset> {
     return {
-      entry: 1 + (time === undefined ? this.#context.store.notes.head : await this.lastEntryBefore(time)),
+      entry: 1 + (time === undefined ? this.#context.store.annotations.head : await this.lastEntryBefore(time)),
       index: 0,
     }
   }
@@ -118,11 +118,11 @@ export class EventReader {
    */
   async lastEntryBefore(time: number): Promise<number> {
     let low = 0
-    for (let high = time > 0 ? this.#context.store.notes.head : 0; low < high; ) {
+    for (let high = time > 0 ? this.#context.store.annotations.head : 0; low < high; ) {
       const middle = Math.floor((low + high) / 2)
       // Not every entry has a time, so probe with the next chunk of entries that do.
       const timedEntries = await this.#timedEntriesAfter(middle, high)
-      const firstLater = timedEntries.findIndex(({ notes }) => notes!.time >= time)
+      const firstLater = timedEntries.findIndex(({ annotation }) => annotation!.time >= time)
       if (firstLater > 0) return timedEntries[firstLater - 1]!.number
       if (firstLater === 0 || timedEntries.length === 0) high = middle
       else low = timedEntries.at(-1)!.number
@@ -131,11 +131,11 @@ export class EventReader {
   }
 
   /** Returns the first chunk of entries after `after` that have a time. */
-  async #timedEntriesAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
+  async #timedEntriesAfter(after: number, through: number): Promise<readonly AnnotatedEntry[]> {
     const { store, clock } = this.#context
-    for await (const entries of store.notes.read(after, through)) {
+    for await (const entries of store.annotations.read(after, through)) {
       await yieldToLoop(clock)
-      const timedEntries = entries.filter(({ notes }) => notes?.time)
+      const timedEntries = entries.filter(({ annotation }) => annotation?.time)
       if (timedEntries.length > 0) return timedEntries
     }
     return []

@@ -20,7 +20,7 @@ export interface JournalPosition {
 const NUMBERS_PER_POSITION = 4
 
 export const endOfJournal = (store: RecordStore, clock: Clock): JournalPosition => ({
-  entry: store.notes.head,
+  entry: store.annotations.head,
   sequence: store.committed,
   expiredThrough: store.expiredThrough,
   time: clock.now(),
@@ -41,7 +41,7 @@ export const renumberEntries = (bookmark: readonly number[], translate: (entry: 
 export const journalPositionIn = (bookmark: readonly number[], index: number, store: RecordStore): JournalPosition => {
   const [entry = 0, sequence = 0, expiredThrough = 0, timeMs = 0] = bookmark.slice(NUMBERS_PER_POSITION * index)
   return {
-    entry: Math.min(entry, store.notes.head),
+    entry: Math.min(entry, store.annotations.head),
     sequence: Math.min(sequence, store.recovered.heldThrough),
     expiredThrough: Math.min(expiredThrough, store.expiredThrough),
     time: timeMs,

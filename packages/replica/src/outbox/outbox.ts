@@ -83,7 +83,7 @@ export class Outbox {
   async start(): Promise<void> {
     const { settings, store } = this.#context
     const { region, events, ports } = settings
-    store.notes.annotator = this.#recorder.recordCommit
+    store.annotations.annotator = this.#recorder.recordCommit
     await this.#announced.load()
     store.readers.forgetAbsent([HISTORY_READER, ...events.sinks.map(readerName)])
     const historyReader = await store.readers.follow(HISTORY_READER)
@@ -149,32 +149,32 @@ export class Outbox {
 
   /** Records an expiry. Resolves when the journal has it; returns undefined if events are not being recorded. */
   recordExpiry(key: SessionKey, entry: Entry): Promise<void> | undefined {
-    const { notes } = this.#context.store
-    if (notes.annotator === undefined) return undefined
+    const { annotations } = this.#context.store
+    if (annotations.annotator === undefined) return undefined
     this.#recorder.recordExpiry(key, entry)
-    return notes.write()
+    return annotations.write()
   }
 
   /** Called before an end is committed that a peer has sent ahead of the session's earlier writes. */
   rememberOvertaken(key: SessionKey, before: RecordRead, tombstone: EndedRecord, end: Origin): void {
-    if (this.#context.store.notes.annotator) this.#recorder.rememberOvertaken(key, before, tombstone, end)
+    if (this.#context.store.annotations.annotator) this.#recorder.rememberOvertaken(key, before, tombstone, end)
   }
 
   /** Records the events of the items that their session's end has overtaken. Resolves when the journal has them. */
   recordOvertaken(items: readonly Item[], origin: Origin): Promise<void> | undefined {
-    const { notes } = this.#context.store
-    if (notes.annotator === undefined) return undefined
+    const { annotations } = this.#context.store
+    if (annotations.annotator === undefined) return undefined
     const recorded = items.filter((item) => this.#recorder.recordOvertaken(item, origin))
-    return recorded.length > 0 ? notes.write() : undefined
+    return recorded.length > 0 ? annotations.write() : undefined
   }
 
   /** Records the use of a superseded secret. */
   async recordReuse(key: SessionKey): Promise<void> {
     const { store } = this.#context
-    if (store.notes.annotator === undefined) return
+    if (store.annotations.annotator === undefined) return
     await store.load(
       [key],
-      ([reading]) => !this.#isClosed && this.#recorder.recordReuse(key, reading!) && store.notes.write(),
+      ([reading]) => !this.#isClosed && this.#recorder.recordReuse(key, reading!) && store.annotations.write(),
     )
   }
 
@@ -219,10 +219,10 @@ export class Outbox {
   read(start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
     const { settings, store } = this.#context
     if (!settings.events.isOn) {
-      store.notes.annotator = this.#recorder.recordCommit
+      store.annotations.annotator = this.#recorder.recordCommit
       this.#timers.watch?.cancel()
       this.#timers.watch = settings.ports.clock.after(RECORD_AFTER_READ_MS, () => {
-        store.notes.annotator = undefined
+        store.annotations.annotator = undefined
       })
     }
     return this.#history.readPage(start, { types, data: settings.events.data })

@@ -14,7 +14,7 @@ export class RecordDelivery extends Delivery {
   #savePosition(position: JournalPosition): JournalPosition {
     const { reader, store, clock } = this.options
     const withTime = { ...position, time: position.time || clock.now() }
-    reader.done(store.notes.head, bookmarkOf(withTime))
+    reader.done(store.annotations.head, bookmarkOf(withTime))
     return withTime
   }
 

@@ -188,7 +188,7 @@ export class Recorder {
     const { store } = this.#context
     event.sender = sender
     event.data = entry && selectedDataJson(store, entry, this.#selections.get(event.kind))
-    writeEvent(store.notes.out, event)
+    writeEvent(store.annotations.out, event)
   }
 }
 

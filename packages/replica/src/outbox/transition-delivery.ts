@@ -6,7 +6,7 @@
  *   session that has changed since.
  */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
-import type { NotedEntry } from '@sojourn/store'
+import type { AnnotatedEntry } from '@sojourn/store'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
 import { decodeEvents } from './event-codec.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
@@ -55,7 +55,7 @@ export class TransitionDelivery extends Delivery {
     this.#cursor = this.deliveredByAll = storedPosition(0)
     this.delivered = storedPosition(1)
     this.start = storedPosition(2)
-    this.#repeatEndsThrough = store.notes.head
+    this.#repeatEndsThrough = store.annotations.head
     this.#standby = new Standby(publisher.sink.name, reports)
     this.#savePosition()
   }
@@ -80,10 +80,10 @@ export class TransitionDelivery extends Delivery {
     let reached = this.#cursor
     let events: CloudEvent[] = []
     let bytes = 0
-    for await (const entries of store.notes.read(reached.entry, end.entry)) {
+    for await (const entries of store.annotations.read(reached.entry, end.entry)) {
       for (const entry of entries) {
         reached = this.#collectEvents(entry, reached, events)
-        bytes += entry.notes?.bytes.length ?? 0
+        bytes += entry.annotation?.bytes.length ?? 0
         if (events.length < BATCHES_PER_STEP * publisher.maxBatchEvents && bytes < BATCH_BYTES) continue
         await this.#send(events, reached)
         await this.yieldOrStop()
@@ -97,25 +97,29 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Adds the events of an entry to `events`, and returns the position after the entry. */
-  #collectEvents({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
+  #collectEvents(
+    { number, annotation }: AnnotatedEntry,
+    before: JournalPosition,
+    events: CloudEvent[],
+  ): JournalPosition {
     const { envelopes, publisher } = this.options
-    if (notes === undefined) {
+    if (annotation === undefined) {
       this.#reportGap(before, events)
       return { ...before, entry: number }
     }
-    const stored = decodeEvents(notes.bytes)
+    const stored = decodeEvents(annotation.bytes)
     const expired = this.#expiredBeforeStart
     let position: string | undefined
     for (let index = 0; index < stored.length; index++) {
       const event = stored[index]!
       if (event.kind === 'expired' && number <= this.#repeatEndsThrough && expired.size < MAX_RESENT_SESSIONS)
         expired.add(event.key)
-      if (!acceptsKind(publisher.sink, event.kind) || !this.#shouldSend(event, before, notes.time)) continue
-      position ??= envelopes.positionPrefix(number, notes.time)
-      events.push(envelopes.toEvent(event, this.selection, notes.time, position + index))
+      if (!acceptsKind(publisher.sink, event.kind) || !this.#shouldSend(event, before, annotation.time)) continue
+      position ??= envelopes.positionPrefix(number, annotation.time)
+      events.push(envelopes.toEvent(event, this.selection, annotation.time, position + index))
     }
-    const sequence = Math.max(before.sequence, notes.sequence)
-    return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
+    const sequence = Math.max(before.sequence, annotation.sequence)
+    return { entry: number, sequence, expiredThrough: before.expiredThrough, time: annotation.time || before.time }
   }
 
   /**

@@ -104,7 +104,7 @@ export interface TransactOptions {
   readonly checkSize?: (bytes: number, next: SessionRecord, before: RecordRead, view: View | undefined) => void
 }
 
-/** Called with each commit before it is appended, to add *notes* (events) to its journal entry. See `notes.ts`. */
+/** Called with each commit before it is appended, to add its events to the journal entry. See `annotations.ts`. */
 export type Annotator = (commit: Commit, before: RecordRead, options: TransactOptions) => void
 
 export interface NextState {

@@ -2,7 +2,7 @@
  * Encodes and decodes journal entries (formats.md). An entry contains the commits of one tick of the event loop. It may
  * also record the start of a run of the store, the ids of writes from other processes, and replication progress.
  *
- *     optional notes | format | parts, each tagged with a byte of `PART`
+ *     optional annotation | format | parts, each tagged with a byte of `PART`
  */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, CALLER_BYTES, FORMATS, KEY_BYTES, keyOfItem } from '@sojourn/core/internal'
@@ -33,8 +33,8 @@ export interface JournalCommit {
   readonly itemOrigin?: Origin | undefined
 }
 
-/** Opaque bytes that are stored with an entry, such as the events of its commits. See `notes.ts`. */
-export interface Notes {
+/** Opaque bytes that are stored with an entry, such as the events of its commits. See `annotations.ts`. */
+export interface Annotation {
   /** When the entry was written, milliseconds since the epoch; 0 if unknown. */
   readonly time: number
   /** The sequence of its last commit; 0 without commits. */
@@ -42,23 +42,23 @@ export interface Notes {
   readonly bytes: Uint8Array
 }
 
-/** The first byte of an entry with notes. Builds that predate notes refuse it as an unknown format. */
-const WITH_NOTES = 127
+/** The first byte of an entry with an annotation. Builds that predate annotations refuse it as an unknown format. */
+const ANNOTATED = 127
 
-const NO_NOTES: Notes = { time: 0, sequence: 0, bytes: new Uint8Array(0) }
+const EMPTY_ANNOTATION: Annotation = { time: 0, sequence: 0, bytes: new Uint8Array(0) }
 
-const readNotes = (reader: ByteReader): Notes => {
+const readAnnotation = (reader: ByteReader): Annotation => {
   reader.skip(1)
   return { time: reader.f64(), sequence: reader.uint(), bytes: reader.bytes(reader.left) }
 }
 
 /**
- * Returns an entry's notes, or undefined if its commits were written without any. The caller then knows that the events
- * of those commits are missing. @throws STORE_CORRUPT
+ * Returns an entry's annotation, or undefined if its commits were written without one. The caller then knows that the
+ * events of those commits are missing. @throws STORE_CORRUPT
  */
-export const decodeNotes = (bytes: Uint8Array): Notes | undefined => {
-  if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
-  return decodeCommits(bytes)?.length === 0 ? NO_NOTES : undefined
+export const decodeAnnotation = (bytes: Uint8Array): Annotation | undefined => {
+  if (bytes[0] === ANNOTATED) return readAnnotation(new ByteReader(bytes, 'STORE_CORRUPT'))
+  return decodeCommits(bytes)?.length === 0 ? EMPTY_ANNOTATION : undefined
 }
 
 /** The content of one entry, in the order in which it is encoded. */
@@ -132,9 +132,9 @@ const WRITE_NUMBER_BYTES = 6
 const writeIdScratch = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
 
-export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array => {
+export const encodeEntry = (content: EntryContent, annotation?: Annotation): Uint8Array => {
   const { format = FORMATS.first, incarnation, commits, writeIds, progress } = content
-  if (notes) writer.u8(WITH_NOTES).f64(notes.time).uint(notes.sequence).bytes(notes.bytes)
+  if (annotation) writer.u8(ANNOTATED).f64(annotation.time).uint(annotation.sequence).bytes(annotation.bytes)
   writer.uint(format)
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
   let previousFeed: string | undefined
@@ -165,7 +165,7 @@ export const decodeCommits = (bytes: Uint8Array): readonly JournalCommit[] | und
 /** Decodes an entry. Its items share memory with `bytes`. @throws STORE_FORMAT, STORE_CORRUPT */
 export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   const reader = new ByteReader(bytes, 'STORE_CORRUPT')
-  if (bytes[0] === WITH_NOTES) readNotes(reader)
+  if (bytes[0] === ANNOTATED) readAnnotation(reader)
   const format = checkFormat(reader.uint(), 'the journal')
   let incarnation: Incarnation | undefined
   let progress: StoreProgress | undefined

@@ -3,8 +3,8 @@
  * partition costs what has changed, and not a whole record for each change (ADR 81).
  *
  * Peers know their position as a sequence in the *feed* (the numbered commits), while the journal is read by the number
- * of an entry. *Offsets* connect the two: about once a second, the log notes the entry at which a sequence begins. The
- * offsets also give the size and the age of a backlog. Each checkpoint stores them, so they survive a restart.
+ * of an entry. *Offsets* connect the two: about once a second, the log records the entry at which a sequence begins.
+ * The offsets also give the size and the age of a backlog. Each checkpoint stores them, so they survive a restart.
  *
  * Checkpoints keep the entries that the slowest peer still needs, up to a size and an age. Beyond either, that peer's
  * entries are given up altogether, because the rest would be of no use to it. It then gets whole records.
@@ -80,7 +80,7 @@ export class FeedLog {
     return this.#recordBytes
   }
 
-  /** Notes an entry that the journal has just accepted. */
+  /** Records an entry that the journal has just accepted. */
   add(entry: number, commits: readonly JournalCommit[]): void {
     // A journal that cannot be read while it is written is of no use to peers, so it gets no offsets.
     if (!this.#context.journal.readsAnytime) {
@@ -102,12 +102,12 @@ export class FeedLog {
     this.#count(entry, commits)
   }
 
-  /** Notes an entry that recovery replays. It gets no offset, because its time is unknown. */
+  /** Records an entry that recovery replays. It gets no offset, because its time is unknown. */
   addReplayed(entry: number, commits: readonly JournalCommit[]): void {
     this.#count(entry, commits)
   }
 
-  /** Notes the size of a committed record. */
+  /** Records the size of a committed record. */
   addRecord(bytes: number): void {
     this.#recordBytes += (bytes - this.#recordBytes) * (this.#recordBytes === 0 ? 1 : RECORD_WEIGHT)
   }

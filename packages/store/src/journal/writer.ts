@@ -7,9 +7,9 @@ import type { Deferred, Limits, Timer, WriteId } from '@sojourn/core/internal'
 import { deferred, isSojournError, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import type { Incarnation, StoreProgress } from '../opening/state.js'
+import { JournalAnnotations } from './annotations.js'
 import type { PendingCommit } from './commit.js'
-import { encodeEntry, type Notes } from './entry.js'
-import { JournalNotes } from './notes.js'
+import { type Annotation, encodeEntry } from './entry.js'
 
 /** The interval of background syncs and progress entries. */
 const INTERVAL_MS = 1_000
@@ -18,14 +18,14 @@ interface Batch extends Deferred {
   readonly commits: PendingCommit[]
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
-  notes: Notes | undefined
+  annotation: Annotation | undefined
 }
 
 const newBatch = (): Batch => {
   const { promise, resolve, reject } = deferred()
   // Callers receive the error. If all have given up, it must not end the process.
   promise.catch(() => {})
-  return { commits: [], writeIds: [], notes: undefined, promise, resolve, reject }
+  return { commits: [], writeIds: [], annotation: undefined, promise, resolve, reject }
 }
 
 const isEssential = (commit: PendingCommit): boolean => commit.isEssential
@@ -45,7 +45,7 @@ const overloadedError = (limits: Limits, name: keyof Limits, unit: string): Sojo
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter {
-  readonly notes: JournalNotes
+  readonly annotations: JournalAnnotations
   readonly #context: StoreContext
   #nextBatch: Batch | undefined
   #runningAppend: Promise<void> | undefined
@@ -68,7 +68,7 @@ export class JournalWriter {
   isRefusingEssentials = false
 
   constructor(context: StoreContext) {
-    this.notes = new JournalNotes(context, this)
+    this.annotations = new JournalAnnotations(context, this)
     this.#context = context
     this.#head = context.journal.head
   }
@@ -168,12 +168,12 @@ export class JournalWriter {
     this.#nextBatch = undefined
     const { journal, fsync } = this.#context
     try {
-      batch.notes = this.notes.take(batch.commits)
+      batch.annotation = this.annotations.take(batch.commits)
       const progress = this.#isProgressDue ? this.#context.progress() : undefined
       this.#isProgressDue = false
       const { commits, writeIds } = batch
       const format = this.#context.format.current
-      const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
+      const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.annotation)
       const appending = journal.append(this.#head, entry, commits.every(isEssential))
       // A local disk appends synchronously, so the batch is complete unless it must be synced first.
       if (appending === undefined && fsync !== 'always') this.#completeBatch(batch)
@@ -229,8 +229,8 @@ export class JournalWriter {
     this.#pendingCount -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
     for (const id of batch.writeIds) this.#context.writeIds.add(id, true)
-    this.notes.onAppended(this.#head, batch.notes)
-    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#context.onAppended(batch.commits)
+    this.annotations.onAppended(this.#head, batch.annotation)
+    if (batch.commits.length > 0 || batch.annotation?.bytes.length) this.#context.onAppended(batch.commits)
     if (syncError) {
       batch.reject(syncError)
       this.#context.failed(syncError)
@@ -249,7 +249,7 @@ export class JournalWriter {
     // A progress entry at the next interval shows whether the journal works again, even if no caller tries.
     this.#hasNewProgress = true
     this.#isProgressDue = false
-    this.notes.out.clear()
+    this.annotations.out.clear()
     for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#context.writeIds.removeRefused(id)
     this.#pendingCount = 0
     this.#pendingBytes = 0

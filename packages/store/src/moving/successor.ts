@@ -15,7 +15,7 @@ import { EncryptedEngine } from '../encryption/encrypted-engine.js'
 import type { Encryption } from '../encryption/key-ring.js'
 import type { CompleteStorage } from '../engines/complete.js'
 import { SessionIndex } from '../index/session-index.js'
-import { encodeEntry, type JournalCommit, type Notes } from '../journal/entry.js'
+import { type Annotation, encodeEntry, type JournalCommit } from '../journal/entry.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import { UnverifiedRecords } from '../records/unverified.js'
@@ -25,7 +25,9 @@ import { keysToWipe, wipe } from './wipe.js'
 /** The placeholder of a corrupt record. It fails its checksum, so the successor asks its peers for the record. */
 const UNREADABLE = Uint8Array.of(0)
 
-/** A no-op: the purge of an unused key. Event readers treat an entry with a commit but without notes as a gap. */
+/**
+ * A no-op: the purge of an unused key. Event readers treat an entry with a commit but without an annotation as a gap.
+ */
 const GAP_COMMIT: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
 
 export interface SuccessorOptions {
@@ -121,11 +123,11 @@ export class Successor {
     return this.#storage.journal
   }
 
-  /** Appends a journal entry with events (`notes`). Without them, the entry records that events are missing. */
-  async appendNotes(notes: Notes | undefined): Promise<void> {
+  /** Appends a journal entry whose annotation holds events. Without one, the entry records that events are missing. */
+  async appendAnnotation(annotation: Annotation | undefined): Promise<void> {
     const { journal } = this.#storage
-    const content = { incarnation: undefined, commits: notes ? [] : [GAP_COMMIT], progress: undefined }
-    await journal.append(journal.head, encodeEntry(content, notes))
+    const content = { incarnation: undefined, commits: annotation ? [] : [GAP_COMMIT], progress: undefined }
+    await journal.append(journal.head, encodeEntry(content, annotation))
   }
 
   compact(): Promise<void> {

@@ -181,7 +181,7 @@ export class FormatGate {
       this.#isSwitchUnsaved = false
       this.close()
     }
-    this.#saving = this.#context.store.notes.write().then(onSaved, () => {})
+    this.#saving = this.#context.store.annotations.write().then(onSaved, () => {})
   }
 
   /** Announces the format if it has changed. On a new link, call it before the link sends anything else. */
