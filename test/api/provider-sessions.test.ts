@@ -27,7 +27,7 @@ describe("logout by the identity provider's sid", () => {
         await eu.create({}, { subject: 'bob' }),
       ]
       const ended = listen(eu, 'ended')
-      await until(() => eu.status().head >= 7, 'the notes of whose they are')
+      await until(() => eu.status().head >= 7, 'the records of their subjects')
       expect(ended).toEqual([])
       expect(await eu.endSubject(subject, { sid: auth.sid, reason: 'logout' })).toMatchObject({ ended: 2 })
       expect([await eu.get(created.id), await eu.get(elevated.id)]).toEqual([undefined, undefined])

@@ -3,11 +3,11 @@
  * makes calls. Otherwise it runs the shards itself, with the app's stored settings, and changes as little as possible.
  */
 import { refuseOption, systemClock, systemRandom } from '@sojourn/core/internal'
-import { type AppNotes, readAppNotes } from './app-notes.js'
-import { notesIn, regionInDirectory, splitDirectory } from './directory.js'
+import { type AppMetadata, readAppMetadata } from './app-metadata.js'
+import { metadataIn, regionInDirectory, splitDirectory } from './directory.js'
 import { databaseEngine } from './engines.js'
 import type { RegionHost } from './host.js'
-import { MoveNotes } from './moving/move-notes.js'
+import { MoveMetadata } from './moving/move-metadata.js'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import type { Region } from './region.js'
@@ -20,8 +20,8 @@ type Location = RegionOptions['location']
 const MAY_HAVE_PASSWORD = /:.*@|password=/i
 
 const PORTS = { clock: systemClock, random: systemRandom }
-/** The options of a connection that only reads *notes*, the small named texts in a region's storage. */
-const READ_NOTES_OPTIONS = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
+/** The options of a connection that only reads a region's metadata. */
+const READ_METADATA_OPTIONS = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
 
 /** An endless interval and size, so that a command erases no files and drops no journal that the app's sinks need. */
 const NEVER_MS = 1e12
@@ -40,17 +40,17 @@ export const regionAt = async (location: Location): Promise<string | undefined> 
 }
 
 /** Returns the app's stored settings. A split moves a region to a new location, so the latest one with any counts. */
-const latestAppNotes = async (root: Location, region: string | undefined): Promise<AppNotes> => {
+const latestAppMetadata = async (root: Location, region: string | undefined): Promise<AppMetadata> => {
   const database = await databaseEngine(root)
   if (database && region === undefined) return {}
   const splitLocationOf = database ? database.splitLocation : splitDirectory
-  let latest: AppNotes | undefined
+  let latest: AppMetadata | undefined
   for (let location = String(root), shardCount = 0; ; ) {
-    const storage = await database?.connect(location, { ...READ_NOTES_OPTIONS, region: region! })
-    const notes = storage ? storage.notes : notesIn(location)
-    const reading = Promise.all([readAppNotes(notes), new MoveNotes({ notes }).departure()])
-    const [appNotes, departure] = await reading.finally(() => storage?.close())
-    if (latest === undefined || appNotes.session) latest = appNotes
+    const storage = await database?.connect(location, { ...READ_METADATA_OPTIONS, region: region! })
+    const metadata = storage ? storage.notes : metadataIn(location)
+    const reading = Promise.all([readAppMetadata(metadata), new MoveMetadata({ notes: metadata }).departure()])
+    const [appMetadata, departure] = await reading.finally(() => storage?.close())
+    if (latest === undefined || appMetadata.session) latest = appMetadata
     if (!splitLocationOf || !departure?.isSplit || departure.shards <= shardCount) return latest
     shardCount = departure.shards
     location = splitLocationOf(String(root), shardCount)
@@ -62,8 +62,8 @@ const latestAppNotes = async (root: Location, region: string | undefined): Promi
  * @example (await notedOptions('./data/eu')).session?.maxLifetime
  * @throws STORE_FAILED
  */
-export const notedOptions = async (location: Location): Promise<AppNotes> =>
-  latestAppNotes(location, await regionAt(location))
+export const notedOptions = async (location: Location): Promise<AppMetadata> =>
+  latestAppMetadata(location, await regionAt(location))
 
 /**
  * @internal @deprecated Use `notedOptions`.
@@ -72,7 +72,7 @@ export const notedOptions = async (location: Location): Promise<AppNotes> =>
 export const notedSession = async (location: Location) => (await notedOptions(location)).session
 
 /** Returns options that make the shards behave like the app's, as far as its stored settings describe them. */
-const optionsFromNotes = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
+const optionsFromMetadata = ({ session, app }: AppMetadata, secret: string | undefined): Partial<RegionOptions> => ({
   session,
   erasureInterval: NEVER_MS,
   limits: { ...app?.limits, maxHeldJournalBytes: ALL_BYTES },
@@ -105,14 +105,14 @@ export const visitRegion = async (
     storedRegion ??
     refuseOption('location', `${description} holds no region. Give the \`location\` of an app or server that has run`)
   if (isDatabase && secret === undefined) refuseOption('secret', SECRET_MISSING)
-  const notes = await latestAppNotes(location, storedRegion)
-  const storedFingerprint = notes.app?.subjectKey
+  const metadata = await latestAppMetadata(location, storedRegion)
+  const storedFingerprint = metadata.app?.subjectKey
   const knowsSubjects =
     subjectKey !== undefined && (storedFingerprint === undefined || storedFingerprint === fingerprintOf(subjectKey))
   const definedOptions = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const processes = { timeout: CALL_TIMEOUT_MS, ...options.processes }
   return hostRegion(
-    { ...optionsFromNotes(notes, secret), ...definedOptions, location, region, processes },
+    { ...optionsFromMetadata(metadata, secret), ...definedOptions, location, region, processes },
     { ...host, isCommand: true, visit: { knowsSubjects } },
   )
 }

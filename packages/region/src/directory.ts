@@ -1,7 +1,7 @@
 /**
  * The storage engine for a directory that the processes of one machine share. LevelDB's file lock decides which process
  * runs a shard. The *roster*, the list of live processes and shard owners, is read from the sockets and files in
- * `processes`. *Notes*, small named texts about the region, are files, too.
+ * `processes`. The region's metadata entries are files, too.
  */
 import { existsSync, linkSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -31,14 +31,14 @@ import {
   refuseServerDirectory,
   regionIn,
   reportingLevelEngine,
-  restoredNoteOf,
+  restoreMarkerOf,
   shardsAt,
   shardsFileOf,
   syncDirectory,
   writeWhole,
 } from '@sojourn/store'
 import { generationFilesIn } from './generation-files.js'
-import { RESTORED_NOTE } from './restored-region.js'
+import { RESTORED_KEY } from './restored-region.js'
 
 /**
  * Holds `<id>.sock`, `<id>.address` and `<id>.marks` (`generation-files.ts`) for each process, and `owner-of-<shard>`.
@@ -84,9 +84,9 @@ export const directoryEngine = (
   },
 })
 
-/** Stores a region's notes as files. @param writer a name for temporary files that no other process uses */
-export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
-  const pathOf = (name: string) => (name === RESTORED_NOTE ? restoredNoteOf(location) : join(location, `${name}.note`))
+/** Stores a region's metadata as files. @param writer a name for temporary files that no other process uses */
+export const metadataIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
+  const pathOf = (name: string) => (name === RESTORED_KEY ? restoreMarkerOf(location) : join(location, `${name}.note`))
   return {
     read: async (name) => readIfExists(pathOf(name)),
     write: async (name, text) =>
@@ -159,7 +159,7 @@ class SharedDirectory implements SharedStorage {
     this.#location = location
     this.#options = options
     this.#member = options.member
-    this.notes = notesIn(location, this.#member.id)
+    this.notes = metadataIn(location, this.#member.id)
     this.marks = generationFilesIn(processesIn(location))
     this.#identity = identityOf(location)
     refuseForeign(this.#directoryOf(0), options.region)

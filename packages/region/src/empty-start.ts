@@ -2,17 +2,17 @@
  * Warns the operator if a region starts empty and users then arrive with unknown cookies: its location may be wrong.
  *
  * An unknown cookie is normally just an expired session. But while no session of a new region has expired yet, it must
- * come from another store. A *note* (a small text in the storage) tells all processes that the region is still new.
+ * come from another store. A metadata entry tells all processes that the region is still new.
  */
 import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
-import { NOTE } from './moving/move-notes.js'
+import { METADATA_KEY } from './moving/move-metadata.js'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
 import type { Region } from './region.js'
 
 const DAY_MS = 86_400_000
-/** Another process writes the note, so it may be missing for this long after a start. */
-const NOTE_DELAY_MS = 5_000
+/** Another process writes the metadata entry, so it may be missing for this long after a start. */
+const METADATA_DELAY_MS = 5_000
 /** An app may read an id and then create the session under it. It gets this much time to do so. */
 const CREATE_DELAY_MS = 1_000
 
@@ -51,7 +51,7 @@ export class EmptyStart {
     this.#printNotice(
       `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location.pathOrUrl}`,
     )
-    await notes?.write(NOTE.createdEmpty, String(clock.now()))
+    await notes?.write(METADATA_KEY.createdEmpty, String(clock.now()))
   }
 
   watch(region: Region): void {
@@ -62,12 +62,12 @@ export class EmptyStart {
   /** Called when a session has expired, or comes from another store, where others may have expired. */
   readonly expectMisses = (): void => void this.#stopWatching().catch(() => {})
 
-  /** Stops watching in all processes, by deleting the note. Returns false if another process was faster. */
+  /** Stops watching in all processes, by deleting the metadata entry. Returns false if another process was faster. */
   async #stopWatching(): Promise<boolean> {
     const notes = this.#region?.off('expired', this.expectMisses).storage.notes
     this.#region = undefined
-    if ((await notes?.read(NOTE.createdEmpty)) === undefined) return false
-    await notes!.write(NOTE.createdEmpty, undefined)
+    if ((await notes?.read(METADATA_KEY.createdEmpty)) === undefined) return false
+    await notes!.write(METADATA_KEY.createdEmpty, undefined)
     return true
   }
 
@@ -89,8 +89,8 @@ export class EmptyStart {
   /** Warns if the region is young and has no peers, unless the app soon creates the session `foreignHandle` itself. */
   async #check(region: Region, foreignHandle: string | undefined): Promise<void> {
     const { clock, lifetimes } = this.#settings
-    const createdAtText = await region.storage.notes?.read(NOTE.createdEmpty)
-    if (createdAtText === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
+    const createdAtText = await region.storage.notes?.read(METADATA_KEY.createdEmpty)
+    if (createdAtText === undefined && clock.monotonic() < this.#openedAt + METADATA_DELAY_MS) return
     const isRegionYoung = clock.now() - Number(createdAtText) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
     const hasNoPeers = Object.keys(region.peers).length === 0
     if (isRegionYoung && hasNoPeers && foreignHandle !== undefined) {

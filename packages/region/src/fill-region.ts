@@ -13,9 +13,9 @@ import { backupsIn, type FillOptions, fillStore, levelEngine, reshard } from '@s
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
-import { MoveNotes } from './moving/move-notes.js'
+import { MoveMetadata } from './moving/move-metadata.js'
 import { useAndClose } from './moving/storage-visits.js'
-import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
+import { forgetRestored, isRestored, markRestored } from './restored-region.js'
 import { refuseMistypedAddress } from './storage-location.js'
 
 export interface FillRegionOptions extends FillOptions {
@@ -26,11 +26,16 @@ export interface FillRegionOptions extends FillOptions {
   readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
-  /** The time of the backup, in milliseconds since the epoch. A note in the storage flags the restore with it. */
+  /**
+   * The time of the backup, in milliseconds since the epoch. A metadata entry in the storage flags the restore with it.
+   */
   readonly takenAt: number
-  /** True to write that note in a directory, too. A database always gets it. */
+  /** True to write that metadata entry in a directory, too. A database always gets it. */
   readonly isNoted?: boolean | undefined
-  /** True to remove the note when the restore is complete, although this revives sessions that have ended since. */
+  /**
+   * True to remove the metadata entry when the restore is complete, although this revives sessions that have ended
+   * since.
+   */
   readonly servesAtOnce?: boolean | undefined
 }
 
@@ -51,7 +56,7 @@ const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
   if (firstShard === undefined)
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
   const isUsed = await hasData(firstShard).finally(() => firstShard.close())
-  if ((await isRestored(storage)) || isUsed || (await new MoveNotes(storage).reservation()))
+  if ((await isRestored(storage)) || isUsed || (await new MoveMetadata(storage).reservation()))
     refuseOption(
       'location',
       'the database contains a region already. Give an empty one, or add another ?prefix= to its address',
@@ -87,7 +92,7 @@ export const fillRegion = async (
   return useAndClose(storage, systemClock, async () => {
     if (isFlagged) {
       await refuseUsedLocation(storage)
-      await noteRestored(storage)
+      await markRestored(storage)
     }
     if (storage.shards !== newShards)
       refuseOption('location', `${name} was created with ${storage.shards} shards. Give an empty location`)
@@ -110,7 +115,7 @@ export const fillRegion = async (
         shardOf: (key) => shardOf(key, newShards),
         open: async (shard) => (await engineOf(shard)).open(name, options.region),
       })
-    if (isFlagged) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
+    if (isFlagged) await (servesAtOnce ? forgetRestored(storage) : markRestored(storage, takenAt))
     return rowCount
   })
 }

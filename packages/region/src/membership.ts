@@ -17,7 +17,7 @@ import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
 import type { FoundLocation } from './moving/locate.js'
-import { type Departure, MoveNotes, movedAwayError, NOTE, randomId } from './moving/move-notes.js'
+import { type Departure, METADATA_KEY, MoveMetadata, movedAwayError, randomId } from './moving/move-metadata.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
@@ -51,7 +51,7 @@ export interface RegionContext {
   readonly onCalled: () => void
   /** The part of `RegionPhase` that opening a location and its shards needs. */
   readonly phase: {
-    readNotes(storage: SharedStorage, location: string): Promise<void>
+    readMetadata(storage: SharedStorage, location: string): Promise<void>
     readonly forShard: Pick<ShardStart, 'phase' | 'past' | 'awayMs'>
     readonly returnWaitMs: (peer: string) => number
     notice(): void
@@ -81,7 +81,7 @@ export class Membership {
   allShards!: AllShards
   processes!: Processes
   links!: RegionLinks
-  notes!: MoveNotes
+  metadata!: MoveMetadata
   #grants!: Grants
   candidacy!: Candidacy
   readonly nonOwners: NonOwners
@@ -136,7 +136,7 @@ export class Membership {
     const storage = await connectStorage(() =>
       location.engine.connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed }),
     ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
-    this.notes = new MoveNotes(storage)
+    this.metadata = new MoveMetadata(storage)
     generations.use(storage.marks)
     this.candidacy = this.#makeCandidacy(id, storage)
     this.shards = this.#makeShards(storage, member)
@@ -225,9 +225,9 @@ export class Membership {
     const { count, fairShare, storage, hasExpiringLeases } = this.shards
     // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
     const checkStayed = async (attempt: string) => {
-      const departure = await this.notes.decideOutcome(attempt)
+      const departure = await this.metadata.decideOutcome(attempt)
       if (departure === undefined) return
-      await this.notes.put(NOTE.departure, departure).catch(() => {})
+      await this.metadata.put(METADATA_KEY.departure, departure).catch(() => {})
       onDeparture(departure)
       throw movedAwayError(departure)
     }

@@ -1,7 +1,7 @@
 /** Opens a region, and adds the duties of an app's process: to store its settings, and to answer operators. */
 import { SojournError } from '@sojourn/core/internal'
 import { WholeRegion } from './admin/whole-region.js'
-import { writeAppNotes } from './app-notes.js'
+import { writeAppMetadata } from './app-metadata.js'
 import { EmptyStart, isEmptyStartExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
@@ -33,7 +33,7 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
     shardHost: (shard, storage, failed) => ({
       visit: host.visit,
       opened(isNew) {
-        if (shard === 0 && storesSettings) writeAppNotes(storage.notes, settings).catch(failed)
+        if (shard === 0 && storesSettings) writeAppMetadata(storage.notes, settings).catch(failed)
         if (shard === 0 && isNew) emptyStart?.announce(storage).catch(failed)
       },
       missed: (id) => emptyStart?.onMiss(id),

@@ -10,7 +10,7 @@ import { Membership, type RegionContext } from './membership.js'
 import type { MoveRequest } from './moving/coordinator.js'
 import { type FoundLocation, locate } from './moving/locate.js'
 import { Move } from './moving/move.js'
-import type { Departure } from './moving/move-notes.js'
+import type { Departure } from './moving/move-metadata.js'
 import { OldLocation } from './moving/old-location.js'
 import { encodeJson } from './routing/process-requests.js'
 import type { ReservedShards } from './shards/shard-state.js'
@@ -85,9 +85,12 @@ export class Placement {
     const { storage, count } = membership.shards
     this.current = membership
     this.#oldLocation = new OldLocation(this.#context, membership, located)
-    const [departure, reservation] = await Promise.all([membership.notes.departure(), membership.notes.reservation()])
+    const [departure, reservation] = await Promise.all([
+      membership.metadata.departure(),
+      membership.metadata.reservation(),
+    ])
     if (departure || (reservation && !located.reservation)) return false
-    await this.#context.phase.readNotes(storage, String(located.location.pathOrUrl))
+    await this.#context.phase.readMetadata(storage, String(located.location.pathOrUrl))
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
         'shards',

@@ -30,7 +30,7 @@ import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
 import type { Membership, RegionContext } from './membership.js'
-import { noteMigration } from './migration.js'
+import { recordMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
 import { Placement } from './placement.js'
 import type { Probes } from './probes.js'
@@ -266,7 +266,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
 
   /** @internal Called at the first read of a previous store. */
   async onMigration(syncsWithRedis: boolean): Promise<void> {
-    await noteMigration(this.storage, syncsWithRedis)
+    await recordMigration(this.storage, syncsWithRedis)
   }
 
   /** @internal Completes the waiting calls of a client that has disconnected. */

@@ -2,27 +2,27 @@
 import { refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { refuseRestored } from '@sojourn/store'
 
-export const RESTORED_NOTE = 'restored'
+export const RESTORED_KEY = 'restored'
 const INCOMPLETE = 'incomplete'
 
 /** Records that a restore has begun or, given the time of the backup, that it is complete. */
-export const noteRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
+export const markRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
   if (notes === undefined) return refuseOption('location', 'this database cannot take backups')
-  await notes.write(RESTORED_NOTE, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
+  await notes.write(RESTORED_KEY, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
 }
 
 /** True until {@link forgetRestored}. @throws STORE_CORRUPT if the restore has not finished */
 export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => {
-  const note = await notes?.read(RESTORED_NOTE)
-  if (note === INCOMPLETE)
+  const entry = await notes?.read(RESTORED_KEY)
+  if (entry === INCOMPLETE)
     throw new SojournError(
       'STORE_CORRUPT',
       'a backup is being restored into the location, or that was interrupted. If so, restore it again into an empty location',
     )
-  return note !== undefined
+  return entry !== undefined
 }
 
-export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED_NOTE, undefined)
+export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED_KEY, undefined)
 
 /**
  * Keeps a process from serving a restored region. Returns true if the region is restored, and the process will wait.

@@ -23,7 +23,7 @@ import { fingerprintOf } from './shards/fingerprints.js'
 
 export interface StorageLocation {
   readonly pathOrUrl: string | readonly string[]
-  /** The location's name for messages and notes. It never contains a password. */
+  /** The location's name for messages and metadata. It never contains a password. */
   readonly placeName: string
   readonly engine: SharedEngine
   /** Returns the database's address for each new connection, so that a rotated password is used. */

@@ -11,7 +11,7 @@ export { holdsSessions, refuseServerDirectory, shardsAt, shardsFileOf } from './
 export { type DirectoryLock, lockDirectory } from './directory/lock.js'
 export { makePrivateDirectory } from './directory/private-directory.js'
 export { markAsSharded, refuseForeign, regionIn } from './directory/region-marker.js'
-export { refuseRestored, restoredNoteOf } from './directory/restored-note.js'
+export { refuseRestored, restoreMarkerOf } from './directory/restore-marker.js'
 export { fileError, readIfExists, syncDirectory, tryOrUndefined, writeWhole } from './directory/small-files.js'
 export { EncryptedEngine } from './encryption/encrypted-engine.js'
 export type { Encryption, KeyProvider, KeyRing, RingKey } from './encryption/key-ring.js'

@@ -50,14 +50,14 @@ describe('[BACKUP-3] a restored region without peers', () => {
       restore(waiting, '--shards', '1'),
       restore(atOnce, '--shards', '2', '--dangerously-serve-at-once'),
     ])
-    const note = join(waiting, 'restored.note')
-    expect(first).toMatchObject({ code: 0, stdout: expect.stringContaining(`remove ${note}`) })
+    const marker = join(waiting, 'restored.note')
+    expect(first).toMatchObject({ code: 0, stdout: expect.stringContaining(`remove ${marker}`) })
     expect(second).toMatchObject({ code: 0, stdout: expect.stringContaining('are live again') })
     expect(await restore(atOnce)).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') })
 
     for (const open of [openRegion, openReplica])
       await expect(open({ region: 'eu', location: waiting })).rejects.toThrow(/with peers.*Without peers/)
-    rmSync(note)
+    rmSync(marker)
     await using one = await openRegion({ region: 'eu', location: waiting })
     await using two = await openRegion({ region: 'eu', location: atOnce })
     expect([one, two].map((region) => region.status().shards.length)).toEqual([1, 2])

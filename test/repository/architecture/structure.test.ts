@@ -173,7 +173,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
         'packages/store/src/directory/lock.ts',
         'packages/store/src/migration/flat-directory.ts',
         'packages/store/src/directory/region-marker.ts',
-        'packages/store/src/directory/restored-note.ts',
+        'packages/store/src/directory/restore-marker.ts',
       ],
       'node:fs/promises': [
         'packages/cli/src/import/json-lines.ts',

@@ -14,7 +14,7 @@ import {
   type KeyRing,
   lockDirectory,
   makePrivateDirectory,
-  restoredNoteOf,
+  restoreMarkerOf,
   syncDirectory,
   tryOrUndefined,
   writeWhole,
@@ -99,7 +99,7 @@ export const nextStepText = (location: string, servesAtOnce: boolean): string =>
     ].join('\n')
   const acceptHint = isDatabase(location)
     ? 'restore again into an empty location, with --dangerously-serve-at-once'
-    : `remove ${restoredNoteOf(location)}`
+    : `remove ${restoreMarkerOf(location)}`
   return [
     'Sessions that were logged out after the backup must not be live again.',
     '- With peers, start the app. It fetches their logouts, and serves once every peer has reported.',

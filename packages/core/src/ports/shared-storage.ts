@@ -3,7 +3,8 @@
  * each shard, it tracks the live processes and decides by leases which process runs which shard.
  *
  * `marks` holds *generations*. Each is a counter that a shard's owner changes whenever a session changes, so
- * that other processes can tell that their cache entry is stale. A "note" is a small text that the whole region shares.
+ * that other processes can tell that their cache entry is stale. `notes` holds the region's *metadata*: small named
+ * texts that all its processes share.
  */
 import type { Clock, Random, Storage } from './ports.js'
 
@@ -55,13 +56,13 @@ export interface GenerationFiles {
 }
 
 /** A small key-value store for the whole region, which every process sees. @throws STORE_FAILED */
-interface RegionNotes {
+interface RegionMetadata {
   readonly read: (name: string) => Promise<string | undefined>
-  /** @param text undefined to remove the note */
+  /** @param text undefined to remove the metadata entry */
   readonly write: (name: string, text: string | undefined) => Promise<void>
   /**
-   * Writes a note unless it exists, and returns the stored text, which is the same for all callers. Without this
-   * method, the region cannot move to another location.
+   * Writes a metadata entry unless it exists, and returns the stored text, which is the same for all callers. Without
+   * this method, the region cannot move to another location.
    */
   readonly claim?: (name: string, text: string) => Promise<string>
 }
@@ -91,7 +92,7 @@ export interface SharedStorage {
    */
   open(shard: number): Promise<OpenedStorage | undefined>
   /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
-  readonly notes?: RegionNotes | undefined
+  readonly notes?: RegionMetadata | undefined
   /**
    * The generation files, for storage without leases. Without them, a write waits until other processes have
    * dropped their cache entries.

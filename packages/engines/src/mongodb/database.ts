@@ -37,12 +37,12 @@ interface MongoOpening extends OpenedShard {
 }
 
 /** A named text: the description of the region, or an entry of the key-value store that its processes share. */
-interface Note {
+interface MetadataEntry {
   readonly _id: string
   readonly text: string
 }
 
-const notesCollection = (session: MongoSession) => session.collection<Note>('notes')
+const metadataCollection = (session: MongoSession) => session.collection<MetadataEntry>('notes')
 const journalLogName = (shard: number) => `${shard}/journal`
 const rowLogName = (shard: number) => `${shard}/rows`
 
@@ -72,13 +72,13 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   async findRegion(): Promise<RegionDescription | undefined> {
-    const note = await this.#run('reads', (session) => notesCollection(session).findOne({ _id: 'region' }))
-    return note ? JSON.parse(note.text) : undefined
+    const entry = await this.#run('reads', (session) => metadataCollection(session).findOne({ _id: 'region' }))
+    return entry ? JSON.parse(entry.text) : undefined
   }
 
   prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
     return this.#run('reads', async (session) => {
-      const read = () => notesCollection(session).findOne({ _id: 'region' })
+      const read = () => metadataCollection(session).findOne({ _id: 'region' })
       if ((await read()) === null) {
         await rowVersions(session).createIndexes([{ key: { key: 1 } }, { key: { step: 1 } }])
         await session.insert('notes', [{ _id: 'region', text: JSON.stringify(wanted) }])
@@ -89,18 +89,18 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
 
   readonly notes: Database['notes'] = {
     read: (name) =>
-      this.#run('reads', async (session) => (await notesCollection(session).findOne({ _id: `note/${name}` }))?.text),
+      this.#run('reads', async (session) => (await metadataCollection(session).findOne({ _id: `note/${name}` }))?.text),
     write: (name, text) =>
       this.#run('reads', async (session) => {
-        const note = { _id: `note/${name}` }
-        if (text === undefined) await notesCollection(session).deleteOne(note)
-        else await notesCollection(session).updateOne(note, { $set: { text } }, { upsert: true })
+        const entry = { _id: `note/${name}` }
+        if (text === undefined) await metadataCollection(session).deleteOne(entry)
+        else await metadataCollection(session).updateOne(entry, { $set: { text } }, { upsert: true })
       }),
     claim: (name, text) =>
       this.#run('reads', async (session) => {
-        const note = { _id: `note/${name}` }
-        await session.insert('notes', [{ ...note, text }])
-        return (await notesCollection(session).findOne(note))!.text
+        const entry = { _id: `note/${name}` }
+        await session.insert('notes', [{ ...entry, text }])
+        return (await metadataCollection(session).findOne(entry))!.text
       }),
   }
 

@@ -80,15 +80,15 @@ export class PostgresDatabase implements Database {
 
   readonly notes: Database['notes'] = {
     read: async (name) => {
-      const [note] = await this.#query<{ text: string }>('reads', this.#sql.readNote, [name])
-      return note?.text
+      const [entry] = await this.#query<{ text: string }>('reads', this.#sql.readMetadata, [name])
+      return entry?.text
     },
     write: async (name, text) => {
-      if (text === undefined) await this.#query('reads', this.#sql.removeNote, [name])
-      else await this.#query('reads', this.#sql.writeNote, [name, text])
+      if (text === undefined) await this.#query('reads', this.#sql.removeMetadata, [name])
+      else await this.#query('reads', this.#sql.writeMetadata, [name, text])
     },
     claim: async (name, text) =>
-      (await this.#query<{ text: string }>('reads', this.#sql.putNoteIfAbsent, [name, text]))[0]!.text,
+      (await this.#query<{ text: string }>('reads', this.#sql.claimMetadata, [name, text]))[0]!.text,
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {

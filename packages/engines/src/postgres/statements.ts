@@ -151,11 +151,11 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
     union all select shard, null, null, j.run, j.number, r.number from ${heads} j join ${heads} r using (shard)
       where shard = any($6::int[]) and j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART}`,
   isEmptied: `select where ${isEmptiedSql(tables)}`,
-  readNote: `select text from ${notes} where name = $1`,
-  writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
+  readMetadata: `select text from ${notes} where name = $1`,
+  writeMetadata: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
   /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */
-  putNoteIfAbsent: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
-  removeNote: `delete from ${notes} where name = $1`,
+  claimMetadata: `insert into ${notes} as note values ($1, $2) on conflict (name) do update set text = note.text returning text`,
+  removeMetadata: `delete from ${notes} where name = $1`,
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
 })
 

@@ -2,8 +2,9 @@
  * Vacuums the journal and the rows, to erase deleted data or to make space on a full disk.
  *
  * On a full disk, a plain VACUUM has two problems:
- * - It needs some space itself, for the maps of free and visible pages. So 700 kB of notes are kept as a *reserve*, and
- *   deleted first. A part is stored again at once, because checkpoints would take it all, and the next VACUUM would fail.
+ * - It needs some space itself, for the maps of free and visible pages. So 700 kB of rows in `notes` are kept as a
+ *   *reserve*, and deleted first. A part is stored again at once, because checkpoints would take it all, and the next
+ *   VACUUM would fail.
  * - It gives back only the end of a file, where the newest journal entries are. The rows could then never grow into the
  *   space of a dropped journal. So those entries are written again, which moves them to the front.
  */
@@ -17,12 +18,12 @@ import { quoteLiteral, type TableNames } from './tables.js'
 const TIMEOUT_MS = 3_600_000
 /** The reserve is stored after this many written bytes, so that the database of a test or a script gets none. */
 const RESERVE_AFTER_BYTES = 1024 * 1024
-/** Each note of the reserve has this many random numbers, which do not compress. */
-const NUMBERS_PER_NOTE = 3_200
-/** The index of all these notes must fit into one page, or their own VACUUM would need space. */
-const RESERVE_NOTES = 12
-/** The notes that stay for the next VACUUM. The space of the others lets the first checkpoints through. */
-const KEPT_NOTES = 4
+/** Each row of the reserve has this many random numbers, which do not compress. */
+const NUMBERS_PER_ROW = 3_200
+/** The index of all these rows must fit into one page, or their own VACUUM would need space. */
+const RESERVE_ROWS = 12
+/** The rows that stay for the next VACUUM. The space of the others lets the first checkpoints through. */
+const KEPT_ROWS = 4
 /** The longest that writes wait for a VACUUM that uses the reserve. */
 const MAX_WRITE_WAIT_MS = 3_000
 /** The journal is moved in parts, because each needs as much unused space in its file as it is large. */
@@ -64,15 +65,15 @@ export class Vacuum {
     this.#bytesUntilReserve -= bytes
     if (this.#bytesUntilReserve > 0) return
     this.#bytesUntilReserve = Number.POSITIVE_INFINITY
-    this.#execute(this.#storeReserve(RESERVE_NOTES)).catch(() => {})
+    this.#execute(this.#storeReserve(RESERVE_ROWS)).catch(() => {})
   }
 
-  /** Returns the statements that store as many of these notes as fit. */
+  /** Returns the statements that store as many of these rows as fit. */
   #storeReserve(count: number): string[] {
     const { notes } = this.#tables
     const store = (number: number) => `insert into ${notes} select 'reserve ${number}', string_agg(random()::text, '')
-      from generate_series(1, ${NUMBERS_PER_NOTE}) on conflict do nothing`
-    // The first VACUUM creates the maps of the notes, before those take the last space.
+      from generate_series(1, ${NUMBERS_PER_ROW}) on conflict do nothing`
+    // The first VACUUM creates the maps of the table, before these rows take the last space.
     return [store(0), `vacuum ${notes}`, ...Array.from({ length: count - 1 }, (_, at) => store(at + 1))]
   }
 
@@ -96,7 +97,7 @@ export class Vacuum {
       ...[vacuumJournal, 'select txid_current()', vacuumJournal],
       ...Array.from({ length: MOVED_PARTS }, (_, part) => [move(part), vacuumJournal]).flat(),
       `vacuum ${rows}`,
-      ...this.#storeReserve(KEPT_NOTES),
+      ...this.#storeReserve(KEPT_ROWS),
     ]).finally(wait.end)
   }
 

@@ -100,10 +100,10 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   readonly notes: Database['notes'] = {
     read: async (name) =>
-      (await this.#runScript<Buffer | null>('reads', SCRIPTS.readNote, 'region', [name]))?.toString(),
+      (await this.#runScript<Buffer | null>('reads', SCRIPTS.readMetadata, 'region', [name]))?.toString(),
     write: (name, text) =>
-      this.#runScript('reads', SCRIPTS.writeNote, 'region', text === undefined ? [name] : [name, text]),
-    claim: async (name, text) => `${await this.#runScript('reads', SCRIPTS.putNoteIfAbsent, 'region', [name, text])}`,
+      this.#runScript('reads', SCRIPTS.writeMetadata, 'region', text === undefined ? [name] : [name, text]),
+    claim: async (name, text) => `${await this.#runScript('reads', SCRIPTS.claimMetadata, 'region', [name, text])}`,
   }
 
   async postHeartbeat(

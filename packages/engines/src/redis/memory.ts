@@ -30,8 +30,10 @@ export const readRedisMemory = async (location: string, clock: Clock): Promise<R
     try {
       session = await RedisSession.open({ ...options, location: parseLocation(address) }, new Map())
       const calls = TAGS.map((tag) => ({ script: SCRIPTS.memory, tag, values: [] }))
-      for (const [id, limitBytes, usedBytes, noteCount] of await session.run<[Buffer, number, number, number]>(calls))
-        servers.set(`${id}` || address, { limitBytes, usedBytes, hasRegion: noteCount > 0 })
+      for (const [id, limitBytes, usedBytes, metadataCount] of await session.run<[Buffer, number, number, number]>(
+        calls,
+      ))
+        servers.set(`${id}` || address, { limitBytes, usedBytes, hasRegion: metadataCount > 0 })
     } finally {
       timer.cancel()
       session?.abort()

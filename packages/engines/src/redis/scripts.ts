@@ -196,9 +196,9 @@ export const SCRIPTS = {
     `${SERVER_ID_LUA} ${MEMORY_LUA} return {server, limit, used, call('HLEN', notes)}`,
   ),
   find: script('reads', ['notes'], `return call('HGET', notes, 'region')`),
-  readNote: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
-  /** Writes even if the note exists, so that WAIT has a write to wait for. */
-  putNoteIfAbsent: script(
+  readMetadata: script('reads', ['notes'], `return call('HGET', notes, 'note:' .. ARGV[1])`),
+  /** Writes even if the metadata entry exists, so that WAIT has a write to wait for. */
+  claimMetadata: script(
     'writes',
     ['notes'],
     `local text = call('HGET', notes, 'note:' .. ARGV[1]) or ARGV[2]
@@ -206,7 +206,7 @@ export const SCRIPTS = {
     call('HSET', notes, 'note:' .. ARGV[1], text)
     return text`,
   ),
-  writeNote: script(
+  writeMetadata: script(
     'writes',
     ['notes'],
     `${EVEN_IF_FULL_LUA}

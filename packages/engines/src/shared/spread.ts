@@ -100,7 +100,7 @@ class SpreadStorage implements SharedStorage {
     return this.#servers.some(({ storage }) => storage?.canEvict)
   }
 
-  /** The region's key-value notes are stored on the first server. */
+  /** The region's metadata is stored on the first server. */
   get notes(): SharedStorage['notes'] {
     return this.#servers[0]!.connectedStorage.notes
   }

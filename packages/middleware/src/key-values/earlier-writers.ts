@@ -3,8 +3,8 @@
  *
  * Version 0.4 gives every session of a key a random id. If it deletes or sets a key whose first session has not reached
  * its region yet, only the listing shows that. So every read lists while that version may run, and afterwards each older
- * value is listed once more. A *note* in the store shares the end of that time between processes, regions and restarts.
- * A store without values of that version gets no note, and no read that finds a value lists.
+ * value is listed once more. A *marker* in the store shares the end of that time between processes, regions and
+ * restarts. A store without values of that version gets no marker, and no read that finds a value lists.
  */
 import type { SessionApi } from '@sojourn/core/internal'
 import { ignoreRefusal } from '../store/store-calls.js'
@@ -13,14 +13,14 @@ import { hasEarlierFormat, type ValueSession } from './stored-value.js'
 /** How long the earlier version is assumed to run after an upgrade has begun, and after each write that is seen. */
 const PRESENT_FOR_MS = 7 * 86_400_000
 const REFRESH_EVERY_MS = 60_000
-/** The note is written again when it lacks this much. */
-const NOTE_TOLERANCE_MS = 3_600_000
+/** The marker is written again when it lacks this much. */
+const MARKER_TOLERANCE_MS = 3_600_000
 /** The sessions in which a starting process looks for values of the earlier version. Their order is random. */
 const SAMPLED_SESSIONS = 64
 /** Beyond this many listed values, the process forgets them, and lists each again. */
 const MAX_LISTED_VALUES = 32_768
 
-interface Note {
+interface Marker {
   read(): Promise<string | null>
   write(text: string, lifeMs: number): Promise<void>
 }
@@ -30,7 +30,7 @@ export class EarlierWriters {
   readonly #sessions: SessionApi
   #presentUntil = 0
   #refreshedAt = Number.NEGATIVE_INFINITY
-  #hasReadNote = false
+  #hasReadMarker = false
   /** The handles of the older values that were listed since the earlier version has gone. */
   readonly #listed = new Set<string>()
 
@@ -58,19 +58,19 @@ export class EarlierWriters {
     return Math.abs(now - this.#refreshedAt) >= REFRESH_EVERY_MS
   }
 
-  /** Reads the note, and extends it if this process knows of a later write. */
-  async refresh(note: Note, now: number): Promise<void> {
+  /** Reads the marker, and extends it if this process knows of a later write. */
+  async refresh(marker: Marker, now: number): Promise<void> {
     this.#refreshedAt = now
-    const notedUntil = Number(await note.read()) || 0
-    this.#extendTo(notedUntil)
+    const storedUntil = Number(await marker.read()) || 0
+    this.#extendTo(storedUntil)
     // A client's token may not allow the sample. Reads of earlier values then show the upgrade.
-    const mayBeUpgrade = notedUntil === 0 && !this.#hasReadNote
+    const mayBeUpgrade = storedUntil === 0 && !this.#hasReadMarker
     if (mayBeUpgrade && (await this.#hasEarlierValues().catch(ignoreRefusal))) this.onWriteSeen(now)
-    this.#hasReadNote = true
+    this.#hasReadMarker = true
     const { maxLifetimeMs } = this.#sessions.lifetimes()
     const isNeeded = now < this.#presentUntil + maxLifetimeMs
-    if (isNeeded && this.#presentUntil > notedUntil + NOTE_TOLERANCE_MS)
-      await note.write(String(this.#presentUntil), maxLifetimeMs)
+    if (isNeeded && this.#presentUntil > storedUntil + MARKER_TOLERANCE_MS)
+      await marker.write(String(this.#presentUntil), maxLifetimeMs)
   }
 
   async #hasEarlierValues(): Promise<boolean> {
@@ -84,7 +84,7 @@ export class EarlierWriters {
 
   /** Returns true if the earlier version may have superseded this first session. */
   needsListing({ createdAt, handle }: ValueSession, now: number): boolean {
-    if (!this.#hasReadNote) return true
+    if (!this.#hasReadMarker) return true
     if (createdAt >= this.#presentUntil || this.#listed.has(handle)) return false
     // A value that lives longer was listed when its lifetime was extended.
     return now < this.#presentUntil + this.#sessions.lifetimes().maxLifetimeMs

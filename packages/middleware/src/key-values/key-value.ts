@@ -18,7 +18,7 @@ import {
   withStoredExpiry,
 } from './stored-value.js'
 
-/** The key of the note of `earlier-writers.ts`. */
+/** The key of the marker of `earlier-writers.ts`. */
 const WRITERS_KEY = 'sojourn:sojourn-earlier-writers'
 /** How often a counter's session can end or expire during one `increment`. */
 const MAX_COUNTER_RESTARTS = 8
@@ -67,18 +67,18 @@ export class KeyValue {
     if (key.isInternal) return found
     const writers = EarlierWriters.of(key.sessions)
     const { now } = key
-    if (writers.needsRefresh(now)) await writers.refresh(this.#noteOfWriters(), now).catch(ignoreRefusal)
+    if (writers.needsRefresh(now)) await writers.refresh(this.#markerOfWriters(), now).catch(ignoreRefusal)
     const settled = writers.needsListing(current, now) && (await this.#settle().catch(ignoreRefusal))
     if (settled) writers.onListed(current, now)
     return settled || found
   }
 
-  #noteOfWriters() {
-    const note = new KeyValue(new SessionsOfKey(this.#key.sessions, WRITERS_KEY))
+  #markerOfWriters() {
+    const marker = new KeyValue(new SessionsOfKey(this.#key.sessions, WRITERS_KEY))
     return {
-      read: () => note.get('accept'),
+      read: () => marker.get('accept'),
       write: (text: string, lifeMs: number) =>
-        note.set({ ...asText(text), isTimed: true, [KEY_EXPIRY_FIELD]: null }, lifeMs),
+        marker.set({ ...asText(text), isTimed: true, [KEY_EXPIRY_FIELD]: null }, lifeMs),
     }
   }
 

@@ -2,7 +2,7 @@
  * Joins the phases of all shards (`phase.ts` of the replica) into that of the region, as this process knows it.
  *
  * Each shard decides by itself when it has caught up. This class adds only what needs all of them: it asks their owners
- * until every shard serves, keeps the notes from which the next start learns that the region is restored or half
+ * until every shard serves, keeps the metadata from which the next start learns that the region is restored or half
  * filled, and tells each shard that opens where the region stands. After an absence, all of that begins again.
  */
 import { backoffMs, isSojournError, quoted, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
@@ -17,10 +17,10 @@ import { refusalOf, type ShardProgress, withPhase } from './reasons.js'
 import { ServiceRecord } from './service-record.js'
 
 /**
- * The name of the note which says that the region's initial sync is unfinished. Without it, a restart would take a
- * half-filled region for a complete one.
+ * The name of the metadata entry which says that the region's initial sync is unfinished. Without it, a restart would
+ * take a half-filled region for a complete one.
  */
-const FILLING_NOTE = 'filling'
+const FILLING_KEY = 'filling'
 
 const MIN_POLL_MS = 50
 const MAX_POLL_MS = 500
@@ -37,7 +37,7 @@ export class RegionPhase {
   readonly #context: PhaseContext
   readonly #membership: () => Membership
   readonly #task: Task
-  /** `restored` and `filling` exactly while the location has that note. */
+  /** `restored` and `filling` exactly while the location has that metadata entry. */
   #name: ShardStart['phase'] = 'starting'
   #past: ShardPast = 'empty'
   /** The last answers of the shards' owners, by shard. */
@@ -60,23 +60,23 @@ export class RegionPhase {
   }
 
   /**
-   * Reads the notes of the location, before any shard opens.
+   * Reads the metadata of the location, before any shard opens.
    * @throws INVALID_OPTION for a restored region, if this process would run shards without peers to wait for
    */
-  async readNotes(storage: SharedStorage, location: string): Promise<void> {
+  async readMetadata(storage: SharedStorage, location: string): Promise<void> {
     const { settings, host } = this.#context
     const hasPeers = Object.keys(settings.replica.peers ?? {}).length > 0
     const asksPeers = hasPeers && !host.isCommand
     const willWait = host.awaitsRestored || asksPeers || !settings.processes.runsShards
     const isRestored = await checkRestored(storage, location, willWait)
-    const wasFilling = (await storage.notes?.read(FILLING_NOTE)) !== undefined
+    const wasFilling = (await storage.notes?.read(FILLING_KEY)) !== undefined
     if (asksPeers) this.#awayMs = await this.#record.read(storage)
     if (isRestored && (host.readiness?.awaitsAllIfRestored ?? asksPeers)) this.#name = 'restored'
     else if (wasFilling && asksPeers) this.#name = 'filling'
     else this.#name = hasPeers ? 'starting' : 'serving'
     // The operator has removed the peers, and so has given up their sessions.
     if (wasFilling && !asksPeers && !host.isCommand && settings.processes.runsShards)
-      await storage.notes!.write(FILLING_NOTE, undefined)
+      await storage.notes!.write(FILLING_KEY, undefined)
   }
 
   /** The region's part of the facts with which a shard opens. */
@@ -154,7 +154,7 @@ export class RegionPhase {
     this.#task.after(backoffMs(++this.#pollCount, MIN_POLL_MS, MAX_POLL_MS), () => this.#poll())
   }
 
-  /** Asks the owners of all shards, and brings the region's phase and notes up to date. */
+  /** Asks the owners of all shards, and brings the region's phase and metadata up to date. */
   async #review(): Promise<void> {
     const current = this.#return
     if (current?.hasReadRecord === false) {
@@ -167,13 +167,13 @@ export class RegionPhase {
       this.#past = longestPast([this.#past, ...[...this.#statuses.values()].map(({ past }) => past)])
       for (const tracker of this.#syncTrackers) tracker.learnPast(this.#past)
       if (this.#needsInitialSync) {
-        await storage.notes?.write(FILLING_NOTE, '1')
+        await storage.notes?.write(FILLING_KEY, '1')
         this.#name = 'filling'
       }
     }
     if (this.waitingShards?.length !== 0) return this.#reportRefusals()
     if (this.#name === 'restored') await forgetRestored(storage)
-    if (this.#name === 'filling') await storage.notes?.write(FILLING_NOTE, undefined)
+    if (this.#name === 'filling') await storage.notes?.write(FILLING_KEY, undefined)
     this.#name = 'serving'
     this.#return = undefined
     this.#warnOfMissedPeers()

@@ -6,7 +6,7 @@ import type { Clock, SharedStorage } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import type { Shards } from '../shards/shards.js'
 
-const SERVED_NOTE = 'served'
+const SERVED_KEY = 'served'
 /** How often the entry is written. A return overstates its absence by up to this time. */
 const INTERVAL_MS = 5_000
 
@@ -23,7 +23,7 @@ export class ServiceRecord {
 
   /** Returns the time since the region last served, or 0 if it never has with peers. */
   async read({ notes }: SharedStorage): Promise<number> {
-    const { at, absent } = Object(tryParseJson((await notes?.read(SERVED_NOTE)) ?? '{}'))
+    const { at, absent } = Object(tryParseJson((await notes?.read(SERVED_KEY)) ?? '{}'))
     this.absentPeers = Array.isArray(absent) ? absent : []
     return typeof at === 'number' ? Math.max(0, this.#clock.now() - at) : 0
   }
@@ -39,10 +39,7 @@ export class ServiceRecord {
       // Another process may have run the first shard meanwhile.
       if (ageMs > 2 * INTERVAL_MS) await this.read(shards.storage)
       this.absentPeers = this.#absentAmong(peers, shards)
-      await shards.storage.notes?.write(
-        SERVED_NOTE,
-        JSON.stringify({ at: this.#clock.now(), absent: this.absentPeers }),
-      )
+      await shards.storage.notes?.write(SERVED_KEY, JSON.stringify({ at: this.#clock.now(), absent: this.absentPeers }))
     } catch {
       // The shards report a storage that fails.
     }

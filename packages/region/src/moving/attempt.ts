@@ -6,8 +6,9 @@
  * Each process pauses its shards, copies their last changes, and *freezes* them. That is its vote. A frozen shard
  * serves again only after the process has learned that the attempt has failed.
  *
- * A plain two-phase commit would block all calls if the coordinator died. Here, the outcome is a note that can be
- * written once, so a process that has waited too long writes "stayed" itself, and acts on whichever outcome came first.
+ * A plain two-phase commit would block all calls if the coordinator died. Here, the outcome is a metadata entry that
+ * can be written once, so a process that has waited too long writes "stayed" itself, and acts on whichever outcome came
+ * first.
  *
  *     freezing ──▶ frozen ──▶ over    the outcome is stored once, in the old location: see `decideOutcome`
  *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
@@ -15,7 +16,7 @@
 import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
 import type { ReservedShards } from '../shards/shard-state.js'
 import type { Copies, Copy } from './copies.js'
-import type { Departure } from './move-notes.js'
+import type { Departure } from './move-metadata.js'
 import { checkLeases } from './target.js'
 
 /** How long an attempt may take. Calls wait meanwhile, so it is shorter than their default timeout. */
@@ -121,8 +122,8 @@ export class SwitchAttempt {
    * stored outcome. One that has not voted simply rolls back, because the attempt cannot succeed without it.
    */
   async #resolveOutcome(): Promise<void> {
-    const { notes } = this.#copies.context.current
-    const departure = this.#state === 'frozen' ? await notes.decideOutcome(this.id) : undefined
+    const { metadata } = this.#copies.context.current
+    const departure = this.#state === 'frozen' ? await metadata.decideOutcome(this.id) : undefined
     if (departure) {
       void this.#timeout.close()
       this.#onDeparture(departure)

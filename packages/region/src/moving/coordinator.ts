@@ -10,7 +10,7 @@ import { type ListedProcess, membersOf } from '../shards/fingerprints.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import { ATTEMPT_MS } from './attempt.js'
 import type { Copies } from './copies.js'
-import { type Departure, randomId } from './move-notes.js'
+import { type Departure, randomId } from './move-metadata.js'
 import { errorMessage, RetryState } from './retry-state.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
@@ -118,7 +118,7 @@ export class Coordinator {
       const { location, shards, isSplit } = destination
       const proposal = { attempt, to, placeName: location.placeName, shards, isSplit, keptUntil }
       isProposed = true
-      departure = await current.notes.decideOutcome(attempt, proposal)
+      departure = await current.metadata.decideOutcome(attempt, proposal)
       if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had frozen their shards'))
     } catch (error) {
       this.#fail(error)

@@ -13,7 +13,7 @@ import { shardOf } from '@sojourn/wire'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { ReservedShard } from '../shards/shard-state.js'
 import { successorsOf } from '../shards/shares.js'
-import { MoveNotes } from './move-notes.js'
+import { MoveMetadata } from './move-metadata.js'
 import { RetryState } from './retry-state.js'
 import { withStorage } from './storage-visits.js'
 import type { MoveContext, MoveTarget } from './target.js'
@@ -237,7 +237,7 @@ export const eraseShard = async (storage: OpenedStorage, throwIfCancelled: () =>
 
 /**
  * Erases the copy of a shard that a cancelled split has left. Nothing else would, and it would keep sessions that have
- * ended since. To find it, each split first records its number of shards in the note `copy-<shard>`.
+ * ended since. To find it, each split first records its number of shards in the metadata entry `copy-<shard>`.
  * @param newShardCount the number of shards of the split that begins now, if one does
  * @throws STORE_LOCKED if another process still has that copy
  */
@@ -248,8 +248,8 @@ export const eraseAbandonedSplit = async (
   newShardCount?: number,
 ) => {
   const { shards, located } = context.current
-  const noteName = `copy-${source.number}`
-  const recordedCount = Number((await shards.storage.notes?.read(noteName)) ?? 0)
+  const metadataKey = `copy-${source.number}`
+  const recordedCount = Number((await shards.storage.notes?.read(metadataKey)) ?? 0)
   if (recordedCount === (newShardCount ?? 0)) return
   const location = recordedCount > shards.count ? located.location.split?.(recordedCount) : undefined
   const eraseSuccessors = async (storage: SharedStorage): Promise<boolean> => {
@@ -258,7 +258,7 @@ export const eraseAbandonedSplit = async (
     try {
       // A process that wakes up late must not erase successors that are in use by now.
       await proveOwnership(source.replica.runtime)
-      if ((await new MoveNotes(storage).readAll()).arrivedBy) return false
+      if ((await new MoveMetadata(storage).readAll()).arrivedBy) return false
       for (const shardStorage of successors.values()) await eraseShard(shardStorage, cancellationCheck(task, source))
       return true
     } finally {
@@ -267,5 +267,5 @@ export const eraseAbandonedSplit = async (
   }
   if (location && (await location.exists()) && !(await withStorage(context.settings, location, eraseSuccessors)))
     throw new SojournError('STORE_LOCKED', `another process still has the copy for ${recordedCount} shards`)
-  await shards.storage.notes?.write(noteName, newShardCount?.toString())
+  await shards.storage.notes?.write(metadataKey, newShardCount?.toString())
 }

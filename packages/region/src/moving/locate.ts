@@ -3,8 +3,8 @@
  *
  * The option `location` alone cannot be trusted. During a deployment, the region may not have moved yet, or may have
  * been split since, and serving an outdated location would revive sessions that were logged out. So each move or split
- * leaves *notes* in the storage (`move-notes.ts`): a *departure* in the old location, and a *reservation* in the new
- * one. This file follows them, and refuses a location that does not have the present sessions.
+ * leaves metadata in the storage (`move-metadata.ts`): a *departure* in the old location, and a *reservation* in the
+ * new one. This file follows them, and refuses a location that does not have the present sessions.
  *
  * The *origin* is the location that the option `movedFrom` names. With that option, `location` is the *target*.
  */
@@ -14,14 +14,14 @@ import { rethrowForMovedFrom, type StorageLocation } from '../storage-location.j
 import { chooseLocation, originStateOf, targetStateOf } from './location-choice.js'
 import {
   type Departure,
+  METADATA_KEY,
   type MoveState,
   movedAwayError,
-  NOTE,
   type Reservation,
   randomId,
   UNDO_ADVICE,
-} from './move-notes.js'
-import { withNotes, withStorage } from './storage-visits.js'
+} from './move-metadata.js'
+import { withMetadata, withStorage } from './storage-visits.js'
 
 /** The location in which a process joins the region. */
 export interface FoundLocation {
@@ -36,7 +36,7 @@ export interface FoundLocation {
   readonly mustErase?: boolean | undefined
 }
 
-/** One of the locations that a region has used, with its notes. */
+/** One of the locations that a region has used, with its metadata. */
 export interface UsedLocation extends MoveState {
   readonly location: StorageLocation
 }
@@ -45,38 +45,40 @@ export interface UsedLocation extends MoveState {
 const ORIGIN_TIMEOUT_MS = 5_000
 
 /**
- * Returns the *history* of a location: its own notes, followed by those of each split inside it. The region is in the
+ * Returns the *history* of a location: its own metadata, followed by that of each split inside it. The region is in the
  * last entry, unless that has a departure.
  * @throws STORE_CORRUPT if the location of a split is missing; STORE_FAILED
  */
 export const readHistory = async (settings: RegionSettings, root: StorageLocation): Promise<UsedLocation[]> => {
-  const history: UsedLocation[] = [{ location: root, ...(await withNotes(settings, root, (notes) => notes.readAll())) }]
+  const history: UsedLocation[] = [
+    { location: root, ...(await withMetadata(settings, root, (metadata) => metadata.readAll())) },
+  ]
   for (;;) {
     const { departure } = history.at(-1)!
     if (!departure?.isSplit) return history
     const location = root.split?.(departure.shards)
-    const notes =
+    const metadata =
       location && (await location.exists()) ? await completeArrival(settings, location, departure) : undefined
-    if (notes === undefined || history.some(({ id }) => id === notes.id))
+    if (metadata === undefined || history.some(({ id }) => id === metadata.id))
       throw new SojournError(
         'STORE_CORRUPT',
         `the region in ${root.placeName} was split into ${departure.shards} shards, whose files or tables are missing. ${UNDO_ADVICE}`,
       )
-    history.push({ location: location!, ...notes })
+    history.push({ location: location!, ...metadata })
   }
 }
 
 /**
- * Returns the notes of the location to which a departure leads. It first records the switch there, in case a crash has
- * prevented that. Returns undefined if the departure leads to another location than this one.
+ * Returns the metadata of the location to which a departure leads. It first records the switch there, in case a crash
+ * has prevented that. Returns undefined if the departure leads to another location than this one.
  */
 const completeArrival = (settings: RegionSettings, location: StorageLocation, departure: Departure) =>
-  withNotes(settings, location, async (notes): Promise<MoveState | undefined> => {
-    const state = await notes.readAll()
+  withMetadata(settings, location, async (metadata): Promise<MoveState | undefined> => {
+    const state = await metadata.readAll()
     const { arrivedBy, reservation } = state
     const leadsHere = arrivedBy ? arrivedBy.attempt === departure.attempt : reservation?.id === departure.to
     if (!leadsHere) return undefined
-    if (arrivedBy === undefined) await notes.put(NOTE.arrivedBy, departure)
+    if (arrivedBy === undefined) await metadata.put(METADATA_KEY.arrivedBy, departure)
     return { ...state, arrivedBy: departure }
   })
 
@@ -176,20 +178,20 @@ const checkDistinct = async (settings: RegionSettings, origin: UsedLocation, tar
 }
 
 /**
- * True if two addresses lead to one location. Comparing their notes would not tell, because a clone of a location has
- * the same ones. So this writes a new note through one address, and looks for it through the other.
+ * True if two addresses lead to one location. Comparing their metadata would not tell, because a clone of a location
+ * has the same entries. So this writes a new one through one address, and looks for it through the other.
  */
 const isSameLocation = (settings: RegionSettings, first: StorageLocation, second: StorageLocation): Promise<boolean> =>
-  withStorage(settings, first, async ({ notes }) => {
+  withStorage(settings, first, async ({ notes: entries }) => {
     const name = `probe-${randomId(settings.random)}`
-    await notes?.write(name, name)
-    const lookup = withNotes(settings, second, (notes) => notes.has(name))
-    return lookup.finally(() => notes?.write(name, undefined))
+    await entries?.write(name, name)
+    const lookup = withMetadata(settings, second, (metadata) => metadata.has(name))
+    return lookup.finally(() => entries?.write(name, undefined))
   })
 
 /**
  * Checks that the region in the target has really come from the origin. An operator may have *rehearsed* the move with
- * a clone of the origin. The target then has all the right notes, but the present sessions are still in the origin.
+ * a clone of the origin. The target then has all the right metadata, but the present sessions are still in the origin.
  *
  * The origin may be shut down after a move. So it need not answer, provided that the target was filled from its
  * address.
@@ -202,7 +204,7 @@ const checkOrigin = async (settings: RegionSettings, { arrivedBy, reservation }:
   const hasOriginDiverged = async () => {
     if (!(await origin.exists())) return false
     const { location } = (await readHistory(settings, origin)).at(-1)!
-    const hasLeft = await withNotes(settings, location, (notes) => notes.hasDecided(arrivedBy!))
+    const hasLeft = await withMetadata(settings, location, (metadata) => metadata.hasDecided(arrivedBy!))
     return !hasLeft && !(await isSameLocation(settings, origin, settings.location))
   }
   const timeout = pause(settings.clock, ORIGIN_TIMEOUT_MS)

@@ -1,11 +1,11 @@
 /**
  * Decides where a process with the option `movedFrom` joins its region. The process can start at any stage of the move,
- * and either location may be unreachable or mistyped, so the cases are laid out in a table. `locate.ts` reads the notes
- * of the *origin* (`movedFrom`) and of the *target* (`location`), and carries out the choice.
+ * and either location may be unreachable or mistyped, so the cases are laid out in a table. `locate.ts` reads the
+ * metadata of the *origin* (`movedFrom`) and of the *target* (`location`), and carries out the choice.
  */
-import type { MoveState } from './move-notes.js'
+import type { MoveState } from './move-metadata.js'
 
-/** The notes of a location, followed by those of its splits. Empty if the location does not exist. */
+/** The metadata of a location, followed by that of its splits. Empty if the location does not exist. */
 type History = readonly Partial<MoveState>[]
 
 export type TargetState =

@@ -15,7 +15,7 @@ import { MOVE_STEP_MS } from '../shards/shards.js'
 import { SwitchAttempt } from './attempt.js'
 import { Coordinator, type MoveRequest, type MoveSummary, type ProgressReport, readMoveIntents } from './coordinator.js'
 import { Copies, closeAll, eraseAbandonedSplit } from './copies.js'
-import { type Departure, movedAwayError, NOTE } from './move-notes.js'
+import { type Departure, METADATA_KEY, movedAwayError } from './move-metadata.js'
 import { RetryState } from './retry-state.js'
 import { isReserved, joinTarget, type MoveContext, type MoveDestination, type MoveTarget } from './target.js'
 
@@ -117,7 +117,7 @@ export class Move {
    */
   async prepare(): Promise<void> {
     if (this.#destination === undefined) return
-    const { isLeaving } = await this.#options.current.notes.readAll()
+    const { isLeaving } = await this.#options.current.metadata.readAll()
     try {
       await this.#joinTarget(this.#destination)
     } catch (error) {
@@ -183,7 +183,7 @@ export class Move {
   /** Follows a departure if there is one. Otherwise, it keeps the target joined, and coordinates if shard 0 is here. */
   async #step(): Promise<void> {
     const { current } = this.#options
-    const departure = await current.notes.departure()
+    const departure = await current.metadata.departure()
     if (departure) return this.onDeparture(departure)
     if (this.#destination === undefined || this.#task.isClosed || this.#followingMove) return
     const isEmptied = this.#target !== undefined && !(await isReserved(this.#target))
@@ -228,7 +228,7 @@ export class Move {
    * clone still lists this process, so its coordinator announces its move to us, too.
    */
   async #isOwnDeparture(departure: Departure): Promise<boolean> {
-    return departure.to === this.#target?.id || this.#options.current.notes.hasDecided(departure)
+    return departure.to === this.#target?.id || this.#options.current.metadata.hasDecided(departure)
   }
 
   /** Begins this process's part in an attempt at the switch. Resolves to the numbers of its frozen shards. */
@@ -251,9 +251,9 @@ export class Move {
    */
   async #follow(departure: Departure, reservedShards: ReservedShards): Promise<void> {
     const { current, onSwitched } = this.#options
-    const recordDeparture = () => current.notes.put(NOTE.departure, departure)
-    // After a move, the old location may be gone, so this write may fail. After a split, the note is the only way to
-    // find the new shards, so it is awaited below.
+    const recordDeparture = () => current.metadata.put(METADATA_KEY.departure, departure)
+    // After a move, the old location may be gone, so this write may fail. After a split, the metadata entry is the only
+    // way to find the new shards, so it is awaited below.
     if (!departure.isSplit) recordDeparture().catch(() => {})
     // A running step may be joining the target.
     if (this.#target === undefined) await this.#task.idle()
@@ -261,7 +261,7 @@ export class Move {
       try {
         const target = await this.#joinDestination(departure)
         await Promise.all([
-          target.membership.notes.put(NOTE.arrivedBy, departure),
+          target.membership.metadata.put(METADATA_KEY.arrivedBy, departure),
           departure.isSplit && recordDeparture(),
         ])
         this.#target = undefined

@@ -11,12 +11,12 @@ import type { RegionSettings } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
 import { eraseShard } from './copies.js'
 import { type FoundLocation, isOriginUnerased, readHistory, type UsedLocation } from './locate.js'
-import { type Departure, MoveNotes, NOTE, UNDO_ADVICE } from './move-notes.js'
+import { type Departure, METADATA_KEY, MoveMetadata, UNDO_ADVICE } from './move-metadata.js'
 import { errorMessage } from './retry-state.js'
-import { withNotes, withStorage } from './storage-visits.js'
+import { withMetadata, withStorage } from './storage-visits.js'
 
-/** Names the note (a small record in the storage) which says that a shard in the new location has lost data. */
-const lossNoteName = ({ attempt }: Departure): string => `incomplete-${attempt}`
+/** Names the metadata entry which says that a shard in the new location has lost data. */
+const lossKey = ({ attempt }: Departure): string => `incomplete-${attempt}`
 
 const LOSS_MESSAGE = `the new place of the region has lost the state of the switch, as in a failover. ${UNDO_ADVICE}`
 
@@ -71,7 +71,8 @@ export class OldLocation {
 
   /**
    * Checks that a shard which is about to open has everything that the switch gave it. A failover of the new database
-   * can lose that. The shard is then refused, and a note prevents the erasure, so that an operator can undo the move.
+   * can lose that. The shard is then refused, and a metadata entry prevents the erasure, so that an operator can undo
+   * the move.
    * @param marker the shard's move marker, which names the attempt that has filled it
    * @throws STORE_CORRUPT
    */
@@ -83,7 +84,7 @@ export class OldLocation {
     const isIntact = marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty
     if (isIntact) return
     if (this.status && this.#isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS_MESSAGE] }
-    if (departure) await this.#membership.notes.put(lossNoteName(departure))
+    if (departure) await this.#membership.metadata.put(lossKey(departure))
     throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
   }
 
@@ -110,18 +111,18 @@ export class OldLocation {
    * @throws STORE_CORRUPT if the new location lost data
    */
   async #pendingReleaseTime(): Promise<number | undefined> {
-    const { notes } = this.#membership
-    if (this.#departure && (await notes.has(lossNoteName(this.#departure))))
+    const { metadata } = this.#membership
+    if (this.#departure && (await metadata.has(lossKey(this.#departure))))
       throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
-    return this.#keptUntil && !(await notes.has(NOTE.released)) ? this.#keptUntil : undefined
+    return this.#keptUntil && !(await metadata.has(METADATA_KEY.released)) ? this.#keptUntil : undefined
   }
 
   /** Erases all earlier locations. Returns false if that must be retried. */
   async #erase(signal: AbortSignal): Promise<boolean> {
     const { settings } = this.#context
-    const { notes, located } = this.#membership
-    // Write the note of the switch again, because a failover may have lost that note and nothing else.
-    if (this.#departure) await notes.put(NOTE.arrivedBy, this.#departure)
+    const { metadata, located } = this.#membership
+    // Write the metadata entry of the switch again, because a failover may have lost that entry and nothing else.
+    if (this.#departure) await metadata.put(METADATA_KEY.arrivedBy, this.#departure)
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
     if (located.target)
       return eraseEarlierLocations({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), signal)
@@ -130,20 +131,20 @@ export class OldLocation {
 }
 
 /**
- * Erases the shards of one location, and notes each, so that no other process repeats it. Returns false if another
+ * Erases the shards of one location, and records each, so that no other process repeats it. Returns false if another
  * process has one of them, because it is erasing that shard or has not closed it yet.
  */
 const eraseShards = async (storage: SharedStorage, signal: AbortSignal): Promise<boolean> => {
-  const notes = new MoveNotes(storage)
+  const metadata = new MoveMetadata(storage)
   let isDone = true
   for (let shard = 0; shard < storage.shards; shard++) {
-    const noteName = `erased-${shard}`
-    if (await notes.has(noteName)) continue
+    const metadataKey = `erased-${shard}`
+    if (await metadata.has(metadataKey)) continue
     const shardStorage = await storage.open(shard)
     if (shardStorage === undefined) isDone = false
     else
       await eraseShard(shardStorage, () => signal.throwIfAborted())
-        .then(() => notes.put(noteName))
+        .then(() => metadata.put(metadataKey))
         .finally(() => shardStorage.close())
   }
   return isDone
@@ -161,10 +162,10 @@ const earlierLocationsOf = async (settings: RegionSettings, history: readonly Us
  * @throws STORE_FOREIGN if the move was undone, or if the region has left a clone of this storage and not the storage
  *   itself
  */
-const commitToErasure = async (notes: MoveNotes, departure: Departure): Promise<void> => {
-  if (!(await notes.hasDecided(departure)) || !(await notes.decideFate(departure, 'erased')))
+const commitToErasure = async (metadata: MoveMetadata, departure: Departure): Promise<void> => {
+  if (!(await metadata.hasDecided(departure)) || !(await metadata.decideFate(departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
-  await notes.put(NOTE.departure, departure)
+  await metadata.put(METADATA_KEY.departure, departure)
 }
 
 /**
@@ -182,10 +183,10 @@ const eraseEarlierLocations = async (settings: RegionSettings, root: StorageLoca
       sources.length > 0 && !!reservation?.source && reservation.source !== sources.at(-1)!.location.identity()
     if (isClone) problem = 'is a clone of the old location, or has another address'
     if (sources.length === 0 || isClone) continue
-    await withNotes(settings, sources.at(-1)!.location, (notes) => commitToErasure(notes, arrivedBy!))
+    await withMetadata(settings, sources.at(-1)!.location, (metadata) => commitToErasure(metadata, arrivedBy!))
     for (const source of sources)
       if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, signal)))) return false
-    await withNotes(settings, location, (notes) => notes.put(NOTE.cleared))
+    await withMetadata(settings, location, (metadata) => metadata.put(METADATA_KEY.cleared))
   }
   if (problem && isOriginUnerased(history))
     refuseOption('movedFrom', `${problem}. Set it again, or delete the old location and run \`sojourn move release\``)

@@ -3,7 +3,7 @@
  * - `sojourn move release` lets the processes erase it early.
  * - `sojourn move undo` returns the region to it.
  *
- * Both work on the notes in the storage alone, because the region may be unable to start.
+ * Both work on the metadata in the storage alone, because the region may be unable to start.
  */
 import { isSojournError, refuseOption } from '@sojourn/core/internal'
 import { regionAt } from '../attach.js'
@@ -11,8 +11,8 @@ import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
 import type { UsedLocation } from './locate.js'
-import { movedAwayError, NOTE, releaseOldLocation } from './move-notes.js'
-import { withNotes, withStorage } from './storage-visits.js'
+import { METADATA_KEY, movedAwayError, releaseOldLocation } from './move-metadata.js'
+import { withMetadata, withStorage } from './storage-visits.js'
 
 /** Satisfies the check of the options. No process is contacted, so the secret is never used. */
 const PLACEHOLDER_SECRET = 'x'.repeat(32)
@@ -23,7 +23,7 @@ type Location = RegionOptions['location']
 const readReachableHistory = async (settings: RegionSettings, root?: StorageLocation): Promise<UsedLocation[]> => {
   const history: UsedLocation[] = []
   for (let location = root; location && (await location.exists()); ) {
-    const state = await withNotes(settings, location, (notes) => notes.readAll())
+    const state = await withMetadata(settings, location, (metadata) => metadata.readAll())
     history.push({ location, ...state })
     location = state.departure?.isSplit ? root!.split?.(state.departure.shards) : undefined
   }
@@ -67,13 +67,13 @@ const release = async (settings: RegionSettings, last: UsedLocation | undefined)
 const undo = async (settings: RegionSettings, history: readonly UsedLocation[]): Promise<void> => {
   const { oldLocation, departure } = await findLastStep(settings, history)
   await checkStopped(settings, history.at(-1))
-  if (!(await withNotes(settings, oldLocation, (notes) => notes.undo(departure))))
+  if (!(await withMetadata(settings, oldLocation, (metadata) => metadata.undo(departure))))
     refuseOption('location', 'the place before the last move or split is released, and its sessions are erased')
   const reservation = history[0]?.reservation
   if (departure.isSplit || reservation?.id !== departure.to) return
   // The abandoned location would miss later logouts, so it gets a departure, which keeps it from being served again.
   const wayBack = { ...departure, to: reservation.from, placeName: oldLocation.placeName, keptUntil: undefined }
-  await withNotes(settings, settings.location, (notes) => notes.put(NOTE.departure, wayBack))
+  await withMetadata(settings, settings.location, (metadata) => metadata.put(METADATA_KEY.departure, wayBack))
 }
 
 /**

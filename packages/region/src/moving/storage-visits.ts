@@ -1,14 +1,14 @@
 /**
- * Short connections to a location in which this process runs no shards. A move needs them to read and write the notes
- * of other locations, to reserve the new one, and to erase the old one. In a database, the visitor is listed in the
- * roster like any process, so it must renew its leases while it works.
+ * Short connections to a location in which this process runs no shards. A move needs them to read and write the
+ * metadata of other locations, to reserve the new one, and to erase the old one. In a database, the visitor is listed
+ * in the roster like any process, so it must renew its leases while it works.
  */
 import { type Clock, type SharedStorage, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
 import { withFingerprints } from '../shards/fingerprints.js'
 import { RENEWALS_PER_LEASE } from '../shards/own-leases.js'
 import type { StorageLocation } from '../storage-location.js'
-import { MoveNotes, randomId } from './move-notes.js'
+import { MoveMetadata, randomId } from './move-metadata.js'
 
 /** The address of a member that accepts no connections. */
 const NO_ADDRESS = 'ws://127.0.0.1:0'
@@ -51,9 +51,9 @@ export const withStorage = async <T>(
   return useAndClose(storage, settings.clock, () => use(storage))
 }
 
-/** Like {@link withStorage}, for work on the notes alone. */
-export const withNotes = <T>(
+/** Like {@link withStorage}, for work on the metadata alone. */
+export const withMetadata = <T>(
   settings: RegionSettings,
   location: StorageLocation,
-  use: (notes: MoveNotes) => Promise<T>,
-) => withStorage(settings, location, (storage) => use(new MoveNotes(storage)))
+  use: (metadata: MoveMetadata) => Promise<T>,
+) => withStorage(settings, location, (storage) => use(new MoveMetadata(storage)))

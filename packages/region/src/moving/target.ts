@@ -2,17 +2,17 @@
  * Reserves and joins the *target*, the location to which a region moves, and renews its leases until the switch.
  *
  * A move overwrites its target, so a mistyped `location` could destroy another region. Therefore the target is checked
- * first, and then claimed by a note, the *reservation*. Its shards are also marked as unfinished, so that no process,
- * not even one of an earlier version, serves a half-filled copy.
+ * first, and then claimed by a metadata entry, the *reservation*. Its shards are also marked as unfinished, so that no
+ * process, not even one of an earlier version, serves a half-filled copy.
  */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'
 import type { Membership, RegionContext } from '../membership.js'
 import type { RegionSettings } from '../options.js'
-import { RESTORED_NOTE } from '../restored-region.js'
+import { RESTORED_KEY } from '../restored-region.js'
 import type { StorageLocation } from '../storage-location.js'
 import type { FoundLocation } from './locate.js'
-import { MoveNotes, NOTE, type Reservation, randomId } from './move-notes.js'
+import { METADATA_KEY, MoveMetadata, type Reservation, randomId } from './move-metadata.js'
 import { keepLeases, withStorage } from './storage-visits.js'
 
 /** How long {@link isUsed} waits for shard 0. Another process that makes the same check releases it sooner. */
@@ -40,15 +40,15 @@ export interface MoveContext extends RegionContext {
  * 0 tells. If that shard stays locked, a region must be running there.
  */
 const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promise<boolean> => {
-  const notes = new MoveNotes(storage)
-  if (await notes.has(RESTORED_NOTE)) return true
+  const metadata = new MoveMetadata(storage)
+  if (await metadata.has(RESTORED_KEY)) return true
   const deadline = clock.monotonic() + CHECK_TIMEOUT_MS
-  for (; !(await notes.reservation()); await sleep(clock, RETRY_MS, /* keepsAlive */ true)) {
+  for (; !(await metadata.reservation()); await sleep(clock, RETRY_MS, /* keepsAlive */ true)) {
     const firstShard = await storage.open(0)
     const hasRun = firstShard ? firstShard.journal.head > 0 : clock.monotonic() > deadline
     await firstShard?.close()
     // Another process of this region may have reserved the location meanwhile, and written to the shard.
-    if (firstShard || hasRun) return hasRun && !(await notes.reservation())
+    if (firstShard || hasRun) return hasRun && !(await metadata.reservation())
   }
   return false
 }
@@ -72,34 +72,34 @@ const reserve = async (context: MoveContext, { location, shards, isSplit }: Move
   const { random } = settings
   // `source` tells the old location from its clones. A split needs none, because it stays inside that location.
   const source = isSplit ? undefined : current.located.location.identity()
-  const fromId = await current.notes.put(NOTE.id, randomId(random))
+  const fromId = await current.metadata.put(METADATA_KEY.id, randomId(random))
   // Each doubling of the shards counts as one move, so that 1 → 4 → 16 gives the same count as 1 → 16.
   const moves = (current.located.reservation?.moves ?? 0) + (isSplit ? Math.log2(shards / current.shards.count) : 1)
   const validateAndReserve = async (storage: SharedStorage) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
     const refuse = (problem: string, advice = '') =>
       refuseOption('location', `${location.placeName} ${problem}. ${remedy}${advice}`)
-    const notes = new MoveNotes(storage)
-    const id = await notes.put(NOTE.id, randomId(random))
-    const { departure, arrivedBy } = await notes.readAll()
-    if (arrivedBy && !(await current.notes.hasDecided(arrivedBy))) refuse('holds the result of another move')
+    const metadata = new MoveMetadata(storage)
+    const id = await metadata.put(METADATA_KEY.id, randomId(random))
+    const { departure, arrivedBy } = await metadata.readAll()
+    if (arrivedBy && !(await current.metadata.hasDecided(arrivedBy))) refuse('holds the result of another move')
     if (id === fromId || departure || (await isUsed(storage, settings)))
       refuse(
         'holds a region already, which the move would replace',
         '. If the app ran there without movedFrom, its logins are lost and its logouts are undone: repeat them, or run `sojourn end --all` after the move',
       )
-    const reservation = (await notes.reservation({ id, from: fromId, source, moves }))!
+    const reservation = (await metadata.reservation({ id, from: fromId, source, moves }))!
     if (!isSplit && reservation.from !== fromId) refuse('is reserved for another region than that in movedFrom')
     if ((reservation.source ?? source) !== source)
       refuse('is reserved for a clone of the region in movedFrom', ', or give all processes the same movedFrom')
     if (storage.shards !== shards)
       refuse(`was prepared for ${storage.shards} shards, not for ${shards}`, ', or set that number')
-    if (!isSplit && !arrivedBy && !(await notes.has(NOTE.shardsMarked)))
-      await reserveShards(storage, context).then(() => notes.put(NOTE.shardsMarked))
+    if (!isSplit && !arrivedBy && !(await metadata.has(METADATA_KEY.shardsMarked)))
+      await reserveShards(storage, context).then(() => metadata.put(METADATA_KEY.shardsMarked))
     return reservation
   }
   const reservation = await withStorage(settings, location, validateAndReserve, shards)
-  await current.notes.put(NOTE.leaving)
+  await current.metadata.put(METADATA_KEY.leaving)
   return reservation
 }
 
@@ -131,7 +131,7 @@ export const joinTarget = async (context: MoveContext, destination: MoveDestinat
  * True while the target has our reservation, which it loses if somebody empties it.
  * @throws STORE_FAILED
  */
-export const isReserved = async ({ membership, id }: MoveTarget) => (await membership.notes.reservation())?.id === id
+export const isReserved = async ({ membership, id }: MoveTarget) => (await membership.metadata.reservation())?.id === id
 
 /**
  * Checks, just before the switch, that the target is still reserved and that this process has the given shards there.

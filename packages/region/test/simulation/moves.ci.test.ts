@@ -8,8 +8,8 @@ import { MovingLoad } from '#support/simulation/moving-load.js'
 import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
 import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import type { Directory } from '../../../sim/src/processes/directory-engine.js'
-import { createNotesApi } from '../../../sim/src/processes/tables.js'
-import { MoveNotes, releaseOldLocation } from '../../src/moving/move-notes.js'
+import { createMetadataApi } from '../../../sim/src/processes/tables.js'
+import { MoveMetadata, releaseOldLocation } from '../../src/moving/move-metadata.js'
 
 type Options = Partial<RegionOptions>
 
@@ -297,14 +297,14 @@ describe('a move to a database that may lose writes', () => {
   /** Returns a function that takes the database back to this moment. */
   const snapshot = async ({ places }: MovingWorld) => {
     const database = places.get('db') as SimulatedDatabase
-    const [notes, restore] = await new Promise<[Map<string, string>, ReturnType<SimulatedDatabase['backUp']>]>(
+    const [metadata, restore] = await new Promise<[Map<string, string>, ReturnType<SimulatedDatabase['backUp']>]>(
       (resolve) =>
         database.run(
-          ({ notes }) => new Map(notes),
-          (notes) => resolve([notes, database.backUp()]),
+          ({ metadata }) => new Map(metadata),
+          (metadata) => resolve([metadata, database.backUp()]),
         ),
     )
-    return () => restore(notes)
+    return () => restore(metadata)
   }
 
   const waiting = async (seed: string, options: Options = {}) => {
@@ -353,9 +353,9 @@ describe('a move to a database that may lose writes', () => {
       world.kill(world.lastHost)
 
       const directory = {
-        notes: createNotesApi(async (statement) => statement((world.places.get('dir') as Directory).notes)),
+        notes: createMetadataApi(async (statement) => statement((world.places.get('dir') as Directory).metadata)),
       }
-      const undo = async () => new MoveNotes(directory).undo((await new MoveNotes(directory).departure())!)
+      const undo = async () => new MoveMetadata(directory).undo((await new MoveMetadata(directory).departure())!)
       await directory.notes.write('new', `${world.time.now}`)
       expect(await undo()).toBe(true)
       expect(await directory.notes.read('new'), 'the region no longer counts as new').toBeUndefined()
@@ -388,13 +388,13 @@ describe('a move to a database that may lose writes', () => {
 
   it('[MOVE-1] the status of a move shows the error of a failing step', async () => {
     const { world, load, old, next } = await waiting('stalled')
-    const { notes } = world.places.get('dir') as Directory
+    const { metadata } = world.places.get('dir') as Directory
     await world.after(1_000)
-    notes.set('moved', 'damaged')
-    await world.until(() => reasonsAt(next).includes('the note of a move is damaged'))
+    metadata.set('moved', 'damaged')
+    await world.until(() => reasonsAt(next).includes('the metadata of a move is damaged'))
     await world.after(2_000)
     expect(next.faults.filter((fault) => fault.includes('damaged'))).toHaveLength(1)
-    notes.delete('moved')
+    metadata.delete('moved')
     await world.stop(old)
     await world.moved(2)
     await load.check(next.region)

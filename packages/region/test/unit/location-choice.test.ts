@@ -10,7 +10,7 @@ describe('the state of the target of a move', () => {
   it.each([
     ['cannot be read', undefined, 'unreachable'],
     ['does not exist', [], 'unreserved'],
-    ['has no notes', [{}], 'unreserved'],
+    ['has no metadata', [{}], 'unreserved'],
     ['has a reservation', [{ reservation }], 'reserved'],
     ['has recorded the switch', [{ reservation, arrivedBy: departure }], 'arrived'],
     ['was split after the switch', [{ arrivedBy: departure, departure: split }, { arrivedBy: split }], 'arrived'],
@@ -25,7 +25,7 @@ describe('the state of the target of a move', () => {
 describe('the state of the origin of a move', () => {
   it.each([
     ['does not exist', [], 'missing'],
-    ['has no notes', [{}], 'settled'],
+    ['has no metadata', [{}], 'settled'],
     ['has reserved a target', [{ isLeaving: true }], 'leaving'],
     ['has switched', [{ isLeaving: true, departure }], 'departed'],
     ['was only split', [{ isLeaving: true, departure: split }, { arrivedBy: split }], 'settled'],

@@ -116,7 +116,7 @@ describe('[CATCH-6] the window of a link', () => {
       const { out, back, newWindow, flood, measure } = networkOf(mbit, 80)
       for (const way of [out, back]) {
         const window = newWindow()
-        window.noteRoundTrip(80)
+        window.recordRoundTrip(80)
         window.spacing.keepFor(MINUTE_MS)
         flood(window, { way })
         await measure(300)

@@ -1,6 +1,6 @@
 /**
  * Wraps the storage of a simulated region to observe its moves from outside. It infers the phase of a move (see
- * `MOVE_PHASES`) from the rows and *notes* (small named texts beside the shards) that processes write, so that faults
+ * `MOVE_PHASES`) from the rows and metadata that processes write, so that faults
  * can be injected at an exact phase.
  *
  * It also records in which store each replica ran and wrote, for checkers/moves.ts.
@@ -17,20 +17,23 @@ import type { World } from '../world/world.js'
 import type { LocationUse } from './history.js'
 import type { MovePhase } from './plan.js'
 
-/** The average time to read or write a note, during which a process may die, in milliseconds. */
-const NOTE_DELAY_MS = 0.3
+/** The average time to read or write a metadata entry, during which a process may die, in milliseconds. */
+const METADATA_DELAY_MS = 0.3
 
-/** The phase of a move in which each note is written. */
-const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
+/** The phase of a move in which each metadata entry is written. */
+const PHASE_BY_KEY: { readonly [key: string]: MovePhase } = {
   arrival: 'reserve',
   moved: 'depart',
   arrived: 'arrive',
   cleared: 'clear',
 }
 
-/** Returns the phase in which a note is written. Each attempt to move records its result in an `outcome-` note. */
-const phaseOfNote = (name: string, text: string): MovePhase | undefined =>
-  name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : PHASE_BY_NOTE[name]
+/**
+ * Returns the phase in which a metadata entry is written. Each attempt to move records its result in an `outcome-`
+ * entry.
+ */
+const phaseOfEntry = (name: string, text: string): MovePhase | undefined =>
+  name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : PHASE_BY_KEY[name]
 
 /** A process's connection to a store. */
 interface StoreConnection {
@@ -87,16 +90,16 @@ export class LocationWatcher {
     }
   }
 
-  /** Writes the notes that `sojourn move undo` writes. The target must have been emptied, and no process may run. */
+  /** Writes the metadata that `sojourn move undo` writes. The target must have been emptied, and no process may run. */
   undoMove(target: Location): void {
     const { usedStores, locations } = this.#site
     if (target.containsStore(usedStores.at(-1)!)) usedStores.pop()
     this.#undoCount++
     const storeName = usedStores.at(-1)!
     const location = locations.find((candidate) => candidate.containsStore(storeName))!
-    location.changeNotes(storeName, (notes) => {
-      for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
-      notes.delete('moved')
+    location.changeMetadata(storeName, (metadata) => {
+      for (const name of metadata.keys()) if (name.startsWith('outcome-')) metadata.set(name, 'stayed')
+      metadata.delete('moved')
     })
   }
 
@@ -129,13 +132,13 @@ export class LocationWatcher {
 
   /** Waits for a short random time. Never resolves in a process that has died. */
   #delay({ clock }: SimulatedProcess): Promise<void> {
-    return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_DELAY_MS), resolve))
+    return new Promise((resolve) => clock.after(this.#random.exponential(METADATA_DELAY_MS), resolve))
   }
 
   #watchStorage(storage: SharedStorage, connection: StoreConnection): SharedStorage {
     const { shards, leaseMs, marks } = storage
     const watchedStorage: SharedStorage = {
-      ...{ shards, leaseMs, marks, notes: this.#watchNotes(storage.notes!, connection) },
+      ...{ shards, leaseMs, marks, notes: this.#watchMetadata(storage.notes!, connection) },
       renew: () => storage.renew(),
       close: () => storage.close(),
       open: async (shard) => {
@@ -149,20 +152,20 @@ export class LocationWatcher {
     return watchedStorage
   }
 
-  #watchNotes(notes: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
+  #watchMetadata(metadata: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
     const { running, location, storeName } = connection
     return {
-      read: (name) => this.#delay(running).then(() => notes.read(name)),
+      read: (name) => this.#delay(running).then(() => metadata.read(name)),
       write: async (name, text) => {
         await this.#delay(running)
         if (text !== undefined) location.assertNotFull()
-        await notes.write(name, text)
+        await metadata.write(name, text)
       },
       claim: (name, text) =>
-        this.#reportPhaseAround(phaseOfNote(name, text), connection, async () => {
+        this.#reportPhaseAround(phaseOfEntry(name, text), connection, async () => {
           await this.#delay(running)
-          if (!location.directories.get(storeName)?.notes.has(name)) location.assertNotFull()
-          return notes.claim!(name, text)
+          if (!location.directories.get(storeName)?.metadata.has(name)) location.assertNotFull()
+          return metadata.claim!(name, text)
         }),
     }
   }

@@ -91,7 +91,7 @@ export class Mishaps {
     const target = this.#site.locations[placement.location]!
     await this.#restart(firstProcess, rollout)
     // The real region must have reserved the target, or the clone would be the first to request it.
-    if (!target.notesIn(target.name)?.has('arrival')) return
+    if (!target.metadataIn(target.name)?.has('arrival')) return
     await this.#withCloneProcess(rollout, () => time.sleep(TRIAL_MS), mishap!.afterMs)
   }
 

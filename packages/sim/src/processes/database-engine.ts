@@ -8,7 +8,7 @@ import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { ConnectionLost, DatabaseClient } from './database-client.js'
 import { SimulatedShardStorage, toHex } from './shard-storage.js'
-import { createNotesApi, headOf, journalBytesOf, newShard, type SimulatedTables, splitOf } from './tables.js'
+import { createMetadataApi, headOf, journalBytesOf, newShard, type SimulatedTables, splitOf } from './tables.js'
 
 const DEFAULT_SHARDS = 4
 
@@ -18,7 +18,7 @@ export interface DatabaseEngineOptions {
   readonly host: Endpoint
   /** A statement without an answer after this time breaks the connection, milliseconds. */
   readonly timeoutMs: number
-  /** True if the storage keeps notes: small named texts beside the shards. */
+  /** True if the storage keeps metadata. */
   readonly hasNotes?: boolean | undefined
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly onShardOpened: (shard: number) => () => void
@@ -80,7 +80,7 @@ class DatabaseStorage implements SharedStorage {
 
   get notes(): SharedStorage['notes'] {
     return this.#options.hasNotes
-      ? createNotesApi((statement) => this.#query(({ notes }) => statement(notes)))
+      ? createMetadataApi((statement) => this.#query(({ metadata }) => statement(metadata)))
       : undefined
   }
 

@@ -101,8 +101,8 @@ export class SimulatedDatabase {
     return tablesOf(this.#tables, split).shards.map(({ rows }) => [...rows.values()])
   }
 
-  notes(split?: string): SimulatedTables['notes'] {
-    return tablesOf(this.#tables, split).notes
+  metadata(split?: string): SimulatedTables['metadata'] {
+    return tablesOf(this.#tables, split).metadata
   }
 
   addConnection(connection: DatabaseConnection): void {
@@ -194,12 +194,12 @@ export class SimulatedDatabase {
     return firstLost?.at
   }
 
-  /** Takes a backup without members and leases. Returns a function that restores it, with the given notes. */
-  backUp(): (notes: SimulatedTables['notes']) => void {
+  /** Takes a backup without members and leases. Returns a function that restores it, with the given metadata. */
+  backUp(): (metadata: SimulatedTables['metadata']) => void {
     const { shards, region } = copyTables(this.#tables)
-    return (notes) => {
+    return (metadata) => {
       const unleasedShards = shards.map((shard) => ({ ...shard, lease: undefined }))
-      this.#setTables({ ...newTables(), region, shards: unleasedShards, notes })
+      this.#setTables({ ...newTables(), region, shards: unleasedShards, metadata })
     }
   }
 

@@ -7,7 +7,7 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
 import type { Endpoint } from '../machine/network.js'
 import { GenerationDisk } from './generation-disk.js'
-import { createNotesApi } from './tables.js'
+import { createMetadataApi } from './tables.js'
 
 /** The address of a process that opens the storage only briefly, and accepts no connections. */
 const NO_SOCKET = 'ws://127.0.0.1:0'
@@ -19,8 +19,8 @@ export class Directory {
   region: string | undefined
   /** The connected members, with their processes. A process that moves the region may be connected several times. */
   readonly members = new Map<Member, Endpoint>()
-  /** Notes: small named texts that the region stores beside its shards. */
-  readonly notes = new Map<string, string>()
+  /** The metadata that the region stores beside its shards. */
+  readonly metadata = new Map<string, string>()
   /** The member that last opened each shard, until it closes the shard. */
   readonly owners: (Member | undefined)[]
   /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
@@ -78,7 +78,7 @@ class DirectoryStorage implements SharedStorage {
 
   get notes(): SharedStorage['notes'] {
     const { directory, hasNotes } = this.#options
-    return hasNotes ? createNotesApi(async (statement) => statement(directory.notes)) : undefined
+    return hasNotes ? createMetadataApi(async (statement) => statement(directory.metadata)) : undefined
   }
 
   /** The generation files, which the storage port calls `marks`. */

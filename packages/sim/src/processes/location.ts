@@ -118,17 +118,17 @@ export class Location {
     return () => {
       restoreTables?.(new Map([['restored', '0']]))
       for (const disk of directory?.disks ?? []) disk.restore()
-      directory?.notes.set('restored', '0')
+      directory?.metadata.set('restored', '0')
     }
   }
 
   /** Overwrites this location with a snapshot of another one of the same kind, including its splits. */
   copyFrom(source: Location): void {
     this.database?.replace(source.database!)
-    for (const [storeName, { disks, region, notes }] of source.directories) {
+    for (const [storeName, { disks, region, metadata }] of source.directories) {
       const copy = this.#createDirectory(this.name + storeName.slice(source.name.length), disks.length)
       copy.region = region
-      for (const [name, text] of notes) copy.notes.set(name, text)
+      for (const [name, text] of metadata) copy.metadata.set(name, text)
       for (const [shard, disk] of copy.disks.entries()) {
         disk.takeBackup(disks[shard])
         disk.restore()
@@ -142,14 +142,14 @@ export class Location {
     this.directories.clear()
   }
 
-  /** Returns the notes (small named texts beside the shards) of a store; undefined if the store does not exist. */
-  notesIn(storeName: string): Map<string, string> | undefined {
-    return this.database?.notes(splitOf(storeName)) ?? this.directories.get(storeName)?.notes
+  /** Returns the metadata of a store; undefined if the store does not exist. */
+  metadataIn(storeName: string): Map<string, string> | undefined {
+    return this.database?.metadata(splitOf(storeName)) ?? this.directories.get(storeName)?.metadata
   }
 
-  changeNotes(storeName: string, change: (notes: Map<string, string>) => void): void {
-    if (this.database) this.database.runNow((tables) => change(tablesOf(tables, splitOf(storeName)).notes))
-    else change(this.directories.get(storeName)!.notes)
+  changeMetadata(storeName: string, change: (metadata: Map<string, string>) => void): void {
+    if (this.database) this.database.runNow((tables) => change(tablesOf(tables, splitOf(storeName)).metadata))
+    else change(this.directories.get(storeName)!.metadata)
   }
 
   /** The values of the rows of each shard. */

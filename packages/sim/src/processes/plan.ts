@@ -128,7 +128,7 @@ export interface ProcessesPlan {
    * is `ring` if the run has a rekey.
    */
   readonly options?: { readonly [path: string]: string | number | boolean }
-  /** True if the storage keeps notes (small named texts beside the shards), which restores and moves need. */
+  /** True if the storage keeps metadata, which restores and moves need. */
   readonly hasNotes?: boolean
   /** For runs with moves: the rolling restarts of each region, in order. */
   readonly rollouts?: { readonly [region: string]: readonly Rollout[] }

@@ -1,6 +1,6 @@
 /**
- * The schema of the simulated database: the members of a region, its notes, and each shard's lease, journal and rows.
- * Tables are plain objects, so that a standby or a backup can copy them.
+ * The schema of the simulated database: the members of a region, its metadata, and each shard's lease, journal and
+ * rows. Tables are plain objects, so that a standby or a backup can copy them.
  */
 import type { Member, SharedStorage } from '@sojourn/core/internal'
 
@@ -36,7 +36,7 @@ export interface SimulatedTables {
   shards: ShardTable[]
   readonly members: Map<string, { readonly member: Member; readonly until: number }>
   /** Small named texts that the region stores beside its shards. */
-  readonly notes: Map<string, string>
+  readonly metadata: Map<string, string>
   /** The tables that each split (an increase of the shard count) has created, keyed by the new shard count. */
   readonly splits: Map<string, SimulatedTables>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
@@ -49,7 +49,7 @@ export const newTables = (): SimulatedTables => ({
   region: undefined,
   shards: [],
   members: new Map(),
-  notes: new Map(),
+  metadata: new Map(),
   splits: new Map(),
   timeline: 0,
   promotedAt: Number.NEGATIVE_INFINITY,
@@ -58,10 +58,10 @@ export const newTables = (): SimulatedTables => ({
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
 /** Copies the tables. Stored values are never changed in place, so the copy shares them. */
-export const copyTables = ({ shards, members, notes, splits, ...rest }: SimulatedTables): SimulatedTables => ({
+export const copyTables = ({ shards, members, metadata, splits, ...rest }: SimulatedTables): SimulatedTables => ({
   ...rest,
   members: new Map(members),
-  notes: new Map(notes),
+  metadata: new Map(metadata),
   splits: new Map([...splits].map(([split, tables]) => [split, copyTables(tables)])),
   shards: shards.map(({ lease, dropped, entries, rows }) => ({
     lease,
@@ -96,13 +96,14 @@ export const journalBytesOf = ({ entries }: ShardTable): number =>
   entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
 
 /**
- * Implements the notes API (small named texts beside the shards).
- * @param runOnNotes runs a statement on the notes
+ * Implements the metadata API.
+ * @param runOnMetadata runs a statement on the metadata
  */
-export const createNotesApi = (
-  runOnNotes: <T>(statement: (notes: Map<string, string>) => T) => Promise<T>,
+export const createMetadataApi = (
+  runOnMetadata: <T>(statement: (metadata: Map<string, string>) => T) => Promise<T>,
 ): NonNullable<SharedStorage['notes']> => ({
-  read: (name) => runOnNotes((notes) => notes.get(name)),
-  write: (name, text) => runOnNotes((notes) => void (text === undefined ? notes.delete(name) : notes.set(name, text))),
-  claim: (name, text) => runOnNotes((notes) => notes.get(name) ?? notes.set(name, text).get(name)!),
+  read: (name) => runOnMetadata((metadata) => metadata.get(name)),
+  write: (name, text) =>
+    runOnMetadata((metadata) => void (text === undefined ? metadata.delete(name) : metadata.set(name, text))),
+  claim: (name, text) => runOnMetadata((metadata) => metadata.get(name) ?? metadata.set(name, text).get(name)!),
 })

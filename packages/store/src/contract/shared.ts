@@ -1,6 +1,6 @@
 /**
  * The contract tests for *shared engines*, the databases in which several processes run the shards of one region. They
- * cover ownership, leases and *notes* (small shared texts), and are published in `sojourn/engines`.
+ * cover ownership, leases and metadata, and are published in `sojourn/engines`.
  */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
@@ -45,7 +45,7 @@ const OWNERSHIP_CASES: SharedCases = {
     assert.equal((await harness.startProcess()).storage.shards, storage.shards)
   },
 
-  'only one of several concurrent claims on a note sets its text': async (harness) => {
+  'only one of several concurrent claims on a metadata entry sets its text': async (harness) => {
     const processes = await Promise.all(Array.from({ length: 4 }, () => harness.startProcess()))
     const claim = ({ id, storage }: (typeof processes)[number]) =>
       requireOrSkip(storage.notes?.claim, '`notes.claim`')('first', id)
@@ -113,16 +113,16 @@ const OWNERSHIP_CASES: SharedCases = {
     assert.deepEqual(members, [{ id: a.id, address: `ws://${a.id}.example:7400` }])
   },
 
-  'a note is visible to every process until it is removed': async (harness) => {
+  'a metadata entry is visible to every process until it is removed': async (harness) => {
     const a = await harness.startProcess()
     const b = await harness.startProcess()
-    const notesOfA = requireOrSkip(a.storage.notes, '`notes`')
-    const notesOfB = b.storage.notes!
-    assert.equal(await notesOfB.read('restored'), undefined)
+    const metadataOfA = requireOrSkip(a.storage.notes, '`notes`')
+    const metadataOfB = b.storage.notes!
+    assert.equal(await metadataOfB.read('restored'), undefined)
     for (const text of ['first', 'second', undefined]) {
-      await notesOfA.write('restored', text)
-      assert.equal(await notesOfB.read('restored'), text)
-      assert.equal(await notesOfB.read('other'), undefined)
+      await metadataOfA.write('restored', text)
+      assert.equal(await metadataOfB.read('restored'), text)
+      assert.equal(await metadataOfB.read('other'), undefined)
     }
   },
 }

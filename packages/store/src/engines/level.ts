@@ -6,7 +6,7 @@ import { refuseIfSharded, refuseServerDirectory } from '../directory/layout.js'
 import { type DirectoryLock, lockDirectory } from '../directory/lock.js'
 import { makeFilesPrivate, makePrivateDirectory } from '../directory/private-directory.js'
 import { assignRegion } from '../directory/region-marker.js'
-import { refuseRestored } from '../directory/restored-note.js'
+import { refuseRestored } from '../directory/restore-marker.js'
 import { type Migration, migrateDirectory, warnOfMigration } from '../migration/flat-directory.js'
 import type { CompleteStorage } from './complete.js'
 import { LevelRows } from './level-rows.js'
@@ -30,7 +30,7 @@ export const levelEngine: StorageEngine = {
 
 /**
  * The variant of `levelEngine` for regions and servers. It reports conversions to a callback, and also opens freshly
- * restored directories, because its callers handle the restore note themselves.
+ * restored directories, because its callers handle the restore marker themselves.
  * @example const engine = reportingLevelEngine(({ state, records }) => console.info(state, records))
  */
 export const reportingLevelEngine = (onMigration: (migration: Migration) => void = warnOfMigration): StorageEngine => ({

@@ -185,7 +185,7 @@ export class LinkAdmission {
   }
 
   #recordClone(region: string, run: StoreRun, real: StoreRun): void {
-    // A note about an earlier run of the real store would also refuse all its later runs.
+    // Recording an earlier run of the real store would also refuse all its later runs.
     if (this.#task.isClosed || this.#hasAnswered(region, run.feed) || feedsOf(real).includes(run.feed)) return
     this.#known.addClone(region, run)
   }

@@ -158,7 +158,7 @@ export class Lanes implements WindowUser {
 
   /** Called with each heartbeat. Repeats the last probe if it is overdue, in case a transport has lost it. */
   tick(rttMs?: number): void {
-    if (rttMs !== undefined) this.#options.window?.noteRoundTrip(rttMs)
+    if (rttMs !== undefined) this.#options.window?.recordRoundTrip(rttMs)
     this.resume()
     if (this.#isBlocked && !this.#isSocketFull)
       this.#options.connection.send(encodeMessage({ type: 'mark', number: this.#lastProbe }))

@@ -143,8 +143,8 @@ export class SendWindow {
    * Notes the round trip of a heartbeat. Without it, a side that has sent no data yet would take the peer's queue for
    * distance. Its larger window would then hold up the peer's confirmations, and leave the other direction half idle.
    */
-  noteRoundTrip(ms: number): void {
-    this.#size.noteRoundTrip(ms)
+  recordRoundTrip(ms: number): void {
+    this.#size.recordRoundTrip(ms)
   }
 
   /** True if a flight has taken so long that the window has given its room to others. Its own link must still wait. */

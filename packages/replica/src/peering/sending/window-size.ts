@@ -101,7 +101,7 @@ export class WindowSize {
     const now = this.#clock.monotonic()
     const size = this.bytes
     const tripMs = now - sentAt
-    this.noteRoundTrip(tripMs)
+    this.recordRoundTrip(tripMs)
     this.latestMs = tripMs
     // Above 1 if the flight has waited less than `QUEUE_MS` in a queue, and below 1 if it has waited longer.
     const growth = Math.min(MAX_GROWTH, (this.roundTripMs + lagMs + QUEUE_MS) / Math.max(tripMs, earlierTripMs))
@@ -115,7 +115,7 @@ export class WindowSize {
   }
 
   /** Counts a round trip toward the shortest ones. */
-  noteRoundTrip(ms: number): void {
+  recordRoundTrip(ms: number): void {
     const shortest = this.#shortest
     const period = Math.floor(this.#clock.now() / PAUSE_PERIOD_MS)
     if (period !== shortest.period) Object.assign(shortest, { period, currentMs: ms, previousMs: shortest.currentMs })

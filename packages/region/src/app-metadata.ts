@@ -5,10 +5,10 @@ import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
 import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
 
-type Notes = SharedStorage['notes']
+type Metadata = SharedStorage['notes']
 
-/** Each field is one note: a named text in the storage. Earlier versions write only `session`. */
-export interface AppNotes {
+/** Each field is one metadata entry. Earlier versions write only `session`. */
+export interface AppMetadata {
   /** The options of `session` that differ from their defaults. */
   readonly session?: RegionOptions['session']
   readonly app?: {
@@ -22,20 +22,20 @@ export interface AppNotes {
   }
 }
 
-export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Promise<void> => {
+export const writeAppMetadata = async (metadata: Metadata, settings: RegionSettings): Promise<void> => {
   const { shared, replica, eventData } = settings
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
-  const storedNotes = await readAppNotes(notes)
-  const { subjectKey = storedNotes.app?.subjectKey } = fingerprintsOf(shared, false)
+  const stored = await readAppMetadata(metadata)
+  const { subjectKey = stored.app?.subjectKey } = fingerprintsOf(shared, false)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
-  for (const [name, note] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {
-    const text = JSON.stringify(note)
-    if (text !== JSON.stringify(storedNotes[name as keyof AppNotes])) await notes?.write(name, text)
+  for (const [name, entry] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {
+    const text = JSON.stringify(entry)
+    if (text !== JSON.stringify(stored[name as keyof AppMetadata])) await metadata?.write(name, text)
   }
 }
 
-export const readAppNotes = async (notes: Notes): Promise<AppNotes> => {
-  const read = async (name: keyof AppNotes) => tryParseJson((await notes?.read(name)) ?? '')
-  return { session: await read('session'), app: await read('app') } as AppNotes
+export const readAppMetadata = async (metadata: Metadata): Promise<AppMetadata> => {
+  const read = async (name: keyof AppMetadata) => tryParseJson((await metadata?.read(name)) ?? '')
+  return { session: await read('session'), app: await read('app') } as AppMetadata
 }

@@ -1,9 +1,9 @@
 /**
- * The notes that record a region's move to another location (ADR 52). A *note* is a small named text in the storage.
+ * The metadata that records a region's move to another location (ADR 52).
  *
- * Processes can crash at any step of a move, and the others must still agree on where the region is. So the notes here
- * are written with put-if-absent: the first writer decides, and everybody acts on the stored text. The *switch*, at
- * which the region changes its location, is one such write ({@link MoveNotes.decideOutcome}).
+ * Processes can crash at any step of a move, and the others must still agree on where the region is. So the entries
+ * here are written with put-if-absent: the first writer decides, and everybody acts on the stored text. The *switch*,
+ * at which the region changes its location, is one such write ({@link MoveMetadata.decideOutcome}).
  */
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
@@ -38,8 +38,8 @@ export interface Reservation {
   readonly moves: number
 }
 
-/** The stored names of the notes. */
-export const NOTE = {
+/** The stored keys of the metadata entries. */
+export const METADATA_KEY = {
   /** A random id, which identifies a location however its address is spelled. */
   id: 'id',
   /** In the old location: the new one was reached once, so processes may now start while it is down. */
@@ -62,50 +62,50 @@ export const NOTE = {
 
 /** The outcome of an attempt that has failed. That of a successful one is its departure. */
 const STAYED = 'stayed'
-const outcomeNoteName = (attempt: string): string => `outcome-${attempt}`
+const outcomeKey = (attempt: string): string => `outcome-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
 /**
- * Parses a note, which must have the string `field`.
+ * Parses a metadata entry, which must have the string `field`.
  * @throws STORE_CORRUPT
  */
-const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined => {
+const parseEntry = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
   const value = tryParseJson(text) as T | undefined
-  if (typeof value?.[field] !== 'string') throw new SojournError('STORE_CORRUPT', 'the note of a move is damaged')
+  if (typeof value?.[field] !== 'string') throw new SojournError('STORE_CORRUPT', 'the metadata of a move is damaged')
   return value
 }
 
-const parseOutcome = (text: string | undefined) => parseNote<Departure>(text === STAYED ? undefined : text, 'to')
+const parseOutcome = (text: string | undefined) => parseEntry<Departure>(text === STAYED ? undefined : text, 'to')
 
-/** All notes of a location about moves. {@link NOTE} has their meanings. */
-export type MoveState = Awaited<ReturnType<MoveNotes['readAll']>>
+/** All metadata entries of a location about moves. {@link METADATA_KEY} has their meanings. */
+export type MoveState = Awaited<ReturnType<MoveMetadata['readAll']>>
 
-/** The notes of one location. Every method may throw STORE_FAILED. */
-export class MoveNotes {
-  readonly #notes: SharedStorage['notes']
+/** The metadata of one location. Every method may throw STORE_FAILED. */
+export class MoveMetadata {
+  readonly #entries: SharedStorage['notes']
 
   constructor({ notes }: Pick<SharedStorage, 'notes'>) {
-    this.#notes = notes
+    this.#entries = notes
   }
 
   /**
-   * Writes a note unless it exists, and returns its text.
+   * Writes a metadata entry unless it exists, and returns its text.
    * @throws INVALID_OPTION if the engine cannot do this
    */
   async put(name: string, value: string | Departure | Reservation = ''): Promise<string> {
-    if (!this.#notes?.claim) return refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
-    return this.#notes.claim(name, typeof value === 'string' ? value : JSON.stringify(value))
+    if (!this.#entries?.claim) return refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
+    return this.#entries.claim(name, typeof value === 'string' ? value : JSON.stringify(value))
   }
 
   async has(name: string): Promise<boolean> {
-    return (await this.#notes?.read(name)) !== undefined
+    return (await this.#entries?.read(name)) !== undefined
   }
 
-  /** Reads the departure from this location or, with `NOTE.arrivedBy`, the one that has led here. */
-  async departure(name: 'moved' | 'arrived' = NOTE.departure): Promise<Departure | undefined> {
-    return parseNote<Departure>(await this.#notes?.read(name), 'to')
+  /** Reads the departure from this location or, with `METADATA_KEY.arrivedBy`, the one that has led here. */
+  async departure(name: 'moved' | 'arrived' = METADATA_KEY.departure): Promise<Departure | undefined> {
+    return parseEntry<Departure>(await this.#entries?.read(name), 'to')
   }
 
   /**
@@ -113,21 +113,21 @@ export class MoveNotes {
    * @param proposal is stored first, unless the location is already reserved
    */
   async reservation(proposal?: Reservation): Promise<Reservation | undefined> {
-    return parseNote<Reservation>(
-      await (proposal ? this.put(NOTE.reservation, proposal) : this.#notes?.read(NOTE.reservation)),
+    return parseEntry<Reservation>(
+      await (proposal ? this.put(METADATA_KEY.reservation, proposal) : this.#entries?.read(METADATA_KEY.reservation)),
       'id',
     )
   }
 
   async readAll() {
     const [id, isLeaving, departure, reservation, arrivedBy, isReleased, isCleared] = await Promise.all([
-      this.#notes?.read(NOTE.id),
-      this.has(NOTE.leaving),
+      this.#entries?.read(METADATA_KEY.id),
+      this.has(METADATA_KEY.leaving),
       this.departure(),
       this.reservation(),
-      this.departure(NOTE.arrivedBy),
-      this.has(NOTE.released),
-      this.has(NOTE.cleared),
+      this.departure(METADATA_KEY.arrivedBy),
+      this.has(METADATA_KEY.released),
+      this.has(METADATA_KEY.cleared),
     ])
     return { id, isLeaving, departure, reservation, arrivedBy, isReleased, isCleared }
   }
@@ -137,12 +137,12 @@ export class MoveNotes {
    * @param proposal undefined to propose that the region stays
    */
   async decideOutcome(attempt: string, proposal?: Departure): Promise<Departure | undefined> {
-    return parseOutcome(await this.put(outcomeNoteName(attempt), proposal ?? STAYED))
+    return parseOutcome(await this.put(outcomeKey(attempt), proposal ?? STAYED))
   }
 
   /** True if a departure was decided in this very storage. One that was decided in a clone has no outcome here. */
   async hasDecided({ attempt }: Departure): Promise<boolean> {
-    return parseOutcome(await this.#notes?.read(outcomeNoteName(attempt))) !== undefined
+    return parseOutcome(await this.#entries?.read(outcomeKey(attempt))) !== undefined
   }
 
   /** Chooses between erasing this location and returning to it. Returns false if the opposite was chosen first. */
@@ -155,14 +155,14 @@ export class MoveNotes {
    * Returns false if the location is no longer kept.
    */
   async undo(departure: Departure): Promise<boolean> {
-    // Earlier versions erase without calling `decideFate`. The note of the first erased shard shows that they have
-    // begun.
+    // Earlier versions erase without calling `decideFate`. The metadata entry of the first erased shard shows that they
+    // have begun.
     if (departure.keptUntil === undefined || (await this.has('erased-0'))) return false
     if (!(await this.decideFate(departure, 'undone'))) return false
     // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
-    await this.#notes!.write(NOTE.createdEmpty, undefined)
-    await this.#notes!.write(outcomeNoteName(departure.attempt), STAYED)
-    await this.#notes!.write(NOTE.departure, undefined)
+    await this.#entries!.write(METADATA_KEY.createdEmpty, undefined)
+    await this.#entries!.write(outcomeKey(departure.attempt), STAYED)
+    await this.#entries!.write(METADATA_KEY.departure, undefined)
     return true
   }
 }
@@ -172,7 +172,7 @@ export class MoveNotes {
  * @example await releaseOldLocation(region.storage)
  */
 export const releaseOldLocation = async (storage: Pick<SharedStorage, 'notes'>): Promise<void> =>
-  void (await new MoveNotes(storage).put(NOTE.released))
+  void (await new MoveMetadata(storage).put(METADATA_KEY.released))
 
 /** The remedy for errors in which the new location has lost the state of the switch. */
 export const UNDO_ADVICE =
