@@ -67,7 +67,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       // A diagram, or a command without flags, has nothing to colour.
       const plain = await valuesOf(page, 'article pre:not(:has(.token))', 'data-lang')
       expect(
-        plain.filter((language) => !['', 'markup', 'sh'].includes(language)),
+        plain.filter((language) => !['', 'markup', 'mermaid', 'sh'].includes(language)),
         route,
       ).toEqual([])
     }
