@@ -22,7 +22,7 @@ import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
-import type { Handshake } from './routing/handshake.js'
+import type { HandshakeRequest } from './routing/handshake.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
@@ -148,14 +148,14 @@ export class Membership {
   }
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
-    const { linkPort, lists } = Object(request) as Partial<PortRequest & Handshake>
+    const { linkPort, lists } = Object(request) as Partial<PortRequest & HandshakeRequest>
     this.#context.phase.notice()
     if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
-    else if (lists !== undefined) yield encodeJson(await this.#answerHandshake(request as Handshake))
+    else if (lists !== undefined) yield encodeJson(await this.#answerHandshake(request as HandshakeRequest))
     else yield* this.#context.answer(request)
   }
 
-  async #answerHandshake(handshake: Handshake): Promise<unknown> {
+  async #answerHandshake(handshake: HandshakeRequest): Promise<unknown> {
     const { shards, processes, candidacy } = this
     const isIn = ({ members }: Roster) => members.some(({ id }) => id === handshake.lists)
     const wasListed = isIn(shards.roster)

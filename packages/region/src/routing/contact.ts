@@ -7,7 +7,13 @@ import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn
 import { TAINTS, type Taint } from '../shards/ranking.js'
 import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
-import { answerIn, type Handshake, type HandshakeAnswer, type HandshakeHints, type TaintNotice } from './handshake.js'
+import {
+  answerIn,
+  type HandshakeAnswer,
+  type HandshakeHints,
+  type HandshakeRequest,
+  type TaintNotice,
+} from './handshake.js'
 
 export interface ContactOptions {
   /** The id of this process. */
@@ -20,7 +26,7 @@ export interface ContactOptions {
   readonly isCaller: (id: string) => boolean
   /** The current state of this process. */
   readonly own: { readonly notice: TaintNotice; readonly isReady: boolean; readonly stalls: Stalls }
-  readonly sendHandshake: (member: Member, handshake: Handshake, signal: AbortSignal) => Promise<unknown>
+  readonly sendHandshake: (member: Member, handshake: HandshakeRequest, signal: AbortSignal) => Promise<unknown>
   /** Called when there is news that may change the ranking. */
   readonly onChange: () => void
 }
@@ -191,7 +197,7 @@ export class Contact implements OtherProcess {
   }
 
   /** Records a handshake from the process. */
-  onHandshake({ notice, isDraining, wantsCall }: Handshake): void {
+  onHandshake({ notice, isDraining, wantsCall }: HandshakeRequest): void {
     const before = this.#summary
     this.#recordNotice(notice ?? (isDraining === true ? { handicap: 'draining', revision: 0 } : undefined))
     if (!this.isReached) this.#calledUsAt ??= this.#now

@@ -14,7 +14,7 @@
  */
 import { type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { Contact, type ContactOptions } from './contact.js'
-import type { Handshake, HandshakeAnswer } from './handshake.js'
+import type { HandshakeAnswer, HandshakeRequest } from './handshake.js'
 
 const MAX_FORMER_ANSWERS = 64
 
@@ -84,7 +84,7 @@ export class Contacts {
    * Records the handshake of another process, and answers it.
    * @param isListed true if this process's roster lists the sender
    */
-  answer(handshake: Handshake, isListed: boolean): HandshakeAnswer {
+  answer(handshake: HandshakeRequest, isListed: boolean): HandshakeAnswer {
     const { id, clock, own } = this.#options
     const { notice, isReady } = own
     const stalledMs = own.stalls.totalMs

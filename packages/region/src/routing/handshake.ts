@@ -19,7 +19,7 @@ export interface HandshakeHints {
 }
 
 /** A request that asks another process whether its roster lists the sender. */
-export interface Handshake extends HandshakeHints {
+export interface HandshakeRequest extends HandshakeHints {
   /** The id of the sender. The name asks: does your roster list this id? */
   readonly lists: string
   /**
