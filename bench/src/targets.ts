@@ -36,8 +36,8 @@ const LINK_TARGETS: readonly Target[] = [
   // Set for a checkout of commit b181262.
   { ...ofLinks('CPU of a copied session: sender'), maxRatio: 1 / 2, to: BESIDE },
   { ...ofLinks('CPU of a copied session: receiver'), maxRatio: 2 / 3, to: BESIDE },
-  { ...ofLinks('after a cut: bytes'), max: 2.5e6, unit: 'B' },
-  { ...ofLinks('after a cut: time until level, on 2 Mbit/s'), max: 12_000, unit: 'ms' },
+  { ...ofLinks('after a partition: bytes'), max: 2.5e6, unit: 'B' },
+  { ...ofLinks('after a partition: time until in sync, on 2 Mbit/s'), max: 12_000, unit: 'ms' },
   ...['during that backlog', 'during a join on 2 Mbit/s'].flatMap((during) =>
     ['logout', 'question', 'majority write'].map(
       (call): Target => ({ ...ofLinks(`${during}: slowest ${call}`), max: 1_000, unit: 'ms' }),
@@ -104,8 +104,8 @@ export const TARGETS: readonly Target[] = [
     'Express: reads of 64 users': 0.9,
     'Express: writes of 64 users': 0.7,
     'Express: edits of 64 users': 0.55,
-    'Redis port: `SET`': 0.45,
-    'Redis port: `GET`': 0.8,
+    'Redis endpoint: `SET`': 0.45,
+    'Redis endpoint: `GET`': 0.8,
   }),
   ...ratios('database', 'Sojourn', 'connect-pg-simple', { updates: 4, 'updates of one caller': 1 }),
   ...LINK_TARGETS,

@@ -28,7 +28,7 @@ const SLOW_MS = 250
 const POSTGRES_SETTINGS = ['-c', 'max_connections=300']
 
 const UNITS = {
-  'six busy instances: median page': 'ms',
+  'six busy instances: median request': 'ms',
   'six busy instances: median write': 'ms',
   'six busy instances: 99th percentile': 'ms',
   'beside an instance with long jobs: requests over 250 ms': '%',
@@ -80,7 +80,7 @@ const msAt = (visits: readonly Visit[], share: number) =>
 const busyFigures = (visits: readonly Visit[]): Figures => {
   const writes = visits.filter(({ isWrite }) => isWrite)
   return {
-    'six busy instances: median page': msAt(visits, 0.5),
+    'six busy instances: median request': msAt(visits, 0.5),
     'six busy instances: median write': msAt(writes, 0.5),
     'six busy instances: 99th percentile': msAt(visits, 0.99),
   }

@@ -103,8 +103,8 @@ const PARTS: { readonly [part in LinkPart]: (run: Run, senders: Senders) => Prom
   loopback,
   async cut(run, senders) {
     return rowsOf(await sideBySide(run, senders, (scene) => scene.recovery()), [
-      ['bytes', 'after a cut: bytes', 'B'],
-      ['time', `after a cut: time until level, on ${THIN_MBIT} Mbit/s`, 'ms'],
+      ['bytes', 'after a partition: bytes', 'B'],
+      ['time', `after a partition: time until in sync, on ${THIN_MBIT} Mbit/s`, 'ms'],
     ])
   },
   async backlog(run, senders) {
@@ -139,6 +139,8 @@ export const links = async (run: Run): Promise<Table> => {
     rows.push(...(await PARTS[part](run, senders)))
   }
   const shown = (count: number) => count.toLocaleString('en-US')
-  run.note(`The sender has ${shown(sessions)} sessions, and a cut misses ${shown(Math.ceil(sessions / 2))} writes.`)
+  run.note(
+    `The sender has ${shown(sessions)} sessions, and the receiver misses ${shown(Math.ceil(sessions / 2))} writes.`,
+  )
   return { columns: ['Redis', 'Sojourn'], rows }
 }

@@ -75,7 +75,7 @@ export const server = async (run: Run): Promise<Table> => {
     await eachColumn<Port, Round>(ports, (port) => benchmark(port, keys, WRITES_PER_KEY * keys, SET))
     for (const [name, load] of Object.entries(LOADS)) {
       const contenders = mapColumns<Port, Contender>(ports, (port) => contenderOf(port, keys, load))
-      rows.push((await takeTurns(run, `Redis port: ${name}`, contenders, run.plan.apiRoundMs)).row)
+      rows.push((await takeTurns(run, `Redis endpoint: ${name}`, contenders, run.plan.apiRoundMs)).row)
     }
   }
   return { columns: ['Redis', 'Sojourn'], rows }

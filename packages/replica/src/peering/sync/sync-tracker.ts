@@ -5,8 +5,7 @@
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
  * stop all others. Two state machines decide how long to wait, and this class feeds them the events of links and time:
  *
- * - The *sync state* with each peer (`sync-state.ts`) says whether a call may be answered now. It changes with every
- *   cut.
+ * - The *sync state* with each peer (`sync-state.ts`) says whether a call may be answered now. Partitions change it.
  * - The *phase* (`phase.ts`) says whether the shard should get users. Only its own absence takes that back.
  */
 import type { FeedId } from '@sojourn/core/internal'
