@@ -58,7 +58,7 @@ const cellLabels = (hooks: DocsifyHooks): void =>
   hooks.doneEach(() => {
     for (const cell of document.querySelectorAll('td')) {
       const label = cell.closest('table')!.tHead?.rows[0]?.cells[cell.cellIndex]?.textContent
-      if (label && cell.cellIndex > 0) cell.dataset.label = label
+      if (label) cell.dataset.label = label
     }
   })
 
