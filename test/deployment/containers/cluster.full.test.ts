@@ -113,6 +113,8 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
       const workload = await workThrough(['eu', 'ap'], 'local', async (running) => {
         await cluster.kill('ap')
         await running.more(SOME, 'eu')
+        // Clients repeat their writes, so a quick restart might go unnoticed.
+        await until(() => Object.keys(running.codes).length > 0, 'a call to fail')
         await cluster.start('ap')
       })
       // It was killed while it was working.
