@@ -1,8 +1,3 @@
-/**
- * The bandwidth of one direction of a wire, which its connections share evenly, as TCP connections roughly do. A limit
- * for each connection would give a region with sixteen shards sixteen times the bandwidth.
- */
-
 /** A connection with bytes that wait for the bottleneck. */
 export interface Flow {
   readonly waitingBytes: number

@@ -1,4 +1,5 @@
 /** The data directory of a region, on its own file system if that is requested and permitted. */
+
 import { execFileSync } from 'node:child_process'
 import {
   closeSync,
@@ -12,6 +13,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { atExit } from './cleanup.js'
 
 /** Enough for the data of a run, but small enough to fill quickly. */
 const SMALL_BYTES = 96 * 1024 * 1024
@@ -22,15 +24,15 @@ export class Directory {
   /** The directory for `sojourn serve`. */
   readonly path: string
   readonly #root: string
-  readonly #copy: string
+  readonly #backup: string
   #isMounted = false
-  /** The time of the copy in milliseconds of the run; undefined without a copy. */
-  copiedAt: number | undefined
+  /** The time of the backup in milliseconds of the run; undefined without a backup. */
+  backedUpAt: number | undefined
 
   constructor(parent: string, region: string) {
     this.#root = join(parent, region)
     this.path = join(this.#root, 'data')
-    this.#copy = join(parent, `${region}-copy`)
+    this.#backup = join(parent, `${region}-backup`)
     mkdirSync(this.#root, { recursive: true })
   }
 
@@ -49,6 +51,7 @@ export class Directory {
       return stderr?.toString().trim() || message
     }
     this.#isMounted = true
+    atExit(() => this.unmount(false))
     return undefined
   }
 
@@ -90,14 +93,14 @@ export class Directory {
   }
 
   /** Copies the directory. The region must not be running. */
-  copy(at: number): void {
-    rmSync(this.#copy, { recursive: true, force: true })
-    cpSync(this.path, this.#copy, { recursive: true, preserveTimestamps: true })
-    this.copiedAt = at
+  backUp(at: number): void {
+    rmSync(this.#backup, { recursive: true, force: true })
+    cpSync(this.path, this.#backup, { recursive: true, preserveTimestamps: true })
+    this.backedUpAt = at
   }
 
   restore(): void {
     this.empty()
-    cpSync(this.#copy, this.path, { recursive: true, preserveTimestamps: true })
+    cpSync(this.#backup, this.path, { recursive: true, preserveTimestamps: true })
   }
 }

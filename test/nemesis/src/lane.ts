@@ -1,4 +1,3 @@
-/** A lane is one direction of a proxied connection. It delivers bytes in order, but can delay or drop them. */
 import type { Socket } from 'node:net'
 import type { Bottleneck, Flow } from './bottleneck.js'
 

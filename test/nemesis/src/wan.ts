@@ -1,7 +1,7 @@
 /** A wide-area network: the wires between regions, each with a round trip of 80 ms and a bandwidth. */
+
 import { Bottleneck } from './bottleneck.js'
-import { REGIONS, type RegionName } from './schedule.js'
-import { type Listeners, Wires } from './wires.js'
+import { type Listeners, REGIONS, type RegionName, Wires } from './wires.js'
 
 const ROUND_TRIP_MS = 80
 export const UNLIMITED = Number.POSITIVE_INFINITY
@@ -19,7 +19,8 @@ export class Wan {
   readonly wires: Wires
   readonly #bottlenecks: readonly Bottleneck[]
 
-  private constructor(wires: Wires) {
+  /** Its bandwidth is unlimited at first. */
+  constructor(wires: Wires) {
     this.wires = wires
     wires.spoil(WAYS, { kind: 'delay', ms: ROUND_TRIP_MS / 2, jitter: 0 })
     this.#bottlenecks = WAYS.map((way) => {
@@ -29,7 +30,6 @@ export class Wan {
     })
   }
 
-  /** Its bandwidth is unlimited at first. */
   static async open(listeners: Listeners): Promise<Wan> {
     return new Wan(await Wires.open(listeners))
   }

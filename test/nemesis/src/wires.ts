@@ -1,7 +1,11 @@
-/** The network of a nemesis run. Every connection passes through a proxy, so that faults can be injected into it. */
 import type { LaneFault } from './lane.js'
 import { type Address, type Direction, openProxy, type TcpProxy } from './proxy.js'
-import { REGIONS, type RegionName, USERS } from './schedule.js'
+
+export const REGIONS = ['eu', 'us', 'ap'] as const
+export type RegionName = (typeof REGIONS)[number]
+
+/** Stands for the clients of a region in a connection. */
+export const USERS = 'users'
 
 /** The current addresses of the servers. */
 export type Listeners = (region: RegionName, listener: 'links' | 'clients') => Address | undefined

@@ -123,7 +123,7 @@ describe.runIf(isChecked)('the linearizability model of a session', () => {
 })
 
 const nemesis = (...args: string[]) =>
-  run(process.execPath, [join(ROOT, 'test/nemesis/dist/processes/main.js'), ...args])
+  run(process.execPath, [join(ROOT, 'test/nemesis/dist/main.js'), 'processes', ...args])
 
 describe.runIf(isChecked)('real processes', () => {
   it('[LIN-1] [LIN-2] [LIN-3] the calls of real processes are linearizable while some of the processes are killed', async () => {

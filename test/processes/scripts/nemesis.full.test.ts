@@ -15,7 +15,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
 const run = (...args: readonly string[]) => {
-  const child = spawn(process.execPath, [MAIN, '--dir', directory, ...args])
+  const child = spawn(process.execPath, [MAIN, ...args], { env: { ...process.env, TMPDIR: directory } })
   let text = ''
   const listeners = new Set<() => void>()
   for (const stream of [child.stdout, child.stderr])
@@ -43,12 +43,12 @@ const run = (...args: readonly string[]) => {
 const serversLeft = async (): Promise<string[]> => {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name))
   const lines = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')))
-  return lines.filter((line) => line.includes(directory) && line.includes('serve'))
+  return lines.filter((line) => line.includes(directory) && !line.includes(MAIN))
 }
 
 describe('npm run nemesis', () => {
   it('[NEM-4] `npm run nemesis` leaves no process, mount or directory behind when it is interrupted', async () => {
-    const { child, ended, says } = run('--seed', '3', '--minutes', '5')
+    const { child, ended, says } = run('--dir', directory, '--seed', '3', '--minutes', '5')
     await says('going wrong')
     if (process.platform === 'linux') expect((await serversLeft()).length).toBeGreaterThan(0)
     child.kill('SIGINT')
@@ -56,10 +56,25 @@ describe('npm run nemesis', () => {
     expect(text).toContain('interrupted; no rule was broken until then')
     expect(code).toBe(130)
     expect(await readdir(directory)).toEqual([])
-    if (process.platform === 'linux') expect(await serversLeft()).toEqual([])
+    if (process.platform === 'linux') await expect.poll(serversLeft, { timeout: 60_000 }).toEqual([])
+  })
+
+  it('[NEM-4] a scenario that does not catch the interrupt leaves nothing behind either', async () => {
+    const { child, ended, says } = run('links', '--only', 'cut', '--sessions', '10')
+    await says('cut: ')
+    if (process.platform === 'linux') expect(await serversLeft()).toHaveLength(2)
+    child.kill('SIGTERM')
+    expect((await ended).code).toBe(130)
+    expect(await readdir(directory)).toEqual([])
+    if (process.platform === 'linux') await expect.poll(serversLeft, { timeout: 60_000 }).toEqual([])
   })
 
   it.each([
+    [['processes', '--rounds', 'many'], '--rounds is many; give a whole number from 0'],
+    [['processes', '--faults', 'crash'], 'crash needs --server'],
+    [['moves', 'rain'], 'there is no case rain; give large'],
+    [['days', '--setup', 'both'], 'there is no setup both; give embedded, servers'],
+    [['soak', '--days', '3'], '--days is 3; give a whole number from 12'],
     [['--minutes', '0'], '--minutes is 0; give a whole number from 1'],
     [['--only', 'rain'], '--only: there is no fault rain; give cut'],
     [['--bug', 'none'], '--bug: there is no bug none; give '],

@@ -1,20 +1,21 @@
 /** The judge, the audit and the arguments of `npm run nemesis:links`. */
 import { describe, expect, it } from 'vitest'
-import { hasPassed, type Outcome, rowOf, whyNotLevel } from '../../nemesis/src/links/judge.js'
-import { readSettings } from '../../nemesis/src/links/settings.js'
+import type { Request } from '../../nemesis/src/app/instance.js'
+import type { ShardLinks } from '../../nemesis/src/app/probe.js'
+import { hasPassed, type Outcome, rowOf, whyNotInSync } from '../../nemesis/src/links/judge.js'
+import { scenario, settingsOf } from '../../nemesis/src/links/scenario.js'
 import { Users } from '../../nemesis/src/links/users.js'
-import { randomFrom } from '../../nemesis/src/processes/random.js'
-import type { Request } from '../../nemesis/src/soak/instance.js'
-import type { ShardLinks } from '../../nemesis/src/soak/probe.js'
+import { randomFrom } from '../../nemesis/src/random.js'
+import { readArguments } from '../../nemesis/src/scenario.js'
 
-describe('[NEM-2] level links', () => {
+describe('[NEM-2] links in sync', () => {
   const shard = (peer: string, link: Partial<ShardLinks['links'][string]> = {}, sessions = 100): ShardLinks => ({
     sessions,
     links: { [peer]: { state: 'live', unacked: 0, toReceive: 0, ...link } },
   })
-  const judge = (...eu: ShardLinks[]) => whyNotLevel({ eu, us: [shard('eu'), shard('eu')] }, 2, 40)
+  const judge = (...eu: ShardLinks[]) => whyNotInSync({ eu, us: [shard('eu'), shard('eu')] }, 2, 40)
 
-  it('links are level with a few commits in flight, in any state but down', () =>
+  it('links are in sync with a few commits in flight, in any state but down', () =>
     expect(judge(shard('us', { unacked: 20 }), shard('us', { unacked: 20, state: 'lagging' }))).toBeUndefined())
 
   it.each([
@@ -25,7 +26,7 @@ describe('[NEM-2] level links', () => {
     ['2 of 2 links from eu to us are down', [shard('ap'), shard('ap')]],
     ['eu runs 1 of 2 shards', [shard('us')]],
     ['the regions have 150, 200 sessions', [shard('us'), shard('us', {}, 50)]],
-  ])('links are not level if %s', (reason, shards) => expect(judge(...shards)).toBe(reason))
+  ])('links are not in sync if %s', (reason, shards) => expect(judge(...shards)).toBe(reason))
 })
 
 describe('[NEM-2] the outcome of a bad link', () => {
@@ -33,8 +34,8 @@ describe('[NEM-2] the outcome of a bad link', () => {
     name: 'cut',
     regions: 2,
     mbit: 2,
-    patienceMs: 60_000,
-    levelMs: 4_240,
+    maxWaitMs: 60_000,
+    inSyncMs: 4_240,
     wireBytes: 3e6,
     changedBytes: 6e5,
     logoutsMs: [300, 100, 200],
@@ -45,7 +46,7 @@ describe('[NEM-2] the outcome of a bad link', () => {
   }
 
   it('a situation passes with failed requests, but not with a wrong answer or a lasting backlog', () =>
-    expect([outcome, { ...outcome, wrong: 1 }, { ...outcome, levelMs: undefined }].map(hasPassed)).toEqual([
+    expect([outcome, { ...outcome, wrong: 1 }, { ...outcome, inSyncMs: undefined }].map(hasPassed)).toEqual([
       true,
       false,
       false,
@@ -62,7 +63,7 @@ describe('[NEM-2] the outcome of a bad link', () => {
     expect(rowOf(outcome)).toBe(
       '| cut | 2 | 2 | 4.2 s | 3.0 MB / 0.60 MB (5.0×) | 0.2 s / 0.3 s | 3 of 5,000 | 7 | 0 |',
     )
-    expect(rowOf({ ...outcome, levelMs: undefined, logoutsMs: [100, 200, Number.POSITIVE_INFINITY] })).toMatch(
+    expect(rowOf({ ...outcome, inSyncMs: undefined, logoutsMs: [100, 200, Number.POSITIVE_INFINITY] })).toMatch(
       /\| > 60 s \| .* \| 0\.2 s \/ > 60 s \|/,
     )
   })
@@ -128,19 +129,21 @@ describe('[NEM-2] the audit after a bad link', () => {
 })
 
 describe('[NEM-4] the arguments of `npm run nemesis:links`', () => {
-  it('a run on PostgreSQL has sixteen shards, and a larger run is more patient', () => {
-    expect(readSettings([])).toMatchObject({ shards: 1, patienceMs: 102_000, minutes: undefined })
+  const readSettings = (args: string[]) => settingsOf(readArguments(scenario, args).options)
+
+  it('a run on PostgreSQL has sixteen shards, and a larger run waits longer', () => {
+    expect(readSettings([])).toMatchObject({ shards: 1, maxWaitMs: 102_000, minutes: undefined })
     expect(readSettings(['--server', 'postgres', '--sessions', '4000'])).toMatchObject({
       shards: 16,
-      patienceMs: 174_000,
+      maxWaitMs: 174_000,
     })
   })
 
   it.each([
-    ['--only cut,rain', 'there is no situation "rain"'],
-    ['--server redis', 'Give directory or postgres'],
-    ['--sessions 1.5', 'Give a positive whole number'],
-    ['--minutes 0', 'Give a positive number'],
+    ['--only cut,rain', 'there is no situation rain'],
+    ['--server redis', 'give directory, postgres'],
+    ['--sessions 1.5', 'give a whole number from 1'],
+    ['--minutes 0', 'give a positive number'],
   ])('`npm run nemesis:links` refuses %s', (line, reason) =>
     expect(() => readSettings(line.split(' '))).toThrow(reason),
   )

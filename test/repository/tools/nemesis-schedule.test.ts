@@ -1,6 +1,7 @@
 /** The fault schedule that the seed of a nemesis run determines. */
 import { describe, expect, it } from 'vitest'
-import { FAULTS, planOf, REGIONS, smallRegionOf } from '../../nemesis/src/schedule.js'
+import { FAULTS, planOf, smallRegionOf } from '../../nemesis/src/servers/schedule.js'
+import { REGIONS } from '../../nemesis/src/wires.js'
 
 const SEEDS = Array.from({ length: 50 }, (_, index) => index + 1)
 

@@ -1,7 +1,7 @@
 /** The checker of the soak accepts every history that the specification allows, and names the rule that others break. */
 import { describe, expect, it } from 'vitest'
-import { type Edit, Ledger } from '../../nemesis/src/soak/ledger.js'
-import { grows } from '../../nemesis/src/soak/trends.js'
+import { type Edit, Ledger } from '../../nemesis/src/app/ledger.js'
+import { grows } from '../../nemesis/src/app/trends.js'
 
 const GUEST = null
 const IDLE_MS = 1000

@@ -13,10 +13,10 @@ import { output } from '#support/processes/program.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
+import { installApp, type Request } from '../../nemesis/src/app/instance.js'
 import { Deployment } from '../../nemesis/src/days/deployment.js'
 import { pause } from '../../nemesis/src/pause.js'
 import { openProxy } from '../../nemesis/src/proxy.js'
-import { installApp, type Request } from '../../nemesis/src/soak/instance.js'
 
 const PAGE = readSource('docs/guide/fleet.md').text
 const TIMEOUT_MS = 600_000

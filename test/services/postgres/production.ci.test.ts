@@ -10,8 +10,8 @@ import { output } from '#support/processes/program.js'
 import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { ROOT } from '#support/sources.js'
+import { Instance, installApp, type Request } from '../../nemesis/src/app/instance.js'
 import { pause } from '../../nemesis/src/pause.js'
-import { Instance, installApp, type Request } from '../../nemesis/src/soak/instance.js'
 
 const PAGE = 'docs/guide/production.md'
 const USERS = ['ada', 'bob', 'cy', 'dee', 'eve', 'fay']

@@ -1,5 +1,5 @@
 /** Servers of other stores, which the scripts in test/services start. */
-import { Service, scriptOf } from '../../nemesis/src/processes/service.js'
+import { Service, scriptOf } from '../../nemesis/src/service.js'
 import { has } from '../processes/program.js'
 
 /** False if the tests must be skipped, which it reports. */

@@ -15,7 +15,7 @@ export interface Part {
 
 const VITEST = 'vitest run --mode built'
 const SIM = 'nice node packages/sim/dist/main.js --from $SOJOURN_SEED'
-const NEMESIS = 'node test/nemesis/dist'
+const NEMESIS = 'node test/nemesis/dist/main.js'
 
 const USUAL_SEEDS = 100
 /** The number of new worlds, for the kinds that are faster or slower than usual. */
@@ -89,13 +89,13 @@ export const PARTS: { readonly [name: string]: Part } = {
     about: 'real servers and processes under faults; Porcupine checks the histories of processes',
     needs: ['faketime', 'postgres', 'porcupine'],
     commands: [
-      `${NEMESIS}/main.js --seed $SOJOURN_SEED --minutes 2`,
-      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4`,
-      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --shards 4 --clients`,
-      `${NEMESIS}/processes/main.js --seed $SOJOURN_SEED --rounds 10 --server postgres`,
-      `${NEMESIS}/moves/main.js --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
-      `${NEMESIS}/links/main.js --seed $SOJOURN_SEED --sessions 300 --seconds 4`,
-      `${NEMESIS}/links/main.js --seed $SOJOURN_SEED --sessions 300 --seconds 4 --server postgres --only restart,join`,
+      `${NEMESIS} servers --seed $SOJOURN_SEED --minutes 2`,
+      `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --shards 4`,
+      `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --shards 4 --clients`,
+      `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --server postgres`,
+      `${NEMESIS} moves --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
+      `${NEMESIS} links --seed $SOJOURN_SEED --sessions 300 --seconds 4`,
+      `${NEMESIS} links --seed $SOJOURN_SEED --sessions 300 --seconds 4 --server postgres --only restart,join`,
     ],
   },
   kubernetes: {

@@ -1,6 +1,5 @@
-/** Sends requests to a deployment at a fixed rate, however it answers, and remembers what it has acknowledged. */
-import { pause } from '../pause.js'
-import type { Request } from '../soak/instance.js'
+import { type Account, type EndedRequest, Shop } from '../app/shop.js'
+import { atRate, inParallel } from '../pause.js'
 import type { Deployment } from './deployment.js'
 
 const CUSTOMER_COUNT = 160
@@ -9,57 +8,35 @@ const LOGINS_AT_ONCE = 8
 const CYCLE = 20
 const WRITES_PER_CYCLE = 6
 
-interface Customer {
-  readonly name: string
-  cookie: string | undefined
+interface Customer extends Account {
+  /** The items whose requests were acknowledged. */
   readonly cart: string[]
   state: 'idle' | 'busy' | 'loggedOut' | 'unknown'
 }
 
-export interface TimedRequest {
-  readonly sentAt: number
-  readonly endedAt: number
-  /** 0 without a response. */
-  readonly status: number
-}
-
 export class Customers {
-  readonly requests: TimedRequest[] = []
-  readonly #deployment: Deployment
-  readonly #customers: Customer[] = Array.from({ length: CUSTOMER_COUNT }, (_, number) => ({
-    name: `customer ${number}`,
-    cookie: undefined,
-    cart: [],
-    state: 'idle',
-  }))
+  readonly #requests: EndedRequest[] = []
+  readonly #customers: Customer[] = []
+  readonly #shop: Shop
 
   constructor(deployment: Deployment) {
-    this.#deployment = deployment
+    // Single answers do not count, because a database that is set back loses writes. The audit measures the damage.
+    this.#shop = new Shop(() => deployment, { ended: (request) => this.#requests.push(request), violated() {} })
   }
 
-  async logIn(): Promise<void> {
-    for (let first = 0; first < CUSTOMER_COUNT; first += LOGINS_AT_ONCE)
-      await Promise.all(
-        this.#customers.slice(first, first + LOGINS_AT_ONCE).map(async (customer) => {
-          const response = await this.#deployment.send({
-            method: 'POST',
-            path: '/login',
-            body: { user: customer.name },
-          })
-          if (response.cookie === undefined) throw new Error(`a login was answered with ${response.status}`)
-          customer.cookie = response.cookie
-        }),
-      )
+  logIn(): Promise<void> {
+    return inParallel(LOGINS_AT_ONCE, [...Array(CUSTOMER_COUNT).keys()], async (number) => {
+      const account = await this.#shop.logIn(`customer ${number}`, 'eu', { hasTokens: false })
+      if (!account) throw new Error(`a login was answered with ${this.#requests.at(-1)!.status}`)
+      this.#customers.push({ ...account, cart: [], state: 'idle' })
+    })
   }
 
-  /** Resolves when the requests that were sent before the signal have ended. @param rate requests a second */
-  async shop(rate: number, signal: AbortSignal): Promise<void> {
-    const visits: Promise<void>[] = []
-    for (const start = performance.now(); !signal.aborted; ) {
-      visits.push(this.#visit(visits.length))
-      await pause(Math.max(0, start + (1_000 * visits.length) / rate - performance.now()), signal)
-    }
-    await Promise.all(visits)
+  /** Sends requests until the signal, and returns them when all have ended. @param rate requests a second */
+  async shop(rate: number, signal: AbortSignal): Promise<EndedRequest[]> {
+    const first = this.#requests.length
+    await atRate(rate, signal, (number) => this.#visit(number))
+    return this.#requests.slice(first)
   }
 
   async #visit(number: number): Promise<void> {
@@ -68,27 +45,21 @@ export class Customers {
     if (customer === undefined) return
     const isLogout = number % CYCLE === CYCLE - 1 && idle.length > CUSTOMER_COUNT / 2
     const item = !isLogout && (number * WRITES_PER_CYCLE) % CYCLE < WRITES_PER_CYCLE ? `item-${number}` : undefined
-    const path = isLogout ? '/logout' : item ? `/cart/${item}` : '/'
     customer.state = 'busy'
-    const sentAt = performance.now()
-    const response = await this.#send(customer, { method: path === '/' ? 'GET' : 'POST', path })
-    const status = response?.status ?? 0
-    this.requests.push({ sentAt, endedAt: performance.now(), status })
-    if (item && status === 200) customer.cart.push(item)
-    customer.state = !isLogout ? 'idle' : status === 200 ? 'loggedOut' : 'unknown'
-  }
-
-  #send({ cookie }: Customer, request: Request) {
-    return this.#deployment.send({ ...request, cookie }).catch(() => undefined)
+    const shown = await (isLogout
+      ? this.#shop.logOut(customer, 'eu')
+      : this.#shop.request(customer, 'eu', item ? { add: item } : {}))
+    if (item && shown) customer.cart.push(item)
+    customer.state = !isLogout ? 'idle' : shown ? 'loggedOut' : 'unknown'
   }
 
   /** Counts the acknowledged changes and logouts that the sessions no longer show, and the unreadable sessions. */
   async audit() {
     const totals = { lost: 0, undone: 0, unreadable: 0 }
     const check = async (customer: Customer) => {
-      const response = await this.#send(customer, { method: 'GET', path: '/' })
-      if (response?.status !== 200) return void totals.unreadable++
-      const { user, cart } = JSON.parse(response.text) as { user: string | null; cart: string[] }
+      const shown = await this.#shop.request(customer, 'eu')
+      if (!shown) return void totals.unreadable++
+      const { user, cart } = shown
       if (customer.state === 'loggedOut') totals.undone += Number(user !== null)
       else totals.lost += Number(user === null) + customer.cart.filter((item) => !cart.includes(item)).length
     }

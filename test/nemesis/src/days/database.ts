@@ -1,8 +1,5 @@
-/** The private database of the bad days, behind a proxy, and the commands that make each kind of database fail. */
-import { Redis } from 'ioredis'
-import pg from 'pg'
-import { Service } from '../processes/service.js'
-import { openProxy, type TcpProxy } from '../proxy.js'
+/** The databases of the bad days, and the commands that make each kind fail. */
+import { type ProxiedDatabase, sql, withRedis } from '../database.js'
 
 /** Turns a fault on or off. */
 type Switch = (url: string, isOn: boolean) => Promise<unknown>
@@ -15,20 +12,8 @@ interface DatabaseKind {
   readonly full?: Switch
 }
 
-const sql = async (url: string, ...statements: readonly string[]): Promise<void> => {
-  const client = new pg.Client({ connectionString: url })
-  await client.connect()
-  try {
-    for (const statement of statements) await client.query(statement)
-  } finally {
-    await client.end()
-  }
-}
-
-const configureRedis = (url: string, name: string, value: number): Promise<unknown> => {
-  const client = new Redis(url)
-  return client.config('SET', name, value).finally(() => client.disconnect())
-}
+const configureRedis = (url: string, name: string, value: number) =>
+  withRedis(url, (client) => client.config('SET', name, value))
 
 /** A really full disk would also stop the server's log. These triggers fail the writes that need new pages. */
 const FILL_POSTGRES = `
@@ -44,7 +29,9 @@ export const DATABASE_KINDS: { readonly [name: string]: DatabaseKind } = {
     service: ['postgres'],
     rival: 'connect-pg-simple',
     readOnly: (url, isOn) =>
-      sql(url, `alter system set default_transaction_read_only = ${isOn}`, 'select pg_reload_conf()'),
+      sql(url, `alter system set default_transaction_read_only = ${isOn}`).then(() =>
+        sql(url, 'select pg_reload_conf()'),
+      ),
     full: (url, isOn) => sql(url, isOn ? FILL_POSTGRES : 'drop function no_space cascade'),
   },
   redis: {
@@ -56,19 +43,4 @@ export const DATABASE_KINDS: { readonly [name: string]: DatabaseKind } = {
   mongodb: { service: ['mongod'], rival: 'connect-mongo' },
 }
 
-export interface DayDatabase extends AsyncDisposable {
-  readonly kind: DatabaseKind
-  readonly service: Service
-  readonly proxy: TcpProxy
-  /** The address for the apps, which leads through the proxy. */
-  readonly url: string
-}
-
-export const startDatabase = async (kind: DatabaseKind): Promise<DayDatabase> => {
-  const service = await Service.start(...kind.service)
-  const url = new URL(service.url)
-  const proxy = await openProxy({ host: url.hostname, port: Number(url.port) })
-  url.port = new URL(proxy.url).port
-  const close = () => proxy.close().then(() => service[Symbol.asyncDispose]())
-  return { kind, service, proxy, url: url.href, [Symbol.asyncDispose]: close }
-}
+export type DayDatabase = ProxiedDatabase & { readonly kind: DatabaseKind }

@@ -1,10 +1,10 @@
-/** The list of bad days. Each happens to all apps at once, and resolves when its fault is over. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
+import { ROOT } from '../app/instance.js'
 import { pause } from '../pause.js'
-import { ROOT } from '../soak/instance.js'
+import type { TcpProxy } from '../proxy.js'
 import type { DayDatabase } from './database.js'
-import type { Backend, DeployedServer, Deployment } from './deployment.js'
+import type { Deployment } from './deployment.js'
 
 /** The instances run the shards, as in docs/guide/production.md, or two servers do, as in docs/guide/fleet.md. */
 export const SETUPS = ['embedded', 'servers'] as const
@@ -68,9 +68,9 @@ const withServers = (play: (app: Deployment) => Promise<unknown>): Pick<Day, 'se
   play: ({ apps: [app] }) => play(app!),
 })
 
-const freeze = ({ instance }: Backend | DeployedServer, ms: number): Promise<void> => {
-  instance.signal('SIGSTOP')
-  return during(() => instance.signal('SIGCONT'), ms)
+const stall = (proxy: TcpProxy, ms: number): Promise<void> => {
+  proxy.stall()
+  return during(() => proxy.flow(), ms)
 }
 
 const starve = (app: Deployment) =>
@@ -93,10 +93,7 @@ export const DAYS: { readonly [name: string]: Day } = {
   },
   silent: {
     what: 'The database is silent',
-    play({ database: { proxy } }) {
-      proxy.stall()
-      return during(() => proxy.flow())
-    },
+    play: ({ database }) => stall(database.proxy, FAULT_MS),
   },
   refusing: {
     what: 'The database refuses connections',
@@ -112,7 +109,7 @@ export const DAYS: { readonly [name: string]: Day } = {
     play: ({ database: { service } }) => service.run('crash').then(() => service.run('start')),
   },
   'set-back': {
-    what: 'The database is set back to an earlier copy',
+    what: 'The database is set back to a backup',
     prepare: ({ database }) => database.service.run('save'),
     play: ({ database }) => during(() => database.service.run('restore'), FAULT_MS / 2),
   },
@@ -138,20 +135,20 @@ export const DAYS: { readonly [name: string]: Day } = {
   },
   frozen: {
     what: 'An instance is frozen',
-    play: inEachApp(({ backends: [first] }) => freeze(first!, FAULT_MS)),
+    play: inEachApp(({ backends: [first] }) => first!.instance.freeze(FAULT_MS)),
   },
   blocked: {
     what: 'The worker that runs a shared directory is blocked for 12 s',
     setup: 'embedded',
     usesDirectory: true,
-    play: inEachApp(({ backends: [first] }) => freeze(first!, BLOCKED_MS)),
+    play: inEachApp(({ backends: [first] }) => first!.instance.freeze(BLOCKED_MS)),
   },
   killed: { what: 'An instance is killed', play: inEachApp((app) => app.kill(app.backends[0]!)) },
   stalled: {
     what: 'An instance stalls four times, and is then killed',
     play: inEachApp(async (app) => {
       const first = app.backends[0]!
-      for (const ms of LAST_STALLS_MS) await freeze(first, ms).then(() => pause(BETWEEN_STALLS_MS))
+      for (const ms of LAST_STALLS_MS) await first.instance.freeze(ms).then(() => pause(BETWEEN_STALLS_MS))
       await app.kill(first)
     }),
   },
@@ -166,10 +163,7 @@ export const DAYS: { readonly [name: string]: Day } = {
   },
   'one-way': {
     what: 'One instance can no longer call the other',
-    play: inEachApp(({ backends: [first] }) => {
-      first!.inbound.stall()
-      return during(() => first!.inbound.flow(), 2 * FAULT_MS)
-    }),
+    play: inEachApp(({ backends: [first] }) => stall(first!.inbound, 2 * FAULT_MS)),
   },
   newcomer: {
     what: 'Nobody can call a new instance',
@@ -194,13 +188,13 @@ export const DAYS: { readonly [name: string]: Day } = {
     }),
   },
   'server-killed': { what: 'A server is killed', ...withServers((app) => app.stopServer(app.servers[0]!, 'SIGKILL')) },
-  'server-frozen': { what: 'A server is frozen', ...withServers(({ servers: [first] }) => freeze(first!, FAULT_MS)) },
+  'server-frozen': {
+    what: 'A server is frozen',
+    ...withServers(({ servers: [first] }) => first!.instance.freeze(FAULT_MS)),
+  },
   'server-cut': {
     what: 'Nobody can call one server, which still reaches the database',
-    ...withServers(({ servers: [first] }) => {
-      first!.inbound.stall()
-      return during(() => first!.inbound.flow(), 2 * FAULT_MS)
-    }),
+    ...withServers(({ servers: [first] }) => stall(first!.inbound, 2 * FAULT_MS)),
   },
   'no-server': {
     what: 'Both servers are killed, and start again after 20 s',

@@ -1,13 +1,13 @@
 /**
  * The instances of one app behind a load balancer, which checks their health as docs/guide/production.md advises, and
- * the servers of docs/guide/fleet.md, if it has any.
+ * the servers of docs/guide/fleet.md, if it has any. No supervisor replaces a process, because each day decides that.
  */
-import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
-import { pause } from '../pause.js'
-import { openProxy, type TcpProxy } from '../proxy.js'
-import { Instance, type Request, type Response } from '../soak/instance.js'
-import { Server } from './server.js'
+
+import { Instance, type Request, type Response } from '../app/instance.js'
+import type { Exit, StopSignal } from '../child.js'
+import { holdsWithin, pause } from '../pause.js'
+import { freePort, openProxy, type TcpProxy } from '../proxy.js'
+import { ServeProcess } from '../serve-process.js'
 
 const HOST = '127.0.0.1'
 const CHECK_EVERY_MS = 1_000
@@ -22,17 +22,9 @@ export interface Backend {
 }
 
 export interface DeployedServer {
-  readonly instance: Server
+  readonly instance: ServeProcess
   /** The way by which the other processes call this one. */
   readonly inbound: TcpProxy
-}
-
-const freePort = async (): Promise<number> => {
-  const server = createServer().listen(0, HOST)
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
 }
 
 /** Chooses a port for the calls of other processes, and puts a proxy in front of it. */
@@ -76,8 +68,9 @@ export class Deployment {
   async addServer(args: readonly string[] = ['--region', 'eu']): Promise<DeployedServer> {
     const { port, inbound, advertise } = await openInbound()
     const flags = [...args, '--processes-port', String(port), '--processes-advertise', advertise]
-    const env = { ...this.env, SOJOURN_LOCATION: this.env.DATABASE_URL }
-    const server = { instance: new Server(flags, env, (line) => this.printed.push(line)), inbound }
+    const local = { SOJOURN_PROCESSES_HOST: HOST, SOJOURN_ADMIN_HOST: HOST, SOJOURN_ADMIN_PORT: '0' }
+    const env = { ...this.env, ...local, NODE_ENV: 'production', SOJOURN_LOCATION: this.env.DATABASE_URL }
+    const server = { instance: new ServeProcess(flags, env, (line) => this.printed.push(line)), inbound }
     this.servers.push(server)
     return server
   }
@@ -87,11 +80,9 @@ export class Deployment {
     if (this.usesServers) await Promise.all([this.addServer(), this.addServer()])
   }
 
-  /** Resolves with its exit code or the signal. */
-  async stopServer(server: DeployedServer, signal: 'SIGTERM' | 'SIGKILL'): Promise<number | string> {
+  async stopServer(server: DeployedServer, signal: StopSignal): Promise<Exit> {
     this.servers.splice(this.servers.indexOf(server), 1)
-    server.instance.signal(signal)
-    return server.instance.ended.finally(() => server.inbound.close())
+    return server.instance.stop(signal).finally(() => server.inbound.close())
   }
 
   async killServers(): Promise<void> {
@@ -114,8 +105,8 @@ export class Deployment {
 
   /** @throws unless all instances and servers become healthy in time */
   async ready(): Promise<void> {
-    for (const end = Date.now() + MAX_START_MS; !(await this.#isReady()); await pause(100))
-      if (Date.now() > end) throw new Error(`an instance did not become healthy:\n${this.printed.join('\n')}`)
+    if (!(await holdsWithin(MAX_START_MS, () => this.#isReady(), 100)))
+      throw new Error(`an instance did not become healthy:\n${this.printed.join('\n')}`)
   }
 
   /** Without a healthy instance, any running one gets the request, so that its own answer shows. */

@@ -1,7 +1,3 @@
-/**
- * Preloaded into the apps on the day of overload. From one SIGHUP to the next, each response but that of the health check
- * blocks the event loop. That uses no core, so an instance has the same capacity on every machine.
- */
 import { ServerResponse } from 'node:http'
 
 const HANDLER_MS = 400

@@ -26,9 +26,9 @@ const build = async (cwd: string): Promise<{ loadShops(adapters: string): Promis
 let built: ReturnType<typeof build> | undefined
 
 /** Returns shops without users. @param directory holds the build of the first call, and must last for the run */
-export const frameworkShops = async (directory: string, note: (text: string) => void): Promise<Shops> => {
+export const frameworkShops = async (directory: string, log: (text: string) => void): Promise<Shops> => {
   if (Number.parseInt(process.versions.node, 10) < MIN_NODE) {
-    note(`SKIPPED: the shops with Better Auth and Astro need Node.js ${MIN_NODE}`)
+    log(`SKIPPED: the shops with Better Auth and Astro need Node.js ${MIN_NODE}`)
     return {}
   }
   built ??= build(join(directory, 'framework-shops'))

@@ -1,12 +1,6 @@
-/** The judge of `npm run nemesis:links`: decides when links are level, and turns a situation's outcome into a row. */
-import type { ShardLinks } from '../soak/probe.js'
-import { percentile } from '../soak/trends.js'
+import type { Survey } from '../app/probe.js'
+import { inSeconds, percentile, sum } from '../numbers.js'
 import { bytesPerMsOf } from '../wan.js'
-
-/** The shards that each region runs at one moment. */
-export type Survey = { readonly [region: string]: readonly ShardLinks[] }
-
-const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0)
 
 const pairsOf = (survey: Survey) =>
   Object.entries(survey).flatMap(([region, shards]) =>
@@ -27,14 +21,14 @@ export const whyNotLinked = (survey: Survey, shardCount: number): string | undef
 }
 
 /**
- * Names a backlog. Undefined if all links are level.
+ * Names a backlog. Undefined if all links are in sync.
  *
- * Under steady traffic, some commits are always in flight, so a link is level when few are missing. The arrival of a
+ * Under steady traffic, some commits are always in flight, so a link is in sync when few are missing. The arrival of a
  * fresh write would prove nothing, because it can overtake a backlog. Nor would the state `live`, which only says how
  * the sender reads its commits.
  * @param slack the number of commits that may be missing
  */
-export const whyNotLevel = (survey: Survey, shardCount: number, slack: number): string | undefined => {
+export const whyNotInSync = (survey: Survey, shardCount: number, slack: number): string | undefined => {
   const unlinked = whyNotLinked(survey, shardCount)
   if (unlinked) return unlinked
   for (const { region, peer, links } of pairsOf(survey)) {
@@ -52,7 +46,7 @@ export const whyNotLevel = (survey: Survey, shardCount: number, slack: number): 
 
 export const SLOW_MS = 300
 
-/** The time from the return of a link until it is level. Bytes are those of one direction. */
+/** The time from the return of a link until it is in sync. Bytes are those of one direction. */
 export interface CatchUpFigures {
   readonly ms: number
   /** The changes before the link returned, and since. */
@@ -65,10 +59,10 @@ export interface Outcome {
   readonly name: string
   readonly regions: number
   readonly mbit: number
-  /** The longest wait for level links, and for a logout. */
-  readonly patienceMs: number
-  /** From the end of the fault. Undefined if the links did not get level. */
-  readonly levelMs: number | undefined
+  /** The longest wait for links to get in sync, and for a logout. */
+  readonly maxWaitMs: number
+  /** From the end of the fault. Undefined if the links did not get in sync. */
+  readonly inSyncMs: number | undefined
   readonly wireBytes: number
   /** The size of the changes, once for each region that had to receive them. */
   readonly changedBytes: number
@@ -86,17 +80,16 @@ export interface Outcome {
 }
 
 /** A failed request is only counted: its user was told. */
-export const hasPassed = ({ levelMs, wrong }: Outcome): boolean => levelMs !== undefined && wrong === 0
+export const hasPassed = ({ inSyncMs, wrong }: Outcome): boolean => inSyncMs !== undefined && wrong === 0
 
 const line = (cells: readonly (string | number)[]): string => `| ${cells.join(' | ')} |`
-const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(bytes < 1e6 ? 2 : 1)} MB`
 
 const COLUMNS = [
   'situation',
   'regions',
   'Mbit/s',
-  'level after',
+  'in sync after',
   'on the wire / changed',
   'logout: median / slowest',
   'failed requests',
@@ -110,7 +103,7 @@ export const HEADER = `${line(COLUMNS)}\n|${'---|'.repeat(COLUMNS.length)}`
 const describeCatchUp = ({ ms, backlogBytes, writtenBytes, wireBytes }: CatchUpFigures, mbit: number): string => {
   const idealMs = backlogBytes / (bytesPerMsOf(mbit) - writtenBytes / ms)
   const rate = (bytes: number) => `${Math.round(bytes / ms)} kB/s`
-  return `linked for ${seconds(ms)}, ${(ms / idealMs).toFixed(2)}× the ideal; ${rate(writtenBytes)} written, ${rate(wireBytes)} sent`
+  return `linked for ${inSeconds(ms)}, ${(ms / idealMs).toFixed(2)}× the ideal; ${rate(writtenBytes)} written, ${rate(wireBytes)} sent`
 }
 
 export const rowOf = (outcome: Outcome): string => {
@@ -118,8 +111,8 @@ export const rowOf = (outcome: Outcome): string => {
     name,
     regions,
     mbit,
-    patienceMs,
-    levelMs,
+    maxWaitMs,
+    inSyncMs,
     wireBytes,
     changedBytes,
     logoutsMs,
@@ -127,12 +120,12 @@ export const rowOf = (outcome: Outcome): string => {
     tripsMs = [],
   } = outcome
   const slowTrips = `, and ${tripsMs.filter((ms) => ms > SLOW_MS).length} of ${tripsMs.length} trips`
-  const wait = (ms: number) => (Number.isFinite(ms) ? seconds(ms) : `> ${Math.round(patienceMs / 1_000)} s`)
+  const wait = (ms: number) => (Number.isFinite(ms) ? inSeconds(ms) : `> ${Math.round(maxWaitMs / 1_000)} s`)
   return line([
     name,
     regions,
     mbit,
-    `${wait(levelMs ?? Number.POSITIVE_INFINITY)}${catchUp ? ` (${describeCatchUp(catchUp, mbit)})` : ''}`,
+    `${wait(inSyncMs ?? Number.POSITIVE_INFINITY)}${catchUp ? ` (${describeCatchUp(catchUp, mbit)})` : ''}`,
     `${megabytes(wireBytes)} / ${megabytes(changedBytes)} (${(wireBytes / changedBytes).toFixed(1)}×)`,
     logoutsMs.length > 0 ? [0.5, 1].map((share) => wait(percentile(logoutsMs, share))).join(' / ') : '–',
     `${outcome.failed} of ${outcome.requests.toLocaleString('en-US')}`,

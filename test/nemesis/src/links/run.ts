@@ -1,9 +1,8 @@
-/** Takes the same regions through one situation after the other, and measures each. */
-import { holdsWithin, newSignal, pause } from '../pause.js'
-import { randomFrom } from '../processes/random.js'
-import { UNLIMITED } from '../wan.js'
-import { type CatchUpFigures, type Outcome, whyNotLevel, whyNotLinked } from './judge.js'
-import type { Regions } from './regions.js'
+import type { Regions } from '../app/regions.js'
+import { atRate, holdsWithin, newSignal } from '../pause.js'
+import { randomFrom } from '../random.js'
+import { UNLIMITED, Wan } from '../wan.js'
+import { type CatchUpFigures, type Outcome, whyNotInSync, whyNotLinked } from './judge.js'
 import type { Situation, Stage } from './situations.js'
 import { SESSION_BYTES, Users } from './users.js'
 
@@ -13,12 +12,12 @@ export interface RunSettings {
   readonly rate: number
   readonly mbit: number
   readonly faultMs: number
-  /** The longest wait for level links, and for a logout. */
-  readonly patienceMs: number
+  /** The longest wait for links to get in sync, and for a logout. */
+  readonly maxWaitMs: number
   readonly seed: number
 }
 
-const LOGOUT_EVERY_MS = 1_000
+const LOGOUTS_A_SECOND = 1
 /** Logouts are skipped while this many are on their way, because each one is polled. */
 const MAX_TIMED_LOGOUTS = 16
 /** Twice the longest pause between two attempts to dial. */
@@ -29,26 +28,28 @@ const PROGRESS_EVERY_MS = 10_000
 
 export class LinksRun {
   readonly #regions: Regions
+  readonly #wan: Wan
   readonly #users: Users
   readonly #settings: RunSettings
-  readonly #note: (text: string) => void
+  readonly #log: (text: string) => void
 
-  constructor(regions: Regions, settings: RunSettings, note: (text: string) => void) {
+  constructor(regions: Regions, settings: RunSettings, log: (text: string) => void) {
     this.#regions = regions
+    this.#wan = new Wan(regions.wires)
     this.#settings = settings
-    this.#note = note
-    this.#users = new Users((region) => regions.pick(region), randomFrom(settings.seed), note)
+    this.#log = log
+    this.#users = new Users(regions.pick, randomFrom(settings.seed), log)
   }
 
   /** Resolves with the remaining backlog, or with undefined once at most `slack` commits are missing on each link. */
-  async #awaitLevel(slack: number, ms: number): Promise<string | undefined> {
+  async #awaitSync(slack: number, ms: number): Promise<string | undefined> {
     let backlog: string | undefined
-    let notedAt = performance.now()
+    let loggedAt = performance.now()
     await holdsWithin(ms, async () => {
-      backlog = whyNotLevel(await this.#regions.survey(), this.#regions.shardCount, slack)
-      if (backlog && performance.now() - notedAt > PROGRESS_EVERY_MS) {
-        notedAt = performance.now()
-        this.#note(backlog)
+      backlog = whyNotInSync(await this.#regions.survey(), this.#regions.shardCount, slack)
+      if (backlog && performance.now() - loggedAt > PROGRESS_EVERY_MS) {
+        loggedAt = performance.now()
+        this.#log(backlog)
       }
       return backlog === undefined
     })
@@ -57,9 +58,9 @@ export class LinksRun {
 
   /** Lets every region get all writes, so that a situation that failed does not spoil the next. */
   async #drain(): Promise<void> {
-    this.#regions.wan.limit(UNLIMITED)
-    const backlog = await this.#awaitLevel(0, MAX_DRAIN_MS)
-    if (backlog) throw new Error(`the links are not level even without traffic and limits: ${backlog}`)
+    this.#wan.limit(UNLIMITED)
+    const backlog = await this.#awaitSync(0, MAX_DRAIN_MS)
+    if (backlog) throw new Error(`the links are not in sync even without traffic and limits: ${backlog}`)
   }
 
   async #prepare(situation: Situation, stage: Stage): Promise<void> {
@@ -86,20 +87,12 @@ export class LinksRun {
       isLinked = true
     })
     const delays: number[] = []
-    const open = new Set<Promise<void>>()
-    const timeOne = async () => {
-      const ms = await this.#users.timeLogout(from, to, linked, this.#settings.patienceMs)
+    await atRate(LOGOUTS_A_SECOND, signal, async (_, open) => {
+      // Logouts during a partition leave half of the places to those during the backlog.
+      if (open >= (isLinked ? MAX_TIMED_LOGOUTS : MAX_TIMED_LOGOUTS / 2)) return
+      const ms = await this.#users.timeLogout(from, to, linked, this.#settings.maxWaitMs)
       if (ms !== undefined) delays.push(ms)
-    }
-    while (!signal.aborted) {
-      // Logouts during a cut leave half of the places to those during the backlog.
-      if (open.size < (isLinked ? MAX_TIMED_LOGOUTS : MAX_TIMED_LOGOUTS / 2)) {
-        const logout: Promise<void> = timeOne().then(() => void open.delete(logout))
-        open.add(logout)
-      }
-      await pause(LOGOUT_EVERY_MS, signal)
-    }
-    await Promise.all(open)
+    })
     return delays
   }
 
@@ -111,7 +104,7 @@ export class LinksRun {
   /** Begins to measure a catch-up of two regions. The result returns the figures so far. */
   #measureCatchUp(): () => CatchUpFigures {
     const changed = () => this.#users.tally.changedBytes / 2
-    const sent = () => this.#regions.wan.bytes() / 2
+    const sent = () => this.#wan.bytes() / 2
     const start = { at: performance.now(), changed: changed(), sent: sent() }
     return () => ({
       ms: performance.now() - start.at,
@@ -122,7 +115,7 @@ export class LinksRun {
   }
 
   async play(name: string, situation: Situation): Promise<Outcome> {
-    const { sessions, faultMs, patienceMs } = this.#settings
+    const { sessions, faultMs, maxWaitMs } = this.#settings
     const rate = this.#settings.rate * (situation.traffic ?? 1)
     const regions = this.#regions
     const users = this.#users
@@ -132,23 +125,23 @@ export class LinksRun {
     const prepared = users.takeTally()
     const mbit = this.#settings.mbit * (situation.bandwidth ?? 1)
     const regionsBefore = regions.names.length
-    const bytesBefore = regions.wan.bytes()
-    regions.wan.limit(mbit)
+    const bytesBefore = this.#wan.bytes()
+    this.#wan.limit(mbit)
 
-    this.#note(`${name}: ${situation.what}`)
+    this.#log(`${name}: ${situation.what}`)
     const shopping = users.shop(rate, over.signal)
     const fault = situation.play(stage)
-    const linked = situation.isCut ? fault.then(() => this.#awaitLinks()).catch(() => {}) : Promise.resolve()
+    const linked = situation.isPartition ? fault.then(() => this.#awaitLinks()).catch(() => {}) : Promise.resolve()
     const logouts = this.#timeLogouts(situation, linked, over.signal)
     const trips = users.alternate(situation.travellers ?? 0, linked, over.signal)
     const measuring = linked.then(() => this.#measureCatchUp())
     await fault
     const healedAt = performance.now()
-    const backlog = await this.#awaitLevel(rate, patienceMs)
-    const levelMs = backlog ? undefined : performance.now() - healedAt
-    if (backlog) this.#note(`NOT LEVEL: ${backlog}`)
+    const backlog = await this.#awaitSync(rate, maxWaitMs)
+    const inSyncMs = backlog ? undefined : performance.now() - healedAt
+    if (backlog) this.#log(`NOT IN SYNC: ${backlog}`)
     const catchUp = situation.isSteady && !backlog ? (await measuring)() : undefined
-    const wireBytes = regions.wan.bytes() - bytesBefore
+    const wireBytes = this.#wan.bytes() - bytesBefore
     const { changedBytes } = users.tally
     over.abort()
     const [logoutsMs, tripsMs] = await Promise.all([logouts, trips, shopping])
@@ -160,8 +153,8 @@ export class LinksRun {
       name,
       regions: length,
       mbit,
-      patienceMs,
-      levelMs,
+      maxWaitMs,
+      inSyncMs,
       wireBytes,
       changedBytes: changedBytes * (length - 1) + sessions * SESSION_BYTES * (length - regionsBefore),
       catchUp,

@@ -1,8 +1,7 @@
-/** The list of bad links. Each situation resolves when its fault is over, and usually leaves a backlog. */
+import type { Regions } from '../app/regions.js'
 import { holdsWithin, pause } from '../pause.js'
-import type { RegionName } from '../schedule.js'
 import { waysBetween } from '../wan.js'
-import type { Regions } from './regions.js'
+import type { RegionName } from '../wires.js'
 import type { Users } from './users.js'
 
 export interface Stage {
@@ -11,7 +10,7 @@ export interface Stage {
   /** The usual number of sessions. Bursts of edits and logins grow with it. */
   readonly sessions: number
   readonly faultMs: number
-  /** Aborts when the links are level, or the wait for that is over. */
+  /** Aborts when the links are in sync, or the wait for that is over. */
   readonly signal: AbortSignal
 }
 
@@ -28,7 +27,7 @@ export interface Situation {
   /** The sender and the receiver of the backlog, between which logouts are timed. Default: `eu` and `us`. */
   readonly way?: readonly [from: RegionName, to: RegionName]
   /** True if no logout can arrive before the fault is over. */
-  readonly isCut?: boolean
+  readonly isPartition?: boolean
   /** True if two regions write at the same steady rate throughout, so that the catch-up has an ideal time. */
   readonly isSteady?: boolean
   /** The number of users who alternate between `eu` and `us` while these are linked. */
@@ -50,27 +49,28 @@ const missEdits = ({ users, sessions, faultMs }: Stage, region: RegionName = 'eu
 const cutting =
   (ways: readonly string[]): Situation['play'] =>
   (stage) => {
-    const heal = stage.regions.wan.wires.cut(ways)
+    const heal = stage.regions.wires.cut(ways)
     return missEdits(stage).finally(heal)
   }
 
 /** Starts a second instance of `us` in a database, and waits until it runs its half of the shards. */
 const addInstance = async ({ regions }: Stage): Promise<void> => {
   if (!regions.isInDatabase) return
-  const instance = await regions.start('us')
+  const instance = await regions.start('us2')
   const hasShare = async () => ((await instance.call('shards'))?.length ?? 0) >= Math.floor(regions.shardCount / 2)
   if (!(await holdsWithin(MAX_HANDOVER_MS, hasShare))) throw new Error('the second instance of us got too few shards')
 }
 
 const replaceSender = async ({ regions, users, sessions }: Stage): Promise<void> => {
   await users.edit('us', sessions)
-  await regions.stop('us', regions.isInDatabase ? 'SIGKILL' : 'SIGTERM')
-  if (!regions.isInDatabase) await regions.start('us')
+  if (regions.isInDatabase) return regions.stop('us2', 'SIGKILL')
+  await regions.stop('us1', 'SIGTERM')
+  await regions.start('us1')
 }
 
 const keepResetting = async ({ regions, faultMs, signal }: Stage): Promise<void> => {
   while (!signal.aborted) {
-    const heal = regions.wan.wires.cut(EU_US)
+    const heal = regions.wires.cut(EU_US)
     heal()
     await pause(faultMs, signal)
   }
@@ -81,14 +81,14 @@ const keepLoggingIn = async ({ users, signal }: Stage): Promise<void> => {
 }
 
 const BUSY: Situation = {
-  what: 'A cut on half the bandwidth, while each region has 60 requests a second, and writes 52 kB/s with its logins',
+  what: 'A partition on half the bandwidth, while each region has 60 requests a second, and writes 52 kB/s with its logins',
   bandwidth: 0.5,
   traffic: 2,
-  isCut: true,
+  isPartition: true,
   isSteady: true,
   play(stage) {
     void keepLoggingIn(stage)
-    return pause(stage.faultMs).finally(stage.regions.wan.wires.cut(EU_US))
+    return pause(stage.faultMs).finally(stage.regions.wires.cut(EU_US))
   },
 }
 
@@ -101,7 +101,7 @@ export const SITUATIONS: { readonly [name: string]: Situation } = {
       await users.edit('eu', sessions)
     },
   },
-  cut: { what: 'The link is cut, misses a burst of edits, and heals', isCut: true, play: cutting(EU_US) },
+  cut: { what: 'The link is cut, misses a burst of edits, and heals', isPartition: true, play: cutting(EU_US) },
   busy: BUSY,
   alternate: {
     ...BUSY,
@@ -119,9 +119,9 @@ export const SITUATIONS: { readonly [name: string]: Situation } = {
   },
   'one-way': {
     what: 'One direction loses all bytes, and nobody is told',
-    isCut: true,
+    isPartition: true,
     play(stage) {
-      const heal = stage.regions.wan.wires.spoil(['eu>us'], { kind: 'swallow' })
+      const heal = stage.regions.wires.spoil(['eu>us'], { kind: 'swallow' })
       return missEdits(stage).finally(heal)
     },
   },
@@ -130,26 +130,26 @@ export const SITUATIONS: { readonly [name: string]: Situation } = {
     play: ({ users, sessions }) => users.logIn('eu', sessions / 2),
   },
   restart: {
-    what: 'During a cut, the sender restarts. On PostgreSQL, one of its two instances is killed instead',
+    what: 'During a partition, the sender restarts. On PostgreSQL, one of its two instances is killed instead',
     way: ['us', 'eu'],
-    isCut: true,
+    isPartition: true,
     prepare: addInstance,
     play(stage) {
-      const heal = stage.regions.wan.wires.cut(EU_US)
+      const heal = stage.regions.wires.cut(EU_US)
       return Promise.all([replaceSender(stage), pause(stage.faultMs)]).finally(heal)
     },
   },
   starved: {
     what: 'The receiver gets 3 % of a core, and stalls for up to 3 s. Its users have moved to the sender',
     homes: ['eu'],
-    play: (stage) => Promise.all([stage.regions.instancesOf('us')[0]!.starve(stage.faultMs), missEdits(stage)]),
+    play: (stage) => Promise.all([stage.regions.instance('us1')!.starve(stage.faultMs), missEdits(stage)]),
   },
   join: { what: 'A third region joins', way: ['eu', 'ap'], play: ({ regions }) => regions.add('ap') },
   isolated: {
     what: 'One of three regions is cut off from both others',
     regions: 3,
     way: ['eu', 'ap'],
-    isCut: true,
+    isPartition: true,
     play: cutting(waysBetween('ap', 'eu', 'us')),
   },
   detour: {

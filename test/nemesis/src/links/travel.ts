@@ -4,6 +4,7 @@
  * - With the option `follow`, every page must equal the model.
  * - Without it, data may lag. But no login and no logout may be lost.
  */
+
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type RequestListener, type Server } from 'node:http'
@@ -11,8 +12,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { openRegion, type Region } from '@sojourn/region'
-import { holdsWithin, pause } from '../pause.js'
-import { oneOf, randomFrom } from '../processes/random.js'
+import { holdsWithin, inParallel, pause } from '../pause.js'
+import { oneOf, randomFrom } from '../random.js'
 import { UNLIMITED, Wan, waysBetween } from '../wan.js'
 import { frameworkShops } from './framework-shops.js'
 import type { Outcome } from './judge.js'
@@ -50,7 +51,7 @@ const REQUESTS: { readonly [route: string]: (page: Page, value: string) => Page 
   'POST /logout': () => ({}),
 }
 
-/** A browser's cookies, and the user whom they must show once the links are level. */
+/** A browser's cookies, and the user whom they must show once the links are in sync. */
 interface Visit {
   readonly kind: Kind
   readonly cookies: Map<string, string>
@@ -60,7 +61,7 @@ interface Visit {
 
 export class Travel {
   readonly #settings: RunSettings
-  readonly #note: (text: string) => void
+  readonly #log: (text: string) => void
   readonly #random: () => number
   readonly #regions = new Map<Name, Region>()
   readonly #servers = new Map<`${Name} ${Kind}`, Server>()
@@ -70,9 +71,9 @@ export class Travel {
   #wan!: Wan
   #valueCount = 0
 
-  constructor(settings: RunSettings, note: (text: string) => void) {
+  constructor(settings: RunSettings, log: (text: string) => void) {
     this.#settings = settings
-    this.#note = note
+    this.#log = log
     this.#random = randomFrom(settings.seed)
   }
 
@@ -90,7 +91,7 @@ export class Travel {
 
   async #open(directory: string): Promise<void> {
     const { createApp } = (await import(APP)) as { createApp(kind: Kind, sessions: Region): RequestListener }
-    const shops = await frameworkShops(directory, this.#note)
+    const shops = await frameworkShops(directory, this.#log)
     this.#kinds.push(...Object.keys(shops))
     const secret = randomBytes(32).toString('base64url')
     this.#wan = await Wan.open((name) => this.#regions.get(name as Name)?.address)
@@ -111,20 +112,20 @@ export class Travel {
         await once(server, 'listening')
       }
     }
-    if (!(await this.#awaitLevel())) throw new Error('the regions of the travellers do not link')
+    if (!(await this.#awaitSync())) throw new Error('the regions of the travellers do not link')
   }
 
-  #awaitLevel(): Promise<boolean> {
+  #awaitSync(): Promise<boolean> {
     const links = () =>
       [...this.#regions.values()].flatMap(({ replicas }) =>
         [...replicas.values()].flatMap((replica) => Object.values(replica.status().links)),
       )
-    const isLevel = () => links().every(({ state, unacked }) => state === 'live' && unacked === 0)
-    return holdsWithin(this.#settings.patienceMs, isLevel, 50)
+    const isInSync = () => links().every(({ state, unacked }) => state === 'live' && unacked === 0)
+    return holdsWithin(this.#settings.maxWaitMs, isInSync, 50)
   }
 
   async #travel(): Promise<Outcome> {
-    const { mbit, faultMs, sessions, patienceMs } = this.#settings
+    const { mbit, faultMs, sessions, maxWaitMs } = this.#settings
     const wan = this.#wan
     wan.limit(mbit)
     const end = performance.now() + faultMs
@@ -143,11 +144,11 @@ export class Travel {
     reset()
     await Promise.all(browsers)
     const endedAt = performance.now()
-    const levelMs = (await this.#awaitLevel()) ? performance.now() - endedAt : undefined
+    const inSyncMs = (await this.#awaitSync()) ? performance.now() - endedAt : undefined
     const bytes = { wireBytes: wan.bytes(), changedBytes: sessions * SESSION_BYTES }
     wan.limit(UNLIMITED)
     await this.#audit()
-    return { name: 'travel', regions: 2, mbit, patienceMs, levelMs, ...bytes, logoutsMs: [], ...this.#tally }
+    return { name: 'travel', regions: 2, mbit, maxWaitMs, inSyncMs, ...bytes, logoutsMs: [], ...this.#tally }
   }
 
   /** Makes one visit after the other, each with a new browser. */
@@ -161,13 +162,13 @@ export class Travel {
         const before: Page = model
         const routes = Object.keys(REQUESTS).filter((route) => !before.user || REQUESTS[route] !== logIn)
         const [route, value] = [oneOf(routes, this.#random), `v${++this.#valueCount}`]
-        // A thief keeps a copy of the cookies from before a logout.
-        const copy = route === 'POST /logout' ? new Map(cookies) : undefined
+        // A thief keeps the cookies from before a logout.
+        const stolen = route === 'POST /logout' ? new Map(cookies) : undefined
         steps.push(`${route} in ${region}`)
         const page = await this.#request(region, kind, `${route}/${value}`, cookies)
         if (page && kind === 'follow' && !isDeepStrictEqual(page, before))
           this.#reportWrong(`${kind}: ${JSON.stringify(page)} instead of ${JSON.stringify(before)} after ${steps}`)
-        if (page && copy) this.#visits.push({ kind, cookies: copy, user: undefined, steps: `${steps}` })
+        if (page && stolen) this.#visits.push({ kind, cookies: stolen, user: undefined, steps: `${steps}` })
         model = page && REQUESTS[route]!(before, value)
         await pause(this.#random() < 0.5 ? 0 : this.#random() * 100)
       }
@@ -199,15 +200,13 @@ export class Travel {
       if (page?.user !== user)
         this.#reportWrong(`${kind}: ${region} shows the user ${page?.user} instead of ${user} after ${steps}`)
     }
-    const audit = async () => {
-      for (let visit = this.#visits.pop(); visit; visit = this.#visits.pop())
-        for (const region of NAMES) await check(visit, region)
-    }
-    await Promise.all(Array.from({ length: 2 * BROWSERS_PER_KIND }, audit))
+    await inParallel(2 * BROWSERS_PER_KIND, this.#visits.toReversed(), async (visit) => {
+      for (const region of NAMES) await check(visit, region)
+    })
   }
 
   #reportWrong(text: string): void {
     this.#tally.wrong++
-    this.#note(`WRONG: ${text}`)
+    this.#log(`WRONG: ${text}`)
   }
 }

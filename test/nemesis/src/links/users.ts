@@ -1,10 +1,8 @@
-/** The users of `npm run nemesis:links`. Each has a ledger, which judges every answer and, in the end, every region. */
-import { pause } from '../pause.js'
-import { oneOf } from '../processes/random.js'
-import type { RegionName } from '../schedule.js'
-import type { Instance, Request } from '../soak/instance.js'
-import { type Edit, Ledger, type Shown } from '../soak/ledger.js'
-import { newTokens } from '../soak/shoppers.js'
+import type { Edit, Shown } from '../app/ledger.js'
+import { type Account, type Balancer, type EndedRequest, NO_INSTANCE, Shop } from '../app/shop.js'
+import { atRate, inParallel, pause } from '../pause.js'
+import { oneOf } from '../random.js'
+import type { RegionName } from '../wires.js'
 import { SLOW_MS } from './judge.js'
 
 /** The nominal sizes of changes. They are fixed, so that the product is not measured against itself. */
@@ -22,19 +20,14 @@ const MIN_POLL_MS = 50
 /** The time between two requests of a user who alternates between regions. */
 const TRIP_EVERY_MS = 3_000
 /** Further failed or wrong answers of a tally are only counted. */
-const MAX_NOTES = 5
+const MAX_LOGGED = 5
 
-interface User {
-  readonly name: string
-  cookie: string
-  readonly ledger: Ledger
+interface User extends Account {
   /** The region that gets the user's requests. */
   home: RegionName
   /** True if the user logged in before the links were last drained, so that every region has the session. */
   isSpread: boolean
   isBusy: boolean
-  /** True while the user alternates between regions, with the option `follow`. */
-  follows?: boolean
   /** `unknown` after a logout without an answer. */
   login: 'live' | 'ended' | 'unknown'
 }
@@ -50,21 +43,10 @@ export interface Tally {
 
 const newTally = (): Tally => ({ requests: 0, failed: 0, slow: 0, wrong: 0, changedBytes: 0 })
 
-const inParallel = async <T>(items: readonly T[], work: (item: T) => Promise<unknown>): Promise<void> => {
-  let next = 0
-  const worker = async () => {
-    while (next < items.length) await work(items[next++]!)
-  }
-  await Promise.all(Array.from({ length: AT_ONCE }, worker))
-}
-
-/** Returns an instance of a region; undefined while the region is stopped. */
-export type Balancer = (region: RegionName) => Pick<Instance, 'send'> | undefined
-
 export class Users {
-  readonly #pick: Balancer
+  readonly #shop: Shop
   readonly #random: () => number
-  readonly #note: (text: string) => void
+  readonly #log: (text: string) => void
   readonly #live: User[] = []
   readonly #loggedOut: User[] = []
   /** The number of logged-out users that an audit has seen. */
@@ -72,10 +54,10 @@ export class Users {
   #tally = newTally()
   #names = 0
 
-  constructor(pick: Balancer, random: () => number, note: (text: string) => void) {
-    this.#pick = pick
+  constructor(pick: Balancer, random: () => number, log: (text: string) => void) {
+    this.#shop = new Shop(pick, { ended: (request) => this.#count(request), violated: (text) => this.#wrong(text) })
     this.#random = random
-    this.#note = note
+    this.#log = log
   }
 
   get count(): number {
@@ -107,53 +89,25 @@ export class Users {
   }
 
   #wrong(text: string): void {
-    if (++this.#tally.wrong <= MAX_NOTES) this.#note(`WRONG: ${text}`)
+    if (++this.#tally.wrong <= MAX_LOGGED) this.#log(`WRONG: ${text}`)
   }
 
-  /** Resolves with undefined if the request failed, or if the region is stopped, which is no failure of the store. */
-  async #send(region: RegionName, request: Request): Promise<(Shown & { cookie: string | undefined }) | undefined> {
-    const instance = this.#pick(region)
-    if (instance === undefined) return undefined
+  #count({ region, method, path, status }: EndedRequest): void {
+    // A region that is stopped is no failure of the store.
+    if (status === NO_INSTANCE) return
     this.#tally.requests++
-    const response = await instance.send(request).catch(({ code }: NodeJS.ErrnoException) => String(code))
-    if (typeof response !== 'string' && response.status === 200)
-      return { ...(JSON.parse(response.text) as Shown), cookie: response.cookie }
-    const reason = typeof response === 'string' ? response : response.status
-    if (++this.#tally.failed <= MAX_NOTES) this.#note(`a request in ${region} failed with ${reason}`)
-    return undefined
+    if (status === 200 && method !== 'GET') this.#tally.changedBytes += path === '/login' ? SESSION_BYTES : EDIT_BYTES
+    if (status !== 200 && ++this.#tally.failed <= MAX_LOGGED) this.#log(`a request in ${region} failed with ${status}`)
   }
 
-  async #request(user: User, region: RegionName, edit: Edit = {}): Promise<Shown | undefined> {
-    const item = edit.add ?? edit.remove
-    const method = edit.add ? 'POST' : edit.remove ? 'DELETE' : 'GET'
-    const judge = user.ledger.begin(region, Date.now(), edit)
-    const path = `${item ? `/cart/${item}` : '/'}${user.follows ? '?follow' : ''}`
-    const shown = await this.#send(region, { method, path, cookie: user.cookie })
-    if (shown === undefined) return undefined
-    if (item) this.#tally.changedBytes += EDIT_BYTES
-    const broken = judge(shown, Date.now())
-    if (user.follows) {
-      user.cookie = shown.cookie ?? user.cookie
-      if (!user.ledger.isCurrentIn(region)) broken.push('the page lacks a write from the other region')
-    }
-    if (broken.length > 0) this.#wrong(`${broken.join('; ')} in ${region}, for ${user.name}`)
-    return shown
-  }
-
-  async #logIn(region: RegionName): Promise<void> {
-    const name = `user-${++this.#names}`
-    const body = { user: name, tokens: newTokens() }
-    const cookie = (await this.#send(region, { method: 'POST', path: '/login', body }))?.cookie
-    if (cookie === undefined) return
-    this.#tally.changedBytes += SESSION_BYTES
-    const forEver = Number.POSITIVE_INFINITY
-    const ledger = new Ledger({ user: name, region, cart: [], at: Date.now(), idleMs: forEver, lifetimeMs: forEver })
-    this.#live.push({ name, cookie, ledger, home: region, isSpread: false, isBusy: false, login: 'live' })
+  async #logIn(home: RegionName): Promise<void> {
+    const account = await this.#shop.logIn(`user-${++this.#names}`, home)
+    if (account) this.#live.push({ ...account, home, isSpread: false, isBusy: false, login: 'live' })
   }
 
   /** Logs new users in, as fast as the region answers. */
   logIn(region: RegionName, count: number): Promise<void> {
-    return inParallel(Array.from({ length: count }), () => this.#logIn(region))
+    return inParallel(AT_ONCE, Array.from({ length: count }), () => this.#logIn(region))
   }
 
   /** Returns a random user without a request under way; undefined if a few tries find none. */
@@ -188,7 +142,7 @@ export class Users {
         const away = user.home === 'eu' ? 'us' : 'eu'
         const region = isLinked ? away : user.home
         const startedAt = performance.now()
-        if (await this.#request(user, region, this.#nextEdit(user))) user.home = region
+        if (await this.#shop.request(user, region, this.#nextEdit(user))) user.home = region
         if (region === away) tripsMs.push(performance.now() - startedAt)
         await pause(TRIP_EVERY_MS, signal)
       }
@@ -209,7 +163,7 @@ export class Users {
     const edit = this.#nextEdit(user)
     user.isBusy = true
     const startedAt = performance.now()
-    await this.#request(user, user.home, kind === 'edit' ? edit : {})
+    await this.#shop.request(user, user.home, kind === 'edit' ? edit : {})
     if (performance.now() - startedAt > SLOW_MS) this.#tally.slow++
     user.isBusy = false
   }
@@ -217,22 +171,14 @@ export class Users {
   /** Users of the region edit their carts, as fast as it answers. */
   edit(region: RegionName, count: number): Promise<void> {
     const isThere = ({ home }: User) => home === region
-    return inParallel(Array.from({ length: count }), () => this.#visit(this.#idleUser(isThere), 'edit'))
+    return inParallel(AT_ONCE, Array.from({ length: count }), () => this.#visit(this.#idleUser(isThere), 'edit'))
   }
 
   /** Makes steady traffic until the signal, however the regions answer, and then waits for the last answers. */
-  async shop(writesPerSecond: number, signal: AbortSignal): Promise<void> {
-    const open = new Set<Promise<void>>()
-    const stepMs = 1_000 / (writesPerSecond * (1 + 1 / WRITES_PER_READ))
-    for (let sent = 0, start = performance.now(); !signal.aborted; sent++) {
-      if (open.size < MAX_OPEN) {
-        const kind = sent % (WRITES_PER_READ + 1) === 0 ? 'read' : 'edit'
-        const visit: Promise<void> = this.#visit(this.#idleUser(), kind).then(() => void open.delete(visit))
-        open.add(visit)
-      }
-      await pause(Math.max(0, start + (sent + 1) * stepMs - performance.now()), signal)
-    }
-    await Promise.all(open)
+  shop(writesPerSecond: number, signal: AbortSignal): Promise<void> {
+    return atRate(writesPerSecond * (1 + 1 / WRITES_PER_READ), signal, async (number, open) => {
+      if (open < MAX_OPEN) await this.#visit(this.#idleUser(), number % (WRITES_PER_READ + 1) === 0 ? 'read' : 'edit')
+    })
   }
 
   /** Resolves with true if the logout was acknowledged. */
@@ -240,44 +186,41 @@ export class Users {
     this.#live.splice(this.#live.indexOf(user), 1)
     this.#loggedOut.push(user)
     user.login = 'unknown'
-    const acknowledge = user.ledger.beginLogout(user.home)
-    if (!(await this.#send(user.home, { method: 'POST', path: '/logout', cookie: user.cookie }))) return false
-    acknowledge()
+    if (!(await this.#shop.logOut(user, user.home))) return false
     user.login = 'ended'
-    this.#tally.changedBytes += EDIT_BYTES
     return true
   }
 
   /** Logs the oldest users out, or new ones in, until there are this many. */
   async resize(count: number, region: RegionName): Promise<void> {
-    await inParallel(this.#live.slice(0, Math.max(0, this.count - count)), (user) => this.#logOut(user))
+    await inParallel(AT_ONCE, this.#live.slice(0, Math.max(0, this.count - count)), (user) => this.#logOut(user))
     await this.logIn(region, count - this.count)
   }
 
   /**
    * Logs a user out in one region, and presents the old cookie in another until it is refused.
    * @param linked resolves when the regions are linked. The time before that does not count
-   * @returns the delay; infinite beyond `patienceMs`, and undefined if no logout could be made
+   * @returns the delay; infinite beyond `maxWaitMs`, and undefined if no logout could be made
    */
   async timeLogout(
     from: RegionName,
     to: RegionName,
     linked: Promise<void>,
-    patienceMs: number,
+    maxWaitMs: number,
   ): Promise<number | undefined> {
     const user = this.#idleUser(({ home, isSpread }) => isSpread && home === from)
-    if (user === undefined || this.#pick(from) === undefined) return undefined
+    if (user === undefined || this.#shop.pick(from) === undefined) return undefined
     user.isBusy = true
     // A region that does not have the session yet would refuse the cookie, too.
-    const isKnown = (await this.#request(user, to))?.user === user.name
+    const isKnown = (await this.#shop.request(user, to))?.user === user.name
     user.isBusy = false
     if (!isKnown || !(await this.#logOut(user))) return undefined
     await linked
     for (const start = performance.now(); ; ) {
-      const isRefused = (await this.#request(user, to))?.user === null
+      const isRefused = (await this.#shop.request(user, to))?.user === null
       const ms = performance.now() - start
       if (isRefused) return ms
-      if (ms > patienceMs) return Number.POSITIVE_INFINITY
+      if (ms > maxWaitMs) return Number.POSITIVE_INFINITY
       await pause(Math.max(MIN_POLL_MS, ms / 10))
     }
   }
@@ -290,10 +233,10 @@ export class Users {
   async audit(regions: readonly RegionName[], logouts: 'new' | 'all'): Promise<void> {
     const loggedOut = this.#loggedOut.slice(logouts === 'all' ? 0 : this.#auditedLogouts)
     this.#auditedLogouts = this.#loggedOut.length
-    await inParallel([...this.#live, ...loggedOut], async (user) => {
+    await inParallel(AT_ONCE, [...this.#live, ...loggedOut], async (user) => {
       const answers: (Shown | undefined)[] = []
       for (const region of regions)
-        answers.push((await this.#request(user, region)) ?? (await this.#request(user, region)))
+        answers.push((await this.#shop.request(user, region)) ?? (await this.#shop.request(user, region)))
       const isRight = (shown: Shown | undefined, region: RegionName): boolean => {
         if (shown === undefined || JSON.stringify(shown.cart) !== JSON.stringify(answers[0]?.cart)) return false
         if (user.login === 'unknown') return shown.user === answers[0]?.user

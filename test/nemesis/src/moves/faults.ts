@@ -1,6 +1,5 @@
-/** Moves small regions repeatedly, until enough faults have been injected. */
-import { randomFrom } from '../processes/random.js'
 import { STEPS } from '../processes/steps.js'
+import { randomFrom } from '../random.js'
 import { Journey, type Kind, type Tally } from './journey.js'
 import { type Figure, none, type Run } from './run.js'
 

@@ -1,20 +1,21 @@
 /** A journey moves a small region four times, and injects faults at chosen steps of each move. */
+
 import { isSojournError } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { Directory } from '../directory.js'
-import { pause } from '../pause.js'
+import { pause, until } from '../pause.js'
 import { Contenders } from '../processes/contenders.js'
-import type { Member } from '../processes/member.js'
-import { oneOf } from '../processes/random.js'
+import { Fleet } from '../processes/fleet.js'
+import { Member } from '../processes/member.js'
 import { STEPS, type Step } from '../processes/steps.js'
 import { Visitors } from '../processes/visitors.js'
 import type { Told } from '../processes/worker.js'
-import { COMMON, Fleet } from './fleet.js'
-import { addressOf, BURST_MS, type Run, traceTold, until } from './run.js'
+import { oneOf } from '../random.js'
+import { addressOf, BURST_MS, COMMON, type Run, traceTold } from './run.js'
 
 export type Kind = 'kills' | 'outages'
 
-/** What all journeys of a scenario have found. */
+/** What all journeys of a case have found. */
 export interface Tally {
   /** No move begins after so many faults. */
   readonly enough: number
@@ -74,23 +75,19 @@ export class Journey {
     this.#disks = ['first', 'last'].map((each) => new Directory(run.directory, `${name}-${each}`))
     const processes = { host: '127.0.0.1', lease: LEASE_MS }
     const options = { ...COMMON, region: 'eu', location: this.#disks[0]!.path, shards: 1, processes }
-    this.#fleet = new Fleet(options, (told, member) => this.#heard(told, member))
+    this.#fleet = new Fleet(options, (current) => new Member(current, (told, member) => this.#heard(told, member)))
     this.#visitors = new Visitors(this.#fleet.running, run.random, VISITORS)
   }
 
   async travel(): Promise<void> {
     const [fleet, visitors, tally] = [this.#fleet, this.#visitors, this.#tally]
-    const unmount = () => {
-      for (const disk of this.#disks) disk.unmount(false)
-    }
     for (const disk of this.#kind === 'outages' ? this.#disks : []) {
       const why = disk.mount()
       if (why !== undefined) process.stderr.write(`SKIPPED: a full disk, because ${why}\n`)
     }
-    process.once('exit', unmount)
     const contenders = new Contenders(fleet.running, this.#run.random, BURST_MS)
     try {
-      await fleet.start(2)
+      await fleet.scale(2)
       await visitors.populate(IDLE_SESSIONS)
       const visiting = visitors.run(THINK_MS)
       await this.#move(2)
@@ -101,13 +98,12 @@ export class Journey {
       await visiting
       await visitors.settle()
     } catch (error) {
-      const facts = JSON.stringify(fleet.lastFacts)
-      tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}. Last seen: ${facts}`)
+      const view = JSON.stringify(fleet.lastViews)
+      tally.broken.push(`${this.#name}, ${visitors.fault}: ${(error as Error).message}. Last seen: ${view}`)
     }
     visitors.stop()
     await Promise.all([contenders.stop(), fleet.stop()])
-    process.off('exit', unmount)
-    unmount()
+    for (const disk of this.#disks) disk.unmount(false)
     await this.#run.porcupine.judge(contenders.take())
     tally.calls += visitors.findings.calls
     tally.broken.push(...visitors.findings.broken.map((text) => `${this.#name}: ${text}`))
@@ -155,7 +151,7 @@ export class Journey {
     })
   }
 
-  #note(step: Step, what: string): void {
+  #record(step: Step, what: string): void {
     this.#visitors.fault = `${what}, ${step}`
     this.#run.trace(`${this.#name}: ${this.#visitors.fault}`)
     this.#tally.faults.push({ step, what })
@@ -173,8 +169,8 @@ export class Journey {
       ['that process', 'that process', 'the other process', 'all processes'] as const,
       this.#run.random,
     )
-    this.#note(step, what)
-    const killing = Promise.all(victims[what].map((victim) => victim.kill()))
+    this.#record(step, what)
+    const killing = Promise.all(victims[what].map((victim) => victim.stop('SIGKILL')))
     const isProbed = what === 'all processes' && step !== 'starting' && options.movedFrom && this.#run.random() < 0.7
     await (isProbed ? this.#fleet.holding(killing.then(() => this.#probe(step))) : killing)
   }
@@ -194,7 +190,7 @@ export class Journey {
     const lost = oneOf([location, movedFrom ?? location], random)
     const disk = this.#disks.find(({ path }) => path === lost)
     if (disk?.isSmall === false) return
-    this.#note(step, isDatabase(lost) ? 'PostgreSQL killed' : 'disk full')
+    this.#record(step, isDatabase(lost) ? 'PostgreSQL killed' : 'disk full')
     if (disk) disk.fill(oneOf([0, 4_096, 65_536], random))
     else await postgres.run('crash')
     const decided = new Promise<void>((resolve) => {

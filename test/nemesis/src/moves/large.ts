@@ -1,20 +1,21 @@
 /** Moves a large region from one shard in a directory to 16 on PostgreSQL, under a steady load. */
+
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
-import { pause } from '../pause.js'
+import { MB, sum } from '../numbers.js'
+import { atRate, newSignal, pause, until } from '../pause.js'
 import { Contenders } from '../processes/contenders.js'
+import type { Fleet } from '../processes/fleet.js'
 import { Member } from '../processes/member.js'
-import { oneOf } from '../processes/random.js'
-import { COMMON, Fleet } from './fleet.js'
-import { addressOf, BURST_MS, type Figure, none, type Run, traceTold, until } from './run.js'
+import { oneOf } from '../random.js'
+import { addressOf, BURST_MS, COMMON, type Figure, none, type Run, tracedFleet } from './run.js'
 
 const CALLS_A_SECOND = 1_000
 /** Shares of the calls. The others read. */
 const INCREMENTS = 0.3
 const LOGOUTS = 0.01
-const TICK_MS = 10
 /** Before the first restart, between the two, and after the move. */
 const CALM_MS = 3_000
 const SLOW_MS = 300
@@ -22,7 +23,6 @@ const MAX_WAIT_MS = 2_000
 const MAX_MOVE_S = 600
 const MEMORY_EVERY_MS = 3_000
 
-const MB = 1024 * 1024
 /** A process without sessions, its cache and its buffers. */
 const BASE_BYTES = 96 * MB
 /** A process has the index of the old place, and that of the new one. */
@@ -47,18 +47,14 @@ class Load {
   readonly #fleet: Fleet
   /** Sessions with an open call, so that each answer is certain. */
   readonly #busy = new Set<number>()
-  readonly #timer: NodeJS.Timeout
+  readonly #over = newSignal()
   #tracedAt = 0
 
   constructor(run: Run, fleet: Fleet, sessions: number) {
-    const start = performance.now()
     this.#run = run
     this.#fleet = fleet
     this.counts = new Int32Array(sessions)
-    this.#timer = setInterval(() => {
-      const due = ((performance.now() - start) * CALLS_A_SECOND) / 1000
-      for (; this.calls < due && this.#busy.size < sessions / 2; this.calls++) void this.#call()
-    }, TICK_MS).unref()
+    void atRate(CALLS_A_SECOND, this.#over.signal, async (_, open) => open < sessions / 2 && this.#call())
   }
 
   async #call(): Promise<void> {
@@ -69,6 +65,7 @@ class Load {
     const [count, draw, start, phase] = [this.counts[number]!, random(), performance.now(), this.phase]
     const call = count === ENDED || draw > INCREMENTS + LOGOUTS ? 'get' : draw < LOGOUTS ? 'end' : 'increment'
     const expected = { get: count, increment: count + 1, end: ENDED }[call]
+    this.calls++
     this.#busy.add(number)
     const member: Member | undefined = oneOf(this.#fleet.running(), random)
     const { value = ENDED, error } = (await member?.make(call, `${PREFIX}${number}`, '/n')) ?? NOBODY
@@ -85,7 +82,7 @@ class Load {
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.#timer)
+    this.#over.abort()
     await until('the last answers', () => this.#busy.size === 0)
   }
 }
@@ -119,9 +116,9 @@ const watchMemory = ({ trace }: Run, fleet: Fleet): (() => number) => {
 /** Reads all sessions in a new process, which has nothing of the move in its memory. */
 const totalsIn = async ({ movedFrom: _, ...options }: RegionOptions): Promise<string> => {
   const reader = await Member.start(options)
-  await until('the leases of the killed processes', async () => (await reader.facts())?.own === options.shards)
+  await until('the leases of the killed processes', async () => (await reader.view())?.own === options.shards)
   const { value, error } = await reader.make('totals')
-  await reader.kill()
+  await reader.stop('SIGKILL')
   return error ?? JSON.stringify(value)
 }
 
@@ -133,8 +130,8 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   await fill(before, sessions, kept)
   // Otherwise, the first hand-over would wait until the disk has all these files.
   execFileSync('sync')
-  const fleet = new Fleet(before, (told) => traceTold(run, 'eu', told))
-  await fleet.start(2)
+  const fleet = tracedFleet(run, before)
+  await fleet.scale(2)
   const load = new Load(run, fleet, sessions)
   const contenders = new Contenders(fleet.running, run.random, BURST_MS)
   const mostMemory = watchMemory(run, fleet)
@@ -148,7 +145,7 @@ export const large = async (run: Run, sessions: number, kept: string | undefined
   await Promise.all([load.stop(), contenders.stop()])
   const memory = mostMemory()
   const live = load.counts.filter((count) => count !== ENDED)
-  const expected = JSON.stringify({ sessions: live.length, sum: live.reduce((sum, count) => sum + count, 0) })
+  const expected = JSON.stringify({ sessions: live.length, sum: sum(live) })
   await fleet.stop()
   const found = await totalsIn(fleet.options)
   await run.porcupine.judge(contenders.take())

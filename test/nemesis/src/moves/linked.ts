@@ -1,31 +1,21 @@
-/** Splits three linked regions from 1 to 4 to 16 shards, under load. */
-import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
-import { pause } from '../pause.js'
+import { atRate, newSignal, pause, until } from '../pause.js'
 import { Contenders } from '../processes/contenders.js'
+import type { Fleet } from '../processes/fleet.js'
 import type { Member } from '../processes/member.js'
-import { oneOf } from '../processes/random.js'
 import { Visitors } from '../processes/visitors.js'
-import { COMMON, Fleet } from './fleet.js'
-import { addressOf, BURST_MS, type Figure, none, type Run, traceTold, until } from './run.js'
+import { freePort } from '../proxy.js'
+import { oneOf } from '../random.js'
+import { REGIONS } from '../wires.js'
+import { addressOf, BURST_MS, COMMON, type Figure, none, type Run, tracedFleet } from './run.js'
 
-const REGIONS = ['eu', 'us', 'ap'] as const
 const SHARDS = [4, 16]
 const VISITORS = 8
 const THINK_MS = 50
 const IDLE_SESSIONS = 1_000
-const TRAVEL_EVERY_MS = 100
+const TRIPS_A_SECOND = 10
 const MAX_PAUSE_MS = 5_000
-
-const freePort = async (): Promise<number> => {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
-}
 
 /** One region is on PostgreSQL, and the writes of another one wait for a majority. */
 const optionsOf = (run: Run, at: number, ports: readonly number[]): RegionOptions => {
@@ -47,14 +37,14 @@ class Travellers {
   longestMs = 0
   readonly #run: Run
   readonly #fleets: readonly Fleet[]
-  readonly #trips: Promise<unknown>[] = []
-  readonly #timer: NodeJS.Timeout
+  readonly #over = newSignal()
+  readonly #trips: Promise<void>
 
   constructor(run: Run, fleets: readonly Fleet[]) {
     const travel = () => this.#travel().catch(({ message }: Error) => this.lost.push(message))
     this.#run = run
     this.#fleets = fleets
-    this.#timer = setInterval(() => this.#trips.push(travel()), TRAVEL_EVERY_MS).unref()
+    this.#trips = atRate(TRIPS_A_SECOND, this.#over.signal, travel)
   }
 
   #make(fleet: Fleet, ...call: Parameters<Member['make']>) {
@@ -86,16 +76,16 @@ class Travellers {
   }
 
   async stop(): Promise<void> {
-    clearInterval(this.#timer)
-    await Promise.all(this.#trips)
+    this.#over.abort()
+    await this.#trips
   }
 }
 
 export const linked = async (run: Run): Promise<Figure[]> => {
   const ports = await Promise.all(REGIONS.map(freePort))
-  const fleets = REGIONS.map((name, at) => new Fleet(optionsOf(run, at, ports), (told) => traceTold(run, name, told)))
+  const fleets = REGIONS.map((_, at) => tracedFleet(run, optionsOf(run, at, ports)))
   const areSettled = async () => (await Promise.all(fleets.map((fleet) => fleet.isSettled()))).every(Boolean)
-  for (const fleet of fleets) await fleet.start(2)
+  for (const fleet of fleets) await fleet.scale(2)
   await until('the links', areSettled)
   const crowds = fleets.map(({ running }) => new Visitors(running, run.random, VISITORS))
   for (const crowd of crowds) await crowd.populate(IDLE_SESSIONS)

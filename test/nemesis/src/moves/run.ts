@@ -1,16 +1,19 @@
-/** The code shared by the scenarios of `npm run nemesis:moves`. */
+/** The code shared by the cases of `npm run nemesis:moves`. */
+
+import type { RegionOptions } from '@sojourn/region'
 import { moveText } from '@sojourn/wire'
-import { pause } from '../pause.js'
+import { Fleet } from '../processes/fleet.js'
+import { Member } from '../processes/member.js'
 import type { Porcupine } from '../processes/porcupine.js'
-import type { Service } from '../processes/service.js'
 import type { Told } from '../processes/worker.js'
+import type { Service } from '../service.js'
 
 export interface Run {
   readonly random: () => number
   /** An empty directory. */
   readonly directory: string
   readonly postgres: Service
-  /** Judges the histories of the scenario's contenders. */
+  /** Judges the histories of the case's contenders. */
   readonly porcupine: Porcupine
   /** Prints a line of the progress, with `--verbose`. */
   readonly trace: (text: string) => void
@@ -29,15 +32,13 @@ export interface Figure {
 /** The interval of the contenders' bursts of calls. */
 export const BURST_MS = 400
 
-const POLL_MS = 50
-const MAX_WAIT_MS = 120_000
-const MAX_DETAILS = 10
+export const COMMON = {
+  secret: 'the secret of the nemesis',
+  session: { idleTimeout: '10h' },
+  expectEmpty: true,
+} as const
 
-/** @throws an error that names the wait, after `withinMs` */
-export const until = async (what: string, isOver: () => unknown, withinMs = MAX_WAIT_MS): Promise<void> => {
-  for (const start = performance.now(); !(await isOver()); await pause(POLL_MS))
-    if (performance.now() - start > withinMs) throw new Error(`waited ${withinMs / 1000} s for ${what}`)
-}
+const MAX_DETAILS = 10
 
 /** A figure for things that must not happen. */
 export const none = (name: string, found: readonly string[]): Figure => ({
@@ -52,3 +53,7 @@ export const addressOf = ({ postgres }: Run, prefix: string): string => `${postg
 export const traceTold = ({ trace }: Run, region: string, told: Told): void => {
   if (!('step' in told)) trace(`${region}: ${'fault' in told ? told.fault : moveText(told.move)}`)
 }
+
+/** Makes a fleet whose faults and moves are traced. */
+export const tracedFleet = (run: Run, first: RegionOptions): Fleet =>
+  new Fleet(first, (options) => new Member(options, (told) => traceTold(run, options.region, told)))

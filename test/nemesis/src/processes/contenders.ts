@@ -1,8 +1,7 @@
-/** Callers in all processes of a region, who use the same few sessions at once and record what happens. */
 import { randomUUID } from 'node:crypto'
 import { pause } from '../pause.js'
+import { oneOf } from '../random.js'
 import type { Member } from './member.js'
-import { oneOf } from './random.js'
 import { type Kind, microseconds, type Outcome } from './timed-calls.js'
 
 /** A call in a history. Calls that have certainly had no effect, and showed nothing, are left out. */

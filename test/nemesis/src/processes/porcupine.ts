@@ -1,8 +1,7 @@
-/** Checks histories for linearizability with Porcupine, using the model in test/nemesis/porcupine. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
+import { scriptOf } from '../service.js'
 import type { History } from './contenders.js'
-import { scriptOf } from './service.js'
 
 /** So many failed histories of a run are saved. */
 const MAX_KEPT = 3

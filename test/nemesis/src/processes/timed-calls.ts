@@ -21,12 +21,12 @@ export interface Outcome {
   readonly isRepeated?: boolean
 }
 
-type Notes = { -readonly [name in 'saw' | 'isRepeated']?: Outcome[name] }
+type Details = { -readonly [name in 'saw' | 'isRepeated']?: Outcome[name] }
 type Make = (
   sessions: SessionApi,
   id: string,
   v: number,
-  notes: Notes,
+  details: Details,
 ) => Promise<Session<Contended> | boolean | undefined>
 
 /** Microseconds on the monotonic clock of the machine, which all processes share. */
@@ -39,9 +39,9 @@ const CALLS = {
   isLive: (sessions, id) => sessions.isLive(sessionKey(id)),
   increment: (sessions, id) => sessions.increment(id, '/n'),
   patch: (sessions, id, v) => sessions.update(id, { v }),
-  update: (sessions, id, v, notes) =>
+  update: (sessions, id, v, details) =>
     sessions.update<Contended>(id, (draft) => {
-      notes.saw = { n: draft.n, v: draft.v }
+      details.saw = { n: draft.n, v: draft.v }
       draft.v = v
     }),
   async replace(sessions, id, v) {
@@ -55,23 +55,23 @@ export type Kind = keyof typeof CALLS
 
 /** @throws the error of the call, unless that is an answer about the session */
 export const timedCall = async (sessions: SessionApi, kind: Kind, id: string, v: number): Promise<Outcome> => {
-  const notes: Notes = {}
+  const details: Details = {}
   const retriesBefore = retriesOf(sessions, id)
   const calledAt = microseconds()
   let result: Awaited<ReturnType<Make>>
   try {
-    result = await CALLS[kind](sessions, id, v, notes)
+    result = await CALLS[kind](sessions, id, v, details)
   } catch (error) {
     const refusal = kind === 'create' ? 'SESSION_EXISTS' : 'SESSION_NOT_FOUND'
     if (!isSojournError(error, refusal) || error.mayHaveApplied) throw error
   }
   const returnedAt = microseconds()
-  if (retriesOf(sessions, id) > retriesBefore) notes.isRepeated = true
+  if (retriesOf(sessions, id) > retriesBefore) details.isRepeated = true
   return {
     calledAt,
     returnedAt,
     ok: Boolean(result),
     ...(typeof result === 'object' && { shown: result.data }),
-    ...notes,
+    ...details,
   }
 }

@@ -1,5 +1,7 @@
 /** Visitors of a region, who count their own requests and check what they are shown. */
-import { pause } from '../pause.js'
+import { countIn } from '../numbers.js'
+import { holdsWithin, pause } from '../pause.js'
+import { oneOf } from '../random.js'
 import type { Member } from './member.js'
 
 interface Visit {
@@ -58,11 +60,8 @@ export class Visitors {
   /** Waits until every visitor has got another answer. */
   async recovered(withinMs: number): Promise<void> {
     const start = performance.now()
-    while (this.#answeredAt.some((at) => at < start)) {
-      if (performance.now() - start > withinMs)
-        return void this.#broken.push(`no answer for ${withinMs} ms after: ${this.fault}`)
-      await pause(20)
-    }
+    if (!(await holdsWithin(withinMs, () => this.#answeredAt.every((at) => at >= start), 20)))
+      this.#broken.push(`no answer for ${withinMs} ms after: ${this.fault}`)
   }
 
   /** Leaves sessions behind that only `settle` reads again, and ends every fourth. */
@@ -84,8 +83,7 @@ export class Visitors {
   }
 
   #pick(): Member | undefined {
-    const members = this.#members()
-    return members[Math.floor(this.#random() * members.length)]
+    return oneOf(this.#members(), this.#random)
   }
 
   #answered(visitor: number): void {
@@ -97,7 +95,7 @@ export class Visitors {
 
   #fail(error: string): void {
     const text = `${this.fault}: ${error.replace(/[0-9a-f]{16,}|\d+/g, '…').slice(0, 160)}`
-    this.#failed.set(text, (this.#failed.get(text) ?? 0) + 1)
+    countIn(this.#failed, text)
   }
 
   async #visit(visitor: number, thinkMs: number): Promise<void> {

@@ -1,30 +1,20 @@
 /** A process of a region, which makes the calls that its parent sends. */
+
 import { connect } from '@sojourn/client'
 import { isSojournError, type SessionApi } from '@sojourn/core/internal'
 import { type MoveStatus, openRegion, type RegionOptions, releaseOldLocation } from '@sojourn/region'
 import { listenForClients } from '@sojourn/region/clients'
+import type { Answered, Asked } from '../child.js'
 import { type Step, watchSteps } from './steps.js'
 import { type Kind, timedCall } from './timed-calls.js'
 
-export interface Asked {
-  readonly number: number
-  readonly call: keyof typeof CALLS
-  readonly args: readonly unknown[]
-}
-
-export interface Answered {
-  readonly number: number
-  /** Of a session call: the count in the session; its id if it is new; undefined if there is none. */
-  readonly value?: unknown
-  readonly error?: string
-  /** True if a failed write may have been executed. */
-  readonly isOpen?: boolean
-}
+/** A session call answers with the count in the session, with its id if it is new, or with undefined. */
+export type WorkerCall = keyof typeof CALLS
 
 /** A message that answers no call. */
 export type Told = { readonly step: Step } | { readonly fault: string } | { readonly move: MoveStatus }
 
-export interface Facts {
+export interface RegionView {
   readonly shards: number
   /** The number of shards that this process runs. */
   readonly own: number
@@ -116,7 +106,7 @@ const CALLS = {
     return heapUsed + arrayBuffers
   },
 
-  facts(): Facts {
+  view(): RegionView {
     const { shards, move } = region.status()
     // The next question repeats it, if the database is away.
     if (move?.keptUntil) releaseOldLocation(region.storage).catch(() => {})
@@ -126,7 +116,7 @@ const CALLS = {
   },
 }
 
-process.on('message', async (asked: Asked | 'close' | 'go on') => {
+process.on('message', async (asked: Asked<WorkerCall> | 'close' | 'go on') => {
   if (asked === 'go on') return
   if (asked === 'close') {
     await listener?.close({ drainMs: DRAIN_MS })

@@ -1,33 +1,21 @@
 /** The log of the soak: faults and failures as they happen, a line of figures each minute, and a closing table. */
-import pg from 'pg'
-import { REGIONS, type RegionName } from '../schedule.js'
-import { type Fleet, LASTING } from './fleet.js'
-import type { Instance, Request } from './instance.js'
-import type { Observer } from './shoppers.js'
-import { percentile, Trends } from './trends.js'
 
-const MB = 1024 * 1024
+import type { Instance } from '../app/instance.js'
+import type { Regions } from '../app/regions.js'
+import type { EndedRequest, Observer } from '../app/shop.js'
+import { Trends } from '../app/trends.js'
+import { sql } from '../database.js'
+import { countIn, MB, percentile, sum } from '../numbers.js'
+import { REGIONS } from '../wires.js'
+import { LASTING, type Phase } from './fleet.js'
+
 /** Of violations, and of the instances' output. Further lines of a minute are left out. */
 const MAX_LINES_A_MINUTE = 200
 
 const SIZES = `select (select sum(pg_total_relation_size(relid)) from pg_stat_user_tables)::float8 as tables,
   (select sum(size) from pg_ls_waldir())::float8 as wal`
 
-const count = (counts: Map<string, number>, key: string) => counts.set(key, (counts.get(key) ?? 0) + 1)
 const listOf = (counts: ReadonlyMap<string, number>) => [...counts].map(([key, times]) => `${times} × ${key}`).sort()
-const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0)
-
-const sizesOf = async (connectionString: string): Promise<{ readonly tables: number; readonly wal: number }> => {
-  const client = new pg.Client({ connectionString }).on('error', () => {})
-  try {
-    await client.connect()
-    return (await client.query(SIZES)).rows[0]
-  } catch {
-    return { tables: Number.NaN, wal: Number.NaN }
-  } finally {
-    await client.end()
-  }
-}
 
 /** The sessions and remembered logouts that the metrics of these instances count. */
 const recordsIn = async (instances: readonly (Instance | undefined)[]): Promise<number> => {
@@ -41,17 +29,14 @@ const recordsIn = async (instances: readonly (Instance | undefined)[]): Promise<
 
 export class Report implements Observer {
   violations = 0
+  /** The current fault, by which failures are counted. */
+  phase: Phase = 'calm'
   readonly #start = performance.now()
-  readonly #phase: () => Fleet['phase']
   readonly #trends = new Trends()
   readonly #failures = new Map<string, number>()
   readonly #cpuMs = new WeakMap<Instance, number>()
   #answers = 0
   #minute = Report.#newMinute()
-
-  constructor(phase: () => Fleet['phase']) {
-    this.#phase = phase
-  }
 
   static #newMinute() {
     const latencies = { read: [] as number[], write: [] as number[] }
@@ -63,32 +48,32 @@ export class Report implements Observer {
     process.stdout.write(`${elapsed} ${text}\n`)
   }
 
-  readonly note = (text: string): void => {
+  readonly log = (text: string): void => {
     if (this.#minute.lines++ < MAX_LINES_A_MINUTE) this.#print(`  ${text}`)
   }
 
   readonly violated = (text: string): void => {
     this.violations++
-    this.note(`VIOLATION ${text}`)
+    this.log(`VIOLATION ${text}`)
   }
 
-  answered(method: Request['method'], ms: number): void {
-    this.#answers++
-    this.#minute.latencies[method === 'GET' ? 'read' : 'write'].push(ms)
-  }
-
-  failed(region: RegionName, why: string): void {
-    count(this.#failures, `${why} during ${this.#phase()}`)
-    count(this.#minute.failures, `${why} in ${region} during ${this.#phase()}`)
+  ended({ region, method, path, status, sentAt, endedAt }: EndedRequest): void {
+    if (status === 200) {
+      this.#answers++
+      this.#minute.latencies[method === 'GET' ? 'read' : 'write'].push(endedAt - sentAt)
+    } else if (status === 503 || typeof status === 'string') {
+      countIn(this.#failures, `${status} during ${this.phase}`)
+      countIn(this.#minute.failures, `${status} in ${region} during ${this.phase}`)
+    } else this.violated(`[WEB-2] ${method} ${path} in ${region} has status ${status}`)
   }
 
   /** Measures, and prints the line of the minute that has passed. */
-  async sample({ instances }: Fleet, databaseUrl: string): Promise<void> {
+  async sample(regions: Regions, databaseUrl: string): Promise<void> {
     const { start, latencies, failures } = this.#minute
     this.#minute = Report.#newMinute()
     const elapsedMs = this.#minute.start - start
     const add = this.#trends.add.bind(this.#trends)
-    const lasting = LASTING.map((name) => instances.get(name))
+    const lasting = LASTING.map((name) => regions.instance(name))
     const usages = await Promise.all(lasting.map((instance) => instance?.measure()))
     for (const { memory } of usages.filter((usage) => usage !== undefined))
       if (memory.heldBytes > memory.budgetBytes) this.violated(`[MEMORY-3] an instance holds ${JSON.stringify(memory)}`)
@@ -101,8 +86,8 @@ export class Report implements Observer {
     }
     const latency = (kind: 'read' | 'write') =>
       [50, 99].map((rank) => add(`${kind} p${rank} ms`, percentile(latencies[kind], rank / 100))).join('/')
-    const { tables, wal } = await sizesOf(databaseUrl)
-    const records = await recordsIn([instances.get('ap1'), instances.get('ap2')])
+    const { tables, wal } = await sql(databaseUrl, SIZES).catch(() => ({ tables: Number.NaN, wal: Number.NaN }))
+    const records = await recordsIn([regions.instance('ap1'), regions.instance('ap2')])
     const figures = [
       `${latencies.read.length + latencies.write.length} answers, ${sum(failures.values())} unknown`,
       `read ${latency('read')} ms, write ${latency('write')} ms`,

@@ -1,4 +1,5 @@
 /** The figures of a run, the bounds that docs/reference/scaling.md gives them, and the verdict. */
+import { MB, median } from '../../numbers.js'
 import type { StorageKind } from './storages.js'
 import { RATES } from './visitors.js'
 
@@ -17,7 +18,6 @@ export interface Sample {
 }
 
 const KB = 1024
-const MB = 1024 * KB
 
 export interface Figure {
   readonly name: Exclude<keyof Sample, 'day' | 'kind' | 'shards'>
@@ -68,12 +68,10 @@ export const FIGURES: readonly Figure[] = [
 /** The last quarter of a run may exceed the one before it by this factor. Linear growth gives up to 1.4. */
 const MAX_RISE = 1.1
 
-const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
-
 /** Returns a sentence for each figure of one region that has not levelled off, or exceeds its bound. */
 export const violationsIn = (samples: readonly Sample[], lifetimeDays: number): string[] => {
   const first = samples[0]!
-  // A day's tombstones are purged at the next deploy.
+  // A day's tombstones are garbage-collected at the next deploy.
   const tombstones = (lifetimeDays + 1) * (2 * RATES.ends + RATES.loginsWithSid + first.shards * RATES.subjectLogouts)
   return FIGURES.flatMap(({ name, title, unit, noise, bound }) => {
     const values = samples.map((sample) => sample[name])

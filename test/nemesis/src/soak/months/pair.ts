@@ -1,8 +1,7 @@
-/** Two linked regions that live through the days, with a deploy each morning. Both run in this process. */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { openRegion, type Region } from '@sojourn/region'
-import { holdsWithin, pause } from '../../pause.js'
+import { pause, until } from '../../pause.js'
 import { openProxy, type TcpProxy } from '../../proxy.js'
 import { DAY_MS, HOUR_MS, skippingClock } from './clock.js'
 import type { Sample } from './figures.js'
@@ -15,7 +14,6 @@ const QUIET_MS = 3_000
 const IDLE_MS = 3_000
 /** Lets the checkpoints and the erasure run that a skip has started. */
 const EVENING_MS = 100
-const MAX_WAIT_MS = 120_000
 const WORKDAY_MS = 13 * HOUR_MS
 
 setFlagsFromString('--expose-gc')
@@ -56,12 +54,11 @@ export class Pair {
   }
 
   /** Yields a sample of each region, twelve times in the run. @throws if a call fails, or a logout does not hold */
-  async *live(signal: AbortSignal): AsyncGenerator<readonly Sample[]> {
+  async *live(): AsyncGenerator<readonly Sample[]> {
     const link = await openProxy(() => this.#regions[0]?.address)
     const sampleEvery = this.#days / SAMPLES
     try {
       for (let day = 1; day <= this.#days; day++) {
-        signal.throwIfAborted()
         // With 120 days, the second region is away for the week after day 20.
         const isPeerAway = day > this.#days / 6 && day <= this.#days / 6 + Math.ceil(0.7 * sampleEvery)
         for (const storage of this.#storages.slice(0, isPeerAway ? 1 : 2)) await this.#deploy(storage, link)
@@ -97,11 +94,11 @@ export class Pair {
   }
 
   async #settle(): Promise<void> {
-    const isLevel = () =>
+    const isInSync = () =>
       this.#regions
         .flatMap(replicasOf)
         .every(({ links }) => Object.values(links).every(({ state, unacked }) => state === 'live' && unacked === 0))
-    if (!(await holdsWithin(MAX_WAIT_MS, isLevel, 50))) throw new Error('the regions have not caught up')
+    await until('the regions to catch up', isInSync)
   }
 
   async #sample(day: number): Promise<Sample[]> {

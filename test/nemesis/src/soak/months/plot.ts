@@ -1,4 +1,3 @@
-/** Draws the samples of a run as an SVG, with a panel for each figure, and a line for each kind of storage. */
 import { FIGURES, type Figure, type Sample } from './figures.js'
 
 const COLORS = { directory: '#009e73', postgres: '#0072b2', redis: '#d55e00' }

@@ -1,4 +1,3 @@
-/** `npm run soak -- --days 120`: lives through months on real storages, and checks that their costs level off. */
 import { writeFileSync } from 'node:fs'
 import { FIGURES, type Sample, violationsIn } from './figures.js'
 import { lifetimeDaysOf, Pair } from './pair.js'
@@ -13,8 +12,6 @@ const PAIRS: readonly (readonly StorageKind[])[] = [
 
 export const MIN_DAYS = 12
 
-const print = (line: string) => process.stdout.write(`${line}\n`)
-
 const lineOf = (sample: Sample): string =>
   [
     `${sample.day}`.padStart(4),
@@ -23,33 +20,26 @@ const lineOf = (sample: Sample): string =>
   ].join(' | ')
 
 /** Returns the samples of each of two regions. */
-const runPair = async (kinds: readonly StorageKind[], days: number, signal: AbortSignal): Promise<Sample[][]> => {
+const runPair = async (kinds: readonly StorageKind[], days: number): Promise<Sample[][]> => {
   const storages: MeteredStorage[] = []
   const series = kinds.map((): Sample[] => [])
-  try {
-    for (const kind of kinds) storages.push(await startStorage(kind))
-    for await (const samples of new Pair(storages, days).live(signal))
-      for (const [at, sample] of samples.entries()) {
-        series[at]!.push(sample)
-        print(lineOf(sample))
-      }
-    return series
-  } finally {
-    for (const storage of storages) await storage.close()
-  }
+  for (const kind of kinds) storages.push(await startStorage(kind))
+  for await (const samples of new Pair(storages, days).live())
+    for (const [at, sample] of samples.entries()) {
+      series[at]!.push(sample)
+      console.log(lineOf(sample))
+    }
+  for (const storage of storages) await storage.close?.()
+  return series
 }
 
-/** Returns the exit code. */
-export const liveThroughMonths = async (
-  days: number,
-  plotFile: string | undefined,
-  signal: AbortSignal,
-): Promise<number> => {
-  print([' day', 'storage  ', ...FIGURES.map(({ title }) => title)].join(' | '))
+/** Resolves with true if every figure has levelled off within its bound. */
+export const liveThroughMonths = async (days: number, plotFile: string | undefined): Promise<boolean> => {
+  console.log([' day', 'storage  ', ...FIGURES.map(({ title }) => title)].join(' | '))
   const series: Sample[][] = []
-  for (const kinds of PAIRS) series.push(...(await runPair(kinds, days, signal)))
+  for (const kinds of PAIRS) series.push(...(await runPair(kinds, days)))
   if (plotFile) writeFileSync(plotFile, plotOf(series))
   const violations = series.flatMap((samples) => violationsIn(samples, lifetimeDaysOf(days)))
-  print(violations.join('\n') || 'Every figure has levelled off within its bound.')
-  return violations.length > 0 ? 1 : 0
+  console.log(violations.join('\n') || 'Every figure has levelled off within its bound.')
+  return violations.length === 0
 }

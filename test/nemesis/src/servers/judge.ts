@@ -1,0 +1,65 @@
+/** Checks the history of a round with the simulator's checkers. */
+
+import { boundsOf, CHECKERS, type FinalState, type History, type Operation, type Violation } from '@sojourn/sim'
+import { REGIONS } from '../wires.js'
+import { MAX_LIFETIME_MS, PURGE_GRACE_MS } from './schedule.js'
+
+/** The usual delay on a machine with other load, milliseconds. */
+const USUAL_DELAY_MS = 150
+/** The tolerance for clocks. All regions use the same one, unless it is changed. Milliseconds. */
+const MAX_CLOCK_ERROR_MS = 500
+
+/** Errors that users may get during faults. */
+const EXPECTED_CODES: ReadonlySet<string> = new Set([
+  'QUORUM_UNMET',
+  'SESSION_NOT_FOUND',
+  'SESSION_EXISTS',
+  'OVERLOADED',
+  'TIMEOUT',
+  'CONNECTION_LOST',
+  'UNAVAILABLE',
+  'REPLICA_CLOSED',
+])
+
+export type Round = Pick<
+  History,
+  | 'operations'
+  | 'sessions'
+  | 'losses'
+  | 'faultWindows'
+  | 'incarnations'
+  | 'samples'
+  | 'unexpectedErrors'
+  | 'disagreement'
+  | 'clocksStepped'
+> & {
+  readonly settledStates: readonly FinalState[] | undefined
+  /** Regions with a full disk. */
+  readonly filled: ReadonlySet<string>
+}
+
+export const judge = ({ filled, ...round }: Round): Violation[] => {
+  const history: History = {
+    ...round,
+    changes: [],
+    statesAfterExpiry: undefined,
+    bounds: boundsOf(REGIONS.length - 1),
+    maxHealthyDelayMs: USUAL_DELAY_MS,
+    maxClockErrorMs: MAX_CLOCK_ERROR_MS,
+    purgeGraceMs: PURGE_GRACE_MS,
+    maxLifetimeMs: MAX_LIFETIME_MS,
+  }
+  return [...CHECKERS.flatMap((check) => [...check(history)]), ...strangeErrors(round.operations, filled)]
+}
+
+/** Reports errors that no fault explains. */
+const strangeErrors = function* (operations: readonly Operation[], filled: ReadonlySet<string>): Iterable<Violation> {
+  const seen = new Set<string>()
+  for (const { code, region, kind, invokedAt } of operations) {
+    if (code === undefined || EXPECTED_CODES.has(code)) continue
+    if (code === 'STORE_FAILED' && filled.has(region)) continue
+    if (seen.has(`${region} ${code}`)) continue
+    seen.add(`${region} ${code}`)
+    yield { rule: 'API-1', what: `${kind} in ${region} at ${invokedAt.toFixed(0)} ms failed with ${code}` }
+  }
+}
