@@ -55,10 +55,11 @@ const soak = async (regions: Regions, report: Report, databaseUrl: string, optio
       await report.sample(regions, databaseUrl)
     }
   }
+  // A fault that is under way ends with the run.
   const faults = keepDisturbing(randomFrom(newSeed()))
   const users = Array.from({ length: Math.ceil((rate * THINK_MS) / 1000) }, () => shoppers.run(newSeed()))
-  // A fault that is under way ends with the run.
-  await Promise.race([Promise.all([...users, sample()]), faults.then(() => Promise.all(users))])
+  const done = Promise.all([...users, sample()])
+  await Promise.race([done, faults.then(() => done)])
 }
 
 export const scenario: Scenario<typeof flags> = {
