@@ -2,6 +2,9 @@
  * Delivers a batch of calls in one HTTP request. It tries each address in turn, and retries until every call has its
  * answer or has timed out. The request has a random name, by which a server recognizes a retry and replays its answers
  * instead of applying the writes again.
+ *
+ * A server that hangs refuses nothing, so every request would wait for it. An address is therefore *silent* after half
+ * of the timeout without any response. Reads then go on to the next address, and later requests try it last.
  */
 
 import { isSojournError, SojournError } from '@sojourn/core'
@@ -40,6 +43,9 @@ const MAX_ATTEMPTS_PER_ADDRESS = 3
 /** The pause between rounds. Jitter shortens each pause to no less than `leastShare` of its full length. */
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
+/** How often one batch of reads checks whether a silent address is back. */
+const SILENT_RETRY_MS = 10_000
+
 /** Errors that a retry would not change. */
 const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
@@ -71,7 +77,8 @@ export class BatchSender {
   readonly #timers: readonly Timer[]
   /** Identifies the request when it is retried. */
   readonly #requestName: string
-  readonly #aborter = new AbortController()
+  /** Aborts the current attempt. */
+  #aborter: AbortController | undefined
   /** The first attempt that ended without a complete answer, and so may have been applied. */
   #firstUncertain: Attempt | undefined
   /** The error of each address in the last complete round of attempts. */
@@ -96,12 +103,13 @@ export class BatchSender {
   /** Sends the batch, and resolves when every call has been answered or has failed. */
   async run(): Promise<void> {
     const { settings, addresses } = this.#context
+    const order = this.#addressOrder()
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
       const failures: SojournError[] = []
-      for (const address of addresses) {
+      for (const address of order) {
         const failure = await this.#tryAddress(address)
-        if (failure) failures.push(failure)
+        if (failure) failures[addresses.indexOf(address)] = failure
       }
       this.#roundErrors = failures
       this.#failAfterRound()
@@ -109,6 +117,37 @@ export class BatchSender {
       await new Promise<void>((resolve) => settings.clock.after(backoff.next(), resolve))
     }
     for (const timer of this.#timers) timer.cancel()
+  }
+
+  get #onlyReads(): boolean {
+    return [...this.#pending].every(({ call }) => !call.changes)
+  }
+
+  /** Returns the addresses, the silent ones last. Only reads check on those, because they can be repeated elsewhere. */
+  #addressOrder(): ServerAddress[] {
+    const { addresses, settings } = this.#context
+    const now = settings.clock.monotonic()
+    const due = addresses.find(({ silentUntil = Infinity }) => silentUntil <= now && this.#onlyReads)
+    if (due) due.silentUntil = now + SILENT_RETRY_MS
+    const isAvoided = (address: ServerAddress) => address.silentUntil !== undefined && address !== due
+    return [...addresses.filter((address) => !isAvoided(address)), ...addresses.filter(isAvoided)]
+  }
+
+  /** Starts the timer that finds an address silent. Without a working alternative, the request keeps waiting. */
+  #watchForSilence(address: ServerAddress, sentAt: number): Timer | undefined {
+    const { addresses, settings } = this.#context
+    if (addresses.length === 1 || this.#sent.some(({ call }) => call.ignoresTimeout)) return undefined
+    // A call's own `timeout` for a quorum is added, because a proxy may hold the response back until it is complete.
+    const lastDeadline = [...this.#pending].reduce((last, { deadline }) => Math.max(last, deadline), 0)
+    const halfMs = settings.timeoutMs / 2
+    return settings.clock.after(Math.max(halfMs, lastDeadline - halfMs - sentAt), () => {
+      const hasAlternative = addresses.some(
+        (other) => other !== address && (other.silentUntil ?? other.failingSince) === undefined,
+      )
+      if (address.answeredAt >= sentAt) return
+      address.silentUntil = settings.clock.monotonic() + SILENT_RETRY_MS
+      if (hasAlternative && this.#onlyReads) this.#aborter?.abort()
+    })
   }
 
   #startTimers(): Timer[] {
@@ -129,7 +168,7 @@ export class BatchSender {
     for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
       failure = await this.#attempt(address)
       address.recordOutcome(startedAt, failure !== undefined)
-      if (failure?.code !== 'CONNECTION_LOST') break
+      if (failure?.code !== 'CONNECTION_LOST' || this.#aborter?.signal.aborted) break
     }
     return failure
   }
@@ -150,6 +189,8 @@ export class BatchSender {
     const { calls, version } = this.#callsFor(serverVersion)
     const request = { calls, name: this.#requestName, server, ageMs, version }
     this.#isRequestInFlight = true
+    this.#aborter = new AbortController()
+    const silenceTimer = this.#watchForSilence(address, sentAt)
     try {
       for await (const answer of address.post(request, this.#aborter.signal))
         this.#handleAnswer(answer, wasSentElsewhere)
@@ -166,6 +207,7 @@ export class BatchSender {
         this.#firstUncertain = { ...firstUncertain, server: undefined }
       return error
     } finally {
+      silenceTimer?.cancel()
       this.#isRequestInFlight = false
     }
   }
@@ -256,7 +298,7 @@ export class BatchSender {
     if (!this.#pending.delete(pending)) return
     pending.reject(error)
     // Abort the request, because nobody is waiting for it any more.
-    if (this.#pending.size === 0) this.#aborter.abort()
+    if (this.#pending.size === 0) this.#aborter?.abort()
   }
 
   /** Fails all pending calls, because the client is closing. */

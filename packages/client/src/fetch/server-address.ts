@@ -41,6 +41,10 @@ export class ServerAddress {
   failingSince: number | undefined
   /** The latest version of the client protocol that the last server here speaks. Infinity until one has answered. */
   version = Number.POSITIVE_INFINITY
+  /** When a response last began to arrive (monotonic). */
+  answeredAt = Number.NEGATIVE_INFINITY
+  /** Set while the address counts as silent: the monotonic time from which a read may try it first again. */
+  silentUntil: number | undefined
   readonly #settings: FetchSettings
   readonly #onServer: (server: JsonServer, sentAt: number) => void
   /** The servers that have answered here. */
@@ -89,6 +93,8 @@ export class ServerAddress {
       const lines = jsonLines(response, this.#settings.limits.maxAnswerBytes)
       const { value: server } = (await lines.next()) as { value: JsonServer | undefined }
       if (server === undefined) return
+      this.answeredAt = this.#settings.clock.monotonic()
+      this.silentUntil = undefined
       this.#recordServer(server)
       this.version = Math.max(server.version ?? 0, UNREPORTED_VERSION)
       this.#onServer(server, sentAt)
