@@ -70,6 +70,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   batch: 'a batch',
   shard: 3,
   ifKnown: true,
+  readSet: ['/cart'],
   unlessAfter: `${HANDLE}.1z`,
 }
 

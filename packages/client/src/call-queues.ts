@@ -83,6 +83,11 @@ export class CallQueues<C extends QueuedCall<C>> {
     return this.#queues.size === 0 ? 0 : (this.#queues.get(cachedSessionKeyOf(call)!)?.waiting.length ?? 0)
   }
 
+  /** Returns the calls that wait for this one. */
+  behind(call: C): C[] {
+    return [...(call.queue?.waiting ?? []), ...(this.#barrier?.waiting ?? [])]
+  }
+
   isWaiting(call: C): boolean {
     return call.queue?.waiting.includes(call) === true
   }

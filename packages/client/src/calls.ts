@@ -6,7 +6,7 @@
  * - Otherwise, it is sent to another server under a new number, if write-retries.ts allows that.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
-import { blameClockOf, type Clock, type Session, SojournError, type Timer } from '@sojourn/core/internal'
+import { blameClockOf, type Clock, isLogout, type Session, SojournError, type Timer } from '@sojourn/core/internal'
 import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
@@ -134,7 +134,7 @@ export class Calls {
         wasSentElsewhere: false,
         frameFaults: 0,
       }
-      const queuedAhead = previous ? 0 : this.#queues.lengthFor(call)
+      const queuedAhead = previous || isLogout(callOf(request)) ? 0 : this.#queues.lengthFor(call)
       const refusal = this.#options.admissionError(this.#options.channelFor(call), queuedAhead)
       if (refusal) {
         reject(refusal)
@@ -210,12 +210,24 @@ export class Calls {
     this.#remove(call)
     this.#answered = call
     try {
-      call.resolve(answer.type === 'failed' ? rerunOrThrow(call, answer) : call.finish(answer, channel))
+      call.resolve(answer.type === 'failed' ? this.#rerunOrThrow(call, answer) : call.finish(answer, channel))
     } catch (error) {
       call.reject(error)
     }
     this.#answered = undefined
     this.#startUnblockedCalls(call)
+  }
+
+  /** Runs an update's function again if the session has changed. @throws any other error of the server */
+  #rerunOrThrow(call: PendingCall, answer: FailedAnswer): Promise<unknown> {
+    const { request, timing, wasSentElsewhere } = call
+    const error = errorOf(answer, wasSentElsewhere && !isRead(request))
+    if (error.code !== 'SESSION_CHANGED' || !timing.rerun) throw error
+    // A logout behind it must not run out of time, too.
+    const halfTimeAhead = this.#blameClock.monotonic() + this.#settings.timeoutMs / 2
+    if (this.#queues.behind(call).some((next) => isLogout(callOf(next.request)) && next.deadline < halfTimeAhead))
+      throw new SojournError('TIMEOUT', 'update: the session kept changing, and a logout could wait no longer')
+    return timing.rerun(error.session as Session)
   }
 
   /** Sends the waiting calls in their order. Call it when a connection has opened or closed, or shards have moved. */
@@ -378,10 +390,3 @@ export class Calls {
 /** True if the answer to a request may call for another one, which later calls must not overtake. */
 const mayContinue = ({ timing }: PendingCall, channel: Channel): boolean =>
   timing.step === 'first' || (timing.rerun !== undefined && channel.can('conditionalWrites'))
-
-/** Runs an update's function again if the session has changed. @throws any other error of the server */
-const rerunOrThrow = ({ request, timing, wasSentElsewhere }: PendingCall, answer: FailedAnswer): Promise<unknown> => {
-  const error = errorOf(answer, wasSentElsewhere && !isRead(request))
-  if (error.code === 'SESSION_CHANGED' && timing.rerun) return timing.rerun(error.session as Session)
-  throw error
-}

@@ -19,6 +19,7 @@ import {
   editBetween,
   isHandle,
   isPlainObject,
+  mutableCopy,
   optionalDuration,
   partRead,
   pointerSet,
@@ -48,6 +49,8 @@ import type {
   Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
+import { runTracked, type TrackedResult } from './read-set.js'
+import { contentionError } from './shared-errors.js'
 import type { CallTiming, CallTransport, ClientStatus, ReadSession } from './transport.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
@@ -67,12 +70,15 @@ const ARGUMENT_CHECKS: { readonly [name in Parameter]: (given: never, options: C
   by: (by = 1) => checkIncrement(by),
 }
 
+/** After this many runs, an update narrows its condition to its read set, at the price of a larger request. */
+const UNTRACKED_RUNS = 2
+
 type DraftFn<T extends object> = Extract<Update<T>, (draft: T) => unknown>
 
 /** One run of a draft function: the state that it was given, and the state that it produced. */
 interface DraftRun {
   readonly read: ReadSession
-  readonly result: ReturnType<typeof runDraft>
+  readonly result: TrackedResult
 }
 
 /**
@@ -167,8 +173,9 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     const { writeId, batch, onCommitted } = contextOf(options)
     // The write id carries the function's last run from one attempt of the region's router to the next.
     const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
+    let runs = 0
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'next'): Promise<Session<T>> => {
-      const writeOptions = withContext(options, { unlessAfter: written })
+      const writeOptions = withContext(options, { unlessAfter: written, readSet: result.readSet })
       const timing = { deadline, step, rerun: write, onCommitted }
       return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, timing)
     }
@@ -176,8 +183,12 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
       if (read === undefined) throw sessionNotFound()
       // Each access may return another copy, and edits are recognized by the identity of objects.
       const { data, written } = read
-      sharedDraft.run = { read: { data, written }, result: runDraft(data as Data, edit) }
-      return send(sharedDraft.run, 'next')
+      const isContended = ++runs > UNTRACKED_RUNS
+      // A read set is compared by value. So its base is a copy without identities, whose edits apply to equal objects.
+      const base = (isContended ? mutableCopy(data) : data) as Data
+      sharedDraft.run = { read: { data: base, written }, result: (isContended ? runTracked : runDraft)(base, edit) }
+      const sent = send(sharedDraft.run, 'next')
+      return runs === UNTRACKED_RUNS + 1 ? sent.catch((error) => Promise.reject(contentionError(error, runs))) : sent
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.
@@ -223,7 +234,8 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     const read = isPlainObject(base) ? base : {}
     const edit = editBetween(read, next, isAssigned)
     const atomic = () => pointerSet([...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])])
-    const change = { base: read, edit, partRead: () => partRead(read, edit, atomic()) }
+    const { readSet } = contextOf(options)
+    const change = { base: read, edit, partRead: () => (readSet ? read : partRead(read, edit, atomic())) }
     return this.#transport.edit(id, change, options, timing) as Promise<Session<T>>
   }
 

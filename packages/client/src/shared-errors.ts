@@ -1,5 +1,5 @@
 /** Builds the errors that clients have in common, over WebSockets and over `fetch`. */
-import { type ErrorDetails, SojournError } from '@sojourn/core'
+import { type ErrorDetails, isSojournError, SojournError } from '@sojourn/core'
 
 export const clientClosedError = (): SojournError => new SojournError('CLIENT_CLOSED', 'the client was closed')
 
@@ -32,3 +32,13 @@ export const sessionQueueError = (queued: number, option: string, limit: number)
     `${queued} calls wait for an earlier call about this session, and the rest of ${option} (${limit}) is kept for other sessions. Make fewer calls at once`,
     { limit },
   )
+
+/** Explains the timeout of an update whose function has run several times. Returns any other error as it is. */
+export const contentionError = (error: unknown, runs: number): unknown =>
+  isSojournError(error, 'TIMEOUT')
+    ? new SojournError(
+        'TIMEOUT',
+        `update: other writes kept changing the fields of this function, which ran ${runs} times. For a busy field, use increment or a patch`,
+        error.mayHaveApplied ? { mayHaveApplied: true } : {},
+      )
+    : error

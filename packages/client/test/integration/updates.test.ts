@@ -1,7 +1,8 @@
 /** An update with a function loses no other write, and keeps its place among the client's calls. */
 import { connect } from '@sojourn/client'
-import { asUncertain, SessionCalls } from '@sojourn/core/internal'
+import { type AnyData, asUncertain, SessionCalls } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { manualClock } from '#support/manual-clock.js'
 import { openRegions } from '#support/regions/region.js'
 import { Opened, type ServeOptions } from '#support/regions/serve.js'
 
@@ -41,14 +42,54 @@ describe.each(['ws', 'http'])('over %s', (protocol) => {
     expect(addOne).toHaveBeenCalledTimes(2)
   })
 
-  it('[NET-2] an update whose session changes during every run fails at its timeout', async () => {
+  it('[NET-2] an update whose field changes during every run fails at its timeout', async () => {
     const { replica, id, connectClient } = await open(protocol)
     const update = (await connectClient(100)).update(id, (data) => {
       void replica.increment(id, '/n')
-      data.isDone = true
+      data.isDone = data.n
     })
     await expect(update).rejects.toMatchObject({ code: 'TIMEOUT' })
     expect((await replica.get(id))!.data).not.toHaveProperty('isDone')
+  })
+
+  it('[NET-22] an update succeeds beside a field that changes during every run', async () => {
+    const { replica, id, client } = await open(protocol)
+    await replica.update(id, { cart: { items: ['tea'] } })
+    const edit = vi.fn((data: AnyData) => {
+      // An equal object with a new identity must not swallow the edit.
+      void replica.update(id, { cart: null })
+      void replica.update(id, { cart: { items: ['tea'] } })
+      void replica.increment(id, '/n')
+      data.cart.items.push('milk')
+      data.cart.isPaid = false
+      return data
+    })
+    expect((await client.update(id, edit)).data).toEqual({ n: 3, cart: { items: ['tea', 'milk'], isPaid: false } })
+  })
+
+  it.each<[string, (data: AnyData) => unknown]>([
+    ['reads', (data) => data['a/b'] === 1],
+    ['looks for', (data) => 'a/b' in data],
+    ['lists', (data) => Object.keys(data).includes('a/b')],
+    ['clones', (data) => 'a/b' in structuredClone(data)],
+  ])('[NET-22] a contended update still runs again for a new field that it %s', async (_, sees) => {
+    const { replica, id, client } = await open(protocol)
+    const changes = [{ n: 1 }, { n: 2 }, { 'a/b': 1 }]
+    const updated = await client.update(id, (data) => {
+      data.hasSeen = sees(data)
+      if (changes.length > 0) void replica.update(id, changes.shift()!)
+    })
+    expect(updated.data.hasSeen).toBe(true)
+  })
+
+  it('[NET-22] a contended update of an atomic session undoes no other field', async () => {
+    const { replica, id, client } = await open(protocol)
+    let runs = 0
+    const edit = (data: AnyData) => {
+      if (++runs <= 5) void replica.update(id, { n: runs })
+      data.isDone = true
+    }
+    expect((await client.update(id, edit, { atomic: [''] })).data).toEqual({ n: 5, isDone: true })
   })
 
   it('[NET-22] the function also runs again after its server has repeated the write at the next owner', async () => {
@@ -88,13 +129,28 @@ it('[NET-16] a later call waits until a quorum update has committed, but not for
   expect((await update).data).toEqual({ n: 2 })
 })
 
-it('[LIVE-13] the calls behind one update leave room for other sessions', async () => {
+it('[NET-16] an update that keeps running again gives way to a logout, and names the cause', async () => {
+  const { url, replica, id } = await open('ws')
+  let runs = 0
+  const clock = manualClock()
+  const client = await opened.connect({ url, timeout: '2s', ports: { clock } })
+  const update = client.update<Counted>(id, (data) => {
+    clock.pass(100)
+    data.n = -1
+    void replica.update(id, { n: ++runs })
+  })
+  const [error, wasLive] = await Promise.all([update.catch((reason) => reason), client.end(id)])
+  expect([error.code, error.message, wasLive]).toEqual(['TIMEOUT', expect.stringContaining('use increment'), true])
+})
+
+it('[LIVE-13] the calls behind one update leave room for other sessions, and for a logout', async () => {
   const { url, id } = await open('ws')
   const client = await opened.connect({ url, limits: { maxInFlight: 9 } })
   const calls = [
     client.update(id, () => ({ n: 1 })),
     ...Array.from({ length: 10 }, () => client.get(id)),
     client.create({}),
+    client.end(id),
   ]
   const outcomes = Promise.all(
     calls.map((call) =>
@@ -104,5 +160,5 @@ it('[LIVE-13] the calls behind one update leave room for other sessions', async 
       ),
     ),
   )
-  expect(await outcomes).toEqual([...Array(5).fill('ok'), ...Array(6).fill('OVERLOADED'), 'ok'])
+  expect(await outcomes).toEqual([...Array(5).fill('ok'), ...Array(6).fill('OVERLOADED'), 'ok', 'ok'])
 })

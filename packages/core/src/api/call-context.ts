@@ -57,6 +57,8 @@ export interface SentContext {
    * write fails with SESSION_CHANGED.
    */
   readonly unlessAfter?: string | undefined
+  /** Narrows `unlessAfter`: the write also succeeds if these top-level fields still have their values of `base`. */
+  readonly readSet?: readonly string[] | undefined
 }
 
 /** The whole context. The parts that it adds to {@link SentContext} stay in their process. */

@@ -251,6 +251,7 @@ const ROWS = {
       merge: MERGE_OPTION,
       lists: protocolField('lists', SINCE_LISTS),
       batch: BATCH_FIELD,
+      readSet: sentContext('atomic', pointersRule('/cart'), omittedBefore(17, 'readSets')),
     },
   },
 
@@ -512,3 +513,6 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
     if (contextOf(options).caller === undefined) printShortWarning(shortTimeoutWarning(options))
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
+
+/** True for every call that ends sessions. */
+export const isLogout = ({ name }: CallDeclaration): boolean => name.startsWith('end')

@@ -7,6 +7,8 @@ import { checkTopLevel, type Data, isPlainObject, mutableCopy, sameValue } from 
 
 export interface DraftResult {
   readonly next: Record<string, unknown>
+  /** False if the function has returned new data, which replaces all fields. */
+  readonly isDraft: boolean
   /** Distinguishes assigned objects from changed ones. */
   readonly isAssigned: IsAssigned
 }
@@ -16,19 +18,28 @@ type Originals = ReadonlyMap<unknown, object>
 
 /**
  * Returns the data that a draft function asks for: its draft, or the new data that it returns.
+ * @param traps observe the function's use of the draft
  * @throws INVALID_OPTION for an async function, because data could change between its read and its write; INVALID_DATA
  * if the new data is not a plain object; and the function's own errors
  */
-export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T) => unknown): DraftResult => {
+export const runDraft = <T extends object>(
+  data: Data,
+  draftFunction: (draft: T) => unknown,
+  traps?: ProxyHandler<T>,
+): DraftResult => {
   const originals = new Map<object, object>()
   const draft = mutableCopy(data, (copy, original) => originals.set(copy, original)) as T
-  const result = draftFunction(draft)
+  const argument = traps ? new Proxy(draft, traps) : draft
+  const returned = draftFunction(argument)
+  const result = returned === argument ? draft : returned
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
+  const next = checkTopLevel(nextData(draft, result, originals, draftFunction))
   return {
-    next: checkTopLevel(nextData(draft, result, originals, draftFunction)),
+    next,
+    isDraft: next === draft,
     isAssigned: assignedBy((copy) => originals.get(copy), selfAsSource),
   }
 }

@@ -18,6 +18,7 @@ import {
   blameClockOf,
   type Call,
   type Clock,
+  isLogout,
   isSojournError,
   pause,
   SojournError,
@@ -317,7 +318,7 @@ export class Router {
     const remainingMs = startedAt + limitMs - this.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.timeoutPolicy.errorFor(routed.shard, limitMs)
-    this.#enterWaiting(routed, order.queuedWith(position))
+    this.#enterWaiting(routed, isLogout(routed.call.declaration) ? 0 : order.queuedWith(position))
     const { over, end } = pause(clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
     await over

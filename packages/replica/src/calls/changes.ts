@@ -29,6 +29,7 @@ import {
   checkIncrement,
   checkPointer,
   checkTopLevel,
+  childOf,
   contextOf,
   dataOfSlots,
   diff,
@@ -43,6 +44,7 @@ import {
   pointerSet,
   runDraft,
   SojournError,
+  sameInOrder,
   slotsOf,
   touchSession,
 } from '@sojourn/core/internal'
@@ -143,7 +145,7 @@ export class Changes {
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
-    const readAt = contextOf(options).unlessAfter
+    const { unlessAfter } = contextOf(options)
     const writer = this.#writerFor(key)
     let write: Write
     const edit = (data: Data) => {
@@ -157,7 +159,7 @@ export class Changes {
         resolved,
         options,
         (record, now, entry) =>
-          (readAt && entry && this.#refuseIfChanged(readAt, id, key, entry)) ||
+          (unlessAfter && entry && this.#refuseIfChanged(options, id, key, entry)) ||
           changeSession(record, now, {
             key,
             edit,
@@ -210,10 +212,18 @@ export class Changes {
     }))
   }
 
-  /** Refuses a client's update if the session has changed since the client read it at the position `readAt`. */
-  #refuseIfChanged(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
+  /** Refuses a client's update if the session, or else its read set, has changed since the client read it. */
+  #refuseIfChanged(options: ReplaceOptions, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.toSession(id, key, entry)
-    if (session.written === readAt || entry.record.kind !== 'live') return undefined
+    const { unlessAfter, readSet } = contextOf(options)
+    if (session.written === unlessAfter || entry.record.kind !== 'live') return undefined
+    // A write of an atomic session includes all its fields.
+    if (readSet && options.base && !this.dataOptions(options).atomic?.has('')) {
+      const base = options.base as Data
+      const current = session.data as Data
+      const isKept = (name: string) => !readSet.includes(childOf('', name)) || sameInOrder(base[name], current[name])
+      if (Object.keys({ ...base, ...current }).every(isKept)) return undefined
+    }
     return {
       refusal: new SojournError(
         'SESSION_CHANGED',
