@@ -46,7 +46,7 @@ interface GenerationsOptions {
   readonly clock: Clock
 }
 
-export class Generations {
+export class KeyGenerations {
   readonly #sessions: KeySessions
   readonly #options: GenerationsOptions
 

@@ -13,7 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore, Key } from './entry.js'
-import { Generations, type KeySessions } from './generations.js'
+import { KeyGenerations, type KeySessions } from './generations.js'
 import { type Matcher, matchAnyOf } from './glob.js'
 import { Listing } from './listing.js'
 import { createLockStore } from './locks.js'
@@ -45,7 +45,7 @@ export class Keyspace {
   readonly onDropped: () => void
   readonly maxLifetimeMs: number
   readonly keyOrder = new KeyOrder()
-  readonly generations: Generations
+  readonly generations: KeyGenerations
   readonly reads: KeyReads
   readonly listing: Listing
   readonly locks: EntryStore
@@ -67,7 +67,7 @@ export class Keyspace {
     this.reads = new KeyReads(settings, clock)
     this.listing = new Listing(sessions, settings)
     this.locks = createLockStore(ask, settings.maxLocks)
-    this.generations = new Generations(sessions, {
+    this.generations = new KeyGenerations(sessions, {
       askOwner: ask,
       clock,
       locks: this.locks,

@@ -20,7 +20,7 @@ export const PROCESS_FAULTS = [
 ] as const
 /**
  * Faults of the generation files, by which processes validate their cache entries. Stored plans call these
- * generations marks. `marks-crash` kills a process between a commit and the update of its generation.
+ * generations `marks`. `marks-crash` kills a process between a commit and the update of its generation.
  */
 export type GenerationFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
