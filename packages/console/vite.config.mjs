@@ -6,9 +6,12 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { brotliCompressSync, gzipSync } from 'node:zlib'
+import { embeddedLicenses } from './embedded-licenses.mjs'
 import { manualFiles } from './manual-files.mjs'
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
+
+const LICENSES = 'licenses.txt'
 
 const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 
@@ -57,7 +60,7 @@ const compressedCopies = {
 export default ({ mode: page }) => ({
   root: here(`web/${page}`),
   base: './',
-  plugins: page === 'manual' ? [manualFiles()] : [browserPlatform, compressedCopies],
+  plugins: page === 'manual' ? [manualFiles(), embeddedLicenses(LICENSES)] : [browserPlatform, compressedCopies],
   resolve: {
     // Sources, so that the pages do not depend on the order in which packages are compiled.
     alias: [
@@ -75,7 +78,7 @@ export default ({ mode: page }) => ({
     cssMinify: page !== 'manual',
     modulePreload: false,
     target: ['chrome123', 'firefox128', 'safari18'],
-    license: { fileName: 'licenses.txt' },
+    license: { fileName: LICENSES },
     reportCompressedSize: false,
     rolldownOptions: { checks: { bundlerTimings: false } },
   },
