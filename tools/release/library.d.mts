@@ -13,4 +13,4 @@ export interface Manifest {
 }
 
 export const shippedWorkspaces: () => ReadonlyMap<string, Manifest>
-export const writeLibrary: (lib: string) => void
+export const writeLibrary: (lib: string) => Promise<void>

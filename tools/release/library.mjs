@@ -1,10 +1,12 @@
 /**
  * Joins the built workspaces into `lib`, the content of the one published package (ADR 112). Each keeps its folder, so
  * packages/core/dist becomes lib/core/dist. An app has no packages `@sojourn/*`, so those names become relative paths.
+ * The declarations stay in their files, and the code is bundled.
  */
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join, posix, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundleIntoChunks } from './chunks.mjs'
 import { omitInternalMembers } from './internal-members.mjs'
 import { isStaleOutput } from './stale-output.mjs'
 
@@ -39,7 +41,7 @@ const copyBuild = (name, lib) => {
 const isModule = (path) => /\.c?[jt]s$/.test(path) && !/[\\/]dist[\\/]pages[\\/]/.test(path)
 
 /** Replaces the folder `lib` with the current build. */
-export const writeLibrary = (lib) => {
+export const writeLibrary = async (lib) => {
   const workspaces = shippedWorkspaces()
   rmSync(lib, { recursive: true, force: true })
   for (const name of workspaces.keys()) copyBuild(name, lib)
@@ -58,4 +60,11 @@ export const writeLibrary = (lib) => {
     writeFileSync(file, readFileSync(file, 'utf8').replace(SPECIFIER, specifierOf).replace(SOURCE_MAP_LINK, ''))
   }
   omitInternalMembers(paths.filter((path) => path.endsWith('.d.ts')).map((path) => join(lib, path)))
+
+  const entries = Object.values(workspaces.get('sojourn').exports).flatMap((entry) =>
+    entry.import ? posix.join('sojourn', entry.import.default) : [],
+  )
+  const modules = paths.filter((path) => /[\\/]dist[\\/].*\.js$/.test(path))
+  // The bundler resolves symbolic links in the paths of modules.
+  await bundleIntoChunks(realpathSync(lib), modules, entries)
 }

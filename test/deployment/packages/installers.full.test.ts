@@ -82,7 +82,9 @@ describe.runIf(hasRegistry && existsSync(join(ROOT, '.git')))('[PACK-6] the last
     const clone = join(await mkdtemp(join(place, 'steps-')), 'clone')
     await output('git', ['clone', '--quiet', ROOT, clone])
     const [steps] = /^npm ci\nnpm pack .*?(?=^```)/ms.exec(readSource('README.md').text)!
-    await output('sh', ['-ec', steps], { cwd: clone })
+    const printed = await output('sh', ['-ec', `exec 2>&1\n${steps}`], { cwd: clone })
+    expect(printed).not.toMatch(/EBADENGINE|npm warn.*(sojourn|docsify)@/)
+    expect(printed.split('\n').length, printed).toBeLessThan(60)
     await expectReadmeApp([process.execPath], undefined, join(clone, '../shop'))
   })
 

@@ -2,6 +2,7 @@
  * The published package is complete, and works once installed. SOJOURN_PACKAGES=registry installs from the registry
  * instead of this repository's node_modules, and also tests other versions of Node.js.
  */
+import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,12 +11,15 @@ import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/co
 import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
 import { build } from 'rolldown'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { openRegion } from 'sojourn'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { runSnippet, type Snippet, snippetsOf } from '#support/pages/snippets.js'
+import { outputOf } from '#support/processes/child-output.js'
 import { manifestOf, pack, unpack } from '#support/processes/packages.js'
 import { output } from '#support/processes/program.js'
 import { filesBelow, importsIn, ROOT, readSource } from '#support/sources.js'
+import { until } from '#support/until.js'
 import { type Manifest, shippedWorkspaces } from '../../../tools/release/library.mjs'
 
 const registry = process.env.SOJOURN_PACKAGES === 'registry'
@@ -28,6 +32,8 @@ const TYPES = ['@types/express', '@types/express-session']
 const OTHER_NODES = registry ? ['20', '22', '24'] : []
 /** The first version that lets CommonJS require ES modules. */
 const OLDEST_TYPESCRIPT = '5.8'
+/** Each file costs about half a millisecond at every start. Without chunks, there would be over 600. */
+const MAX_LOADED_FILES = 100
 
 const manifest = manifestOf('.')
 const entryPointsOf = ({ name, exports }: Manifest): string[] =>
@@ -67,16 +73,40 @@ const packed = (path: string): string => readFileSync(join(modules, 'sojourn', p
 /** The package that an import names. */
 const packageOf = (target: string): string => target.split('/', target.startsWith('@') ? 2 : 1).join('/')
 
-/** The code and the declarations that are compiled from a source. */
-const builtOf = (source: string): string[] =>
-  ['$3js', 'd.$3ts'].map((ending) => source.replace(/^packages\/(\w+)\/src\/(.*)\.(c?)ts$/, `lib/$1/dist/$2.${ending}`))
+/** The declarations that are compiled from a source. */
+const typesFileOf = (source: string): string =>
+  source.replace(/^packages\/(\w+)\/src\/(.*)\.(c?)ts$/, 'lib/$1/dist/$2.d.$3ts')
+
+/** The ES modules of the tarball, without the bundles for browsers. */
+const codeFiles = (): string[] => paths.filter((path) => path.endsWith('.js') && !path.includes('/dist/pages/'))
 
 describe('the tarball', () => {
   it('[PACK-1] the tarball contains the licence, the README and the build, and no leftovers of earlier builds or tests', () => {
     const sources = [...shippedWorkspaces().keys()].flatMap((name) => filesBelow(`packages/${name}/src`, 'ts'))
-    const rest = ['LICENSE', 'README.md', 'package.json', 'lib/cli/bin/sojourn.js', manifest.bin!.sojourn]
-    const compiled = paths.filter((path) => !/\/dist\/(pages|commonjs)\//.test(path))
-    expect(compiled.sort()).toEqual([...sources.flatMap(builtOf), ...rest].sort())
+    const others = paths.filter((path) => !/\/dist\/pages\/|\.c?js$/.test(path))
+    expect(others.sort()).toEqual([...sources.map(typesFileOf), 'LICENSE', 'README.md', 'package.json'].sort())
+    // Each bundled module begins with a comment that names it. A second instance would have its own classes and state.
+    const bundled = codeFiles().flatMap(
+      (path) => packed(path).match(/(?<=^\/\/#region )\w+\/dist\/.*(?=\.js$)/gm) ?? [],
+    )
+    const unseen = new Set(sources)
+    expect(bundled).toContain('core/dist/errors/errors')
+    expect(bundled.filter((name) => !unseen.delete(`packages/${name.replace('/dist/', '/src/')}.ts`))).toEqual([])
+  })
+
+  it('[PACK-1] the paths that the code resolves at run time lead to files of the tarball', () => {
+    const targets = codeFiles().flatMap((path) =>
+      [...packed(path).matchAll(/new URL\(["`]([^"`$]+).*import\.meta\.url/g)].map(([, to]) =>
+        posix.join(path, '..', to!),
+      ),
+    )
+    expect(targets).toContain('lib/cli/bin/sojourn.js')
+    expect(targets.filter((target) => !paths.some((path) => path.startsWith(target)))).toEqual([])
+  })
+
+  it('[PACK-1] the tarball has no script that npm would ask an app to approve', () => {
+    const scripts = Object.keys(JSON.parse(packed('package.json')).scripts)
+    expect(scripts.filter((name) => /^((pre|post)?install|prepare)$/.test(name))).toEqual([])
   })
 
   it('[PACK-1] the tarball declares its licence, engines and keywords, and contains no URLs', () => {
@@ -89,7 +119,8 @@ describe('the tarball', () => {
     const declared = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies, ...manifest.imports })
     const known = new Set([...paths, ...declared])
     const neededFor = (path: string, target: string): string[] => {
-      if (target.startsWith('.')) return [posix.join(path, '..', target)]
+      if (target.startsWith('.'))
+        return [posix.join(path, '..', path.endsWith('ts') ? target.replace(/js$/, 'd.ts') : target)]
       if (target.startsWith('#')) return [target]
       return [
         ...(target.startsWith('node:') ? [] : [packageOf(target)]),
@@ -252,6 +283,20 @@ describe('the installed package', () => {
   it('[PACK-4] require and import return the same objects at every entry point', () =>
     expectSameObjects(ENTRY_POINTS, modules))
 
+  it("[PACK-8] the README's imports load few files, and no library that only other features need", async () => {
+    const code = `const inspector = new (require('node:inspector').Session)()
+inspector.connect()
+inspector.on('Debugger.scriptParsed', ({ params }) => console.log(params.url))
+Promise.all([import('sojourn'), import('sojourn/express')]).then(() => inspector.post('Debugger.enable'))`
+    const loaded = (await output(process.execPath, ['--eval', code], { cwd: project })).split('\n')
+    const ours = loaded.filter((url) => url.includes('/node_modules/sojourn/lib/'))
+    expect(ours).toContainEqual(expect.stringMatching(/dist\/express\.js$/))
+    expect(ours.length).toBeLessThanOrEqual(MAX_LOADED_FILES)
+    expect(
+      loaded.filter((url) => /node_modules\/(age-encryption|commander|jose|level|prom-client|yaml)\//.test(url)),
+    ).toEqual([])
+  })
+
   it.each(['edge-light', 'workerd', 'worker'])(
     '[PACK-4] a bundle for %s gets the client without sockets',
     async (runtime) => {
@@ -310,10 +355,19 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
   })
 
   it('[DEMO-5] the installation serves the built web pages, without the tools that build them', async () => {
-    const code = `const { pageAnswer } = require('./sojourn/lib/console/dist/index.js')
-console.log(pageAnswer(process.argv[1]).text)`
-    for (const page of ['/demo/', '/console/'])
-      expect(await output(process.execPath, ['--eval', code, page], { cwd: modules })).toContain('<script')
+    const location = join(project, 'data')
+    await using _app = await openRegion({ region: 'eu', location })
+    const child = spawn(process.execPath, [
+      join(modules, 'sojourn', manifest.bin!.sojourn!),
+      'console',
+      '--location',
+      location,
+    ])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    const printed = outputOf(child)
+    const [link] = await until(() => /http:\S+/.exec(printed.stdout), 'the link to the console')
+    for (const page of ['/demo/', '/console/', '/manual/'])
+      expect(await (await fetch(new URL(page, link))).text()).toContain('<script')
     const needed = Object.keys(manifest.dependencies!)
     expect(needed.filter((name) => ['vite', 'preact', 'uplot'].includes(name))).toEqual([])
   })

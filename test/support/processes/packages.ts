@@ -16,9 +16,12 @@ export const manifestOf = (folder: string): Manifest =>
  */
 export const pack = async (place: string): Promise<string> => {
   const cwd = join(place, 'checkout')
-  writeLibrary(join(cwd, 'lib'))
+  await writeLibrary(join(cwd, 'lib'))
   for (const name of ['package.json', 'README.md', 'LICENSE', '.gitignore']) await cp(join(ROOT, name), join(cwd, name))
-  return join(place, await output('npm', ['pack', '--offline', '--silent', '--pack-destination', place], { cwd }))
+  return join(
+    place,
+    await output('npm', ['pack', '--offline', '--ignore-scripts', '--silent', '--pack-destination', place], { cwd }),
+  )
 }
 
 /** Extracts the tarball where npm would install it, without its dependencies. */

@@ -1,0 +1,63 @@
+/**
+ * Bundles the ES modules of `lib` into shared chunks, because Node.js spends more time on finding and linking hundreds
+ * of files than on running them (ADR 130). Each module is in exactly one chunk, so all entry points share its classes
+ * and its state. A chunk has only modules that the same entry points need, which keeps Node's modules out of the edge.
+ */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, isAbsolute, join, relative, sep } from 'node:path'
+import { build } from 'rolldown'
+
+/** The workspaces that are loaded by path: by the commands, by `imports`, or by an import that bundlers must not see. */
+const INNER_ENTRIES = [
+  'automerge/dist/index.js',
+  'cli/dist/index.js',
+  'client/dist/edge.js',
+  'client/dist/index.js',
+  'events/dist/index.js',
+]
+
+/** The start of a relative path that is resolved at run time: in a URL, or in the constant of a hidden import. */
+const RUNTIME_PATH = /(?<=(?:new URL\(|^const \w+ = )['"`])(?:\.\.\/)+[\w-]+/gm
+
+/** Names a chunk for stack traces. The bundler calls each chunk that ends with a workspace's index `dist`. */
+const chunkNameOf = (name, lastModule) => (name === 'dist' && lastModule.split(sep)[0]) || name
+
+/**
+ * Replaces `modules` with entry files and chunks. All paths are relative to `lib`.
+ * @param {string} lib
+ * @param {readonly string[]} modules
+ * @param {readonly string[]} publicEntries the modules that the manifest exports. They keep their paths
+ */
+export const bundleIntoChunks = async (lib, modules, publicEntries) => {
+  // Every output file is two folders below `lib`, so one path fits whichever file the module ends up in.
+  const rebasePaths = (code, file) =>
+    code.replace(RUNTIME_PATH, (path) => `../../${relative(lib, join(file, '..', path)).replaceAll(sep, '/')}`)
+
+  const { output } = await build({
+    cwd: lib,
+    input: Object.fromEntries([...publicEntries, ...INNER_ENTRIES].map((path) => [path, join(lib, path)])),
+    platform: 'neutral',
+    tsconfig: false,
+    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+    treeshake: { moduleSideEffects: false },
+    preserveEntrySignatures: 'strict',
+    // An inlined path would show a hidden import to the app's bundler.
+    optimization: { inlineConst: false },
+    checks: { bundlerTimings: false },
+    plugins: [{ name: 'rebase-paths', transform: rebasePaths }],
+    write: false,
+    output: {
+      entryFileNames: '[name]',
+      chunkFileNames: ({ name, moduleIds }) =>
+        `sojourn/chunks/${chunkNameOf(name, relative(lib, moduleIds.at(-1) ?? lib))}.js`,
+      minify: false,
+      minifyInternalExports: false,
+      comments: { jsdoc: false },
+    },
+  })
+  for (const path of modules) rmSync(join(lib, path))
+  for (const { fileName, code } of output) {
+    mkdirSync(dirname(join(lib, fileName)), { recursive: true })
+    writeFileSync(join(lib, fileName), code)
+  }
+}
