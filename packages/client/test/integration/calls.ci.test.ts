@@ -9,6 +9,7 @@ import { openAuthority } from '#support/regions/certificates.js'
 import { openRegions } from '#support/regions/region.js'
 import { Gate, Opened } from '#support/regions/serve.js'
 import { seeded } from '#support/seeded.js'
+import { heldClock } from '#support/simulation/held-clock.js'
 import { until } from '#support/until.js'
 import { dialWebSocket } from '../../src/websocket.js'
 
@@ -325,7 +326,8 @@ describe('a lost connection', () => {
   it('[NET-3] a write in flight fails with CONNECTION_LOST if an older server has forgotten the client', async () => {
     const gate = new Gate()
     const limits = { maxAwayMs: 1, maxSilenceMs: 200 }
-    const served = await opened.serve({ around: gate.around, limits, maxVersion: 16 })
+    const { clock, advance } = heldClock()
+    const served = await opened.serve({ around: gate.around, clock, limits, maxVersion: 16 })
     const { id } = await served.replica.create({ n: 0 })
     const client = await opened.connect({ url: served.url })
     gate.shut()
@@ -334,7 +336,8 @@ describe('a lost connection', () => {
     served.proxy.cut()
     gate.open()
     await until(() => served.listener.status().connections === 0, 'the server to see it')
-    await until(() => served.listener.status().remembered === 0, 'the server to forget it')
+    await advance(limits.maxSilenceMs)
+    expect(served.listener.status().remembered).toBe(0)
     served.proxy.heal()
     expect(await call).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
     expect(await client.get(id)).toMatchObject({ data: { n: 1 } })

@@ -5,6 +5,7 @@ import { Caller, direct, join, joined, NOTHING } from '#support/hostile/client.j
 import { hex } from '#support/hostile/peer.js'
 import { codeOf } from '#support/refusal.js'
 import { Gate, Opened } from '#support/regions/serve.js'
+import { heldClock } from '#support/simulation/held-clock.js'
 import { until } from '#support/until.js'
 
 const opened = new Opened()
@@ -52,12 +53,14 @@ describe('the limits of client connections', () => {
   })
 
   it('[BUDGET-1] the server limits both authenticated connections and pending handshakes', async () => {
-    const served = await opened.serve({ limits: { maxConnections: 3, maxHandshakes: 2, maxSilenceMs: 300 } })
+    const { clock, advance } = heldClock()
+    const served = await opened.serve({ clock, limits: { maxConnections: 3, maxHandshakes: 2, maxSilenceMs: 300 } })
     const silent = await Promise.all([new Caller(direct(served)).open(), new Caller(direct(served)).open()])
     const third = await new Caller(direct(served)).open()
     // The oldest connection has had the time to authenticate.
     await silent[0]!.isRefused('OVERLOADED')
     expect(served.listener.status()).toMatchObject({ connections: 0, unauthenticated: { evicted: 1 } })
+    await advance(300)
     for (const caller of [silent[1]!, third]) await caller.isRefused('LINK_TIMEOUT')
     const known = [await joined(direct(served)), await joined(direct(served)), await joined(direct(served))]
     expect(served.listener.status().connections).toBe(3)
@@ -65,6 +68,7 @@ describe('the limits of client connections', () => {
     fourth.say(join())
     await fourth.isRefused('OVERLOADED')
     // An authenticated client must join in time, too.
+    await advance(600)
     for (const caller of known) await caller.isRefused('LINK_TIMEOUT')
   })
 

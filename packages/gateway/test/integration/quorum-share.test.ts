@@ -6,6 +6,7 @@ import { direct, joined, NOTHING } from '#support/hostile/client.js'
 import { codeOf } from '#support/refusal.js'
 import { openRegions, type Regions } from '#support/regions/region.js'
 import { Opened, type Served } from '#support/regions/serve.js'
+import { heldClock } from '#support/simulation/held-clock.js'
 import { until } from '#support/until.js'
 
 const opened = new Opened()
@@ -16,6 +17,7 @@ const THREE = ['eu', 'us', 'ap'] as const
 /** The replica's limit on pending quorums. One token may use half of it, and one connection `OWN`. */
 const MAX_QUORUMS = 40
 const OWN = 8
+const AWAY_MS = 10_000
 
 /** Opens three regions, cuts off `ap`, and starts a server in `eu`. */
 const withoutOne = async (): Promise<Served & { readonly regions: Regions<(typeof THREE)[number]> }> => {
@@ -91,8 +93,8 @@ describe('quorum calls while a region is down', () => {
 
   it('[QUO-7] after a lost connection, quorum reads stop waiting at once, and writes when the client cannot resume', async () => {
     const regions = opened.add(await openRegions(THREE))
-    const limits = { maxAwayMs: 100, maxSilenceMs: 400 }
-    const served = await opened.serve({ on: regions.eu, tokens, limits })
+    const { clock, advance } = heldClock()
+    const served = await opened.serve({ on: regions.eu, tokens, clock, limits: { maxAwayMs: AWAY_MS } })
     const gone = await joined(direct(served), { token: 'one' })
     await regions.cutOff('ap')
     regions.stall('eu', 'us')
@@ -105,7 +107,9 @@ describe('quorum calls while a region is down', () => {
     await until(() => pending(served).writes === 1 && pending(served).reads === 2, 'all to wait')
     gone.socket.terminate()
     await until(() => pending(served).reads === 1, 'the read to be given up')
-    expect(pending(served).writes).toBe(1)
+    await advance(AWAY_MS - 1)
+    expect(pending(served)).toMatchObject({ writes: 1, reads: 1 })
+    await advance(AWAY_MS)
     await until(() => pending(served).writes + pending(served).reads === 0, 'the writes to be given up')
     regions.flow('eu', 'us')
   })
