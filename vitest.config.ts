@@ -91,7 +91,7 @@ const TIERS = [
     name: 'quick',
     // An `exclude` here would replace the one of the command line.
     include: [...named('.test.ts'), '!**/*.{ci,full}.test.ts'],
-    setupFiles: ['test/support/patient-timers.ts'],
+    setupFiles: ['test/support/patient-timers.ts', 'test/support/quiet-warnings.ts'],
   },
 
   { name: 'ci', include: [...named('.ci.test.ts'), `!${ALONE}`] },

@@ -1,5 +1,5 @@
 /** @fastify/session and koa-session during a partition, with cookies that their region does not know. */
-import { afterEach, expect, it } from 'vitest'
+import { afterEach, expect, it, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, regionsOf } from '#support/adapters/express-app.js'
 import { FRAMEWORKS, type Framework, type Route, underKoa } from '#support/adapters/frameworks.js'
@@ -51,7 +51,9 @@ it('[ROOM-3] [CATCH-12] a logout of koa-session stores nothing without a cookie,
   expect(regions.us.status().tombstones).toBe(0)
   const browser = await userOfEu()
   await browser.copy().json('GET', `${us}/logout`)
+  using logged = vi.spyOn(console, 'error').mockImplementation(() => {})
   await expect((await userOfEu()).json('GET', `${us}/logout`)).rejects.toThrow()
+  expect(logged).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('OVERLOADED: the logout was not stored'))
   regions.heal('eu', 'us')
   await regions.settled()
   expect(await browser.json('GET', `${eu}/`)).toEqual({})
