@@ -3,11 +3,12 @@
  * private addresses, which protects against server-side request forgery.
  */
 import { lookup } from 'node:dns/promises'
-import http, { type IncomingMessage } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import https from 'node:https'
 import type { LookupFunction } from 'node:net'
 import type { Clock } from '@sojourn/core/internal'
 import { readBody } from './http.js'
+import { loadHttp } from './http-module.js'
 import { publicAddresses, type Resolver } from './public-address.js'
 
 export interface EndpointOptions {
@@ -21,7 +22,7 @@ export interface EndpointOptions {
 
 export interface HttpEndpoint {
   /** Sends a request. It follows no redirects, and discards the body of the response. */
-  post(headers: http.OutgoingHttpHeaders, body: string): Promise<Pick<IncomingMessage, 'statusCode' | 'headers'>>
+  post(headers: OutgoingHttpHeaders, body: string): Promise<Pick<IncomingMessage, 'statusCode' | 'headers'>>
   close(): void
 }
 
@@ -43,7 +44,7 @@ export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<
       (addresses) => (all ? done(null, addresses) : done(null, addresses[0]!.address, addresses[0]!.family)),
       (error) => done(error, []),
     )
-  const { Agent, request } = url.protocol === 'https:' ? https : http
+  const { Agent, request } = url.protocol === 'https:' ? https : loadHttp()
   const agent = new Agent({ ...tls, keepAlive: true, timeout: IDLE_MS, lookup: checkedLookup })
   return {
     async post(headers, body) {

@@ -2,11 +2,12 @@
  * Minimal HTTP helpers for the admin API and its callers: send a request, read a body or its lines with a size limit,
  * and write a response.
  */
-import { type IncomingMessage, type RequestOptions, request as requestPlain, type ServerResponse } from 'node:http'
+import type { IncomingMessage, RequestOptions, ServerResponse } from 'node:http'
 import { request as requestSecure } from 'node:https'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { SojournError } from '@sojourn/core/internal'
+import { loadHttp } from './http-module.js'
 import type { TlsOptions } from './tls.js'
 
 /** The longest line of a streamed response. */
@@ -52,7 +53,7 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
   return new Promise((resolve, reject) => {
     const outgoing = isSecure
       ? requestSecure({ ...options, ...(tls as RequestOptions) }, resolve)
-      : requestPlain(options, resolve)
+      : loadHttp().request(options, resolve)
     outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${timeoutMs / 1_000} s`)))
     outgoing.on('error', reject)
     outgoing.end(body)

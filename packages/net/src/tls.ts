@@ -3,12 +3,13 @@
  * that a renewed certificate needs no restart.
  */
 import { X509Certificate } from 'node:crypto'
-import { createServer as createPlain, type RequestListener, type Server, type ServerOptions } from 'node:http'
+import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
 import { createSecureContext, createServer as createTls, type TLSSocket, type Server as TlsServer } from 'node:tls'
 import { quoted, SojournError } from '@sojourn/core/internal'
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
+import { loadHttp } from './http-module.js'
 import { readText } from './text-file.js'
 
 /** Creates a plain or TLS server, with the signature of `http.createServer`. */
@@ -107,7 +108,7 @@ export class TlsFiles {
 
   /** Creates an HTTPS server, or a plain HTTP server if no certificate is set. */
   readonly createServer: CreateServer = (options, handler) => {
-    if (this.#credentials.cert === undefined) return createPlain(options, handler)
+    if (this.#credentials.cert === undefined) return loadHttp().createServer(options, handler)
     // By default, Node.js allows two minutes for a handshake.
     const timeout = options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }
     return this.#trackServer(createSecure({ ...options, ...this.#serverOptions, ...timeout }, handler))

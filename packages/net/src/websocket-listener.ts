@@ -2,12 +2,13 @@
  * The WebSocket server that accepts both links from other regions and clients. It limits the number, time and bytes of
  * connections that have not authenticated, and can also serve plain HTTP requests on the same port.
  */
-import { createServer as createPlainServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { WebSocketServer } from 'ws'
 import { AdmittedConnections } from './admitted-connections.js'
 import { ConnectionBudget, type ConnectionBudgetOptions, type UnauthenticatedStatus } from './connection-budget.js'
+import { loadHttp } from './http-module.js'
 import { type ListeningAddress, listenOn } from './listening.js'
 import type { CreateServer } from './tls.js'
 import { type SocketConnection, type SocketHandler, WebSocketConnection } from './websocket.js'
@@ -112,7 +113,7 @@ export const listenForWebSockets = async (
 const IDLE_TIMEOUT_MS = 620_000
 
 const createHttpServer = (
-  { notice, upgradeTimeoutMs, requests, createServer = createPlainServer }: WebSocketListenerOptions,
+  { notice, upgradeTimeoutMs, requests, createServer = loadHttp().createServer }: WebSocketListenerOptions,
   budget: ConnectionBudget,
 ): Server => {
   const busySockets = new Set<Socket>()

@@ -292,6 +292,7 @@ Promise.all([import('sojourn'), import('sojourn/express')]).then(() => inspector
     const ours = loaded.filter((url) => url.includes('/node_modules/sojourn/lib/'))
     expect(ours).toContainEqual(expect.stringMatching(/dist\/express\.js$/))
     expect(ours.length).toBeLessThanOrEqual(MAX_LOADED_FILES)
+    expect(loaded).not.toContain('node:internal/deps/undici/undici')
     expect(
       loaded.filter((url) => /node_modules\/(age-encryption|commander|jose|level|prom-client|yaml)\//.test(url)),
     ).toEqual([])
