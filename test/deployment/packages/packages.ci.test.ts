@@ -86,9 +86,7 @@ describe('the tarball', () => {
     const others = paths.filter((path) => !/\/dist\/pages\/|\.c?js$/.test(path))
     expect(others.sort()).toEqual([...sources.map(typesFileOf), 'LICENSE', 'README.md', 'package.json'].sort())
     // Each bundled module begins with a comment that names it. A second instance would have its own classes and state.
-    const bundled = codeFiles().flatMap(
-      (path) => packed(path).match(/(?<=^\/\/#region )\w+\/dist\/.*(?=\.js$)/gm) ?? [],
-    )
+    const bundled = codeFiles().flatMap((path) => packed(path).match(/(?<=^\/\/ )\w+\/dist\/.*(?=\.js$)/gm) ?? [])
     const unseen = new Set(sources)
     expect(bundled).toContain('core/dist/errors/errors')
     expect(bundled.filter((name) => !unseen.delete(`packages/${name.replace('/dist/', '/src/')}.ts`))).toEqual([])
