@@ -120,12 +120,11 @@ export class StoreFollowing {
     const scope = request.session?.cookie ?? followed?.scope
     if (followed === undefined || scope === undefined) return []
     const { cookieName, standIn } = followed
-    const { session, sessionID, headers } = request as HttpRequest
+    const { sessionID, headers } = request as HttpRequest
     const format = (name: string, id: string, value: string | undefined) =>
       value === undefined ? [] : [formatFollowCookie(name, { id, position: value }, scope, this.#clock.now())]
     const position = this.#positionAfter(request)
-    const isLoggedIn = () => session && this.#tracker.find(sessionID, session)?.saver.live?.subject !== undefined
-    if (standIn?.id === sessionID && !isLoggedIn()) {
+    if (standIn?.id === sessionID && !this.#mayHaveChangedUser(request)) {
       omitCookie(request, sessionID)
       if (position === LOGGED_OUT) return format(cookieName, standIn.missingId, position)
       return format(saltCookieOf(followed), standIn.missingId, position && standIn.salt)
@@ -135,6 +134,18 @@ export class StoreFollowing {
     // The browser's own session has arrived, so the data of its stand-in is lost.
     reportDrop('away', this.#tracker.settings.onDropped)
     return [...cookies, ...format(saltCookieOf(followed), sessionID, '')]
+  }
+
+  /**
+   * True if a stand-in may hold a login or logout. It must then replace the cookie, or the previous user would return
+   * with the missing session. Without `subject`, any field may be a login. A cleared one may be a logout.
+   */
+  #mayHaveChangedUser({ session, sessionID }: SessionRequest): boolean {
+    if (!session) return false
+    const values = Object.entries(session).flatMap(([name, value]): unknown[] => (name === 'cookie' ? [] : [value]))
+    if (!this.#tracker.settings.subject) return values.length > 0
+    const isLoggedIn = this.#tracker.find(sessionID, session)?.saver.live?.subject !== undefined
+    return isLoggedIn || values.some((value) => value === null || value === false || value === '')
   }
 
   #positionAfter({ session, sessionID }: SessionRequest): string | undefined {

@@ -11,15 +11,19 @@ import { until } from '#support/until.js'
 afterEach(closeOpened)
 
 describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (isLocked) => {
-  const shops = async () => {
+  const shops = async (hasSubject = false) => {
     const regions = await regionsOf(['eu', 'us'])
     const start = async (name: 'eu' | 'us') => {
-      const store = new SojournStore({ sessions: regions[name] })
+      const store = new SojournStore({
+        sessions: regions[name],
+        ...(hasSubject && { subject: (data) => Object(data).user }),
+      })
       const plain = session({ store, secret: 'of the test', resave: false, saveUninitialized: false })
       const app = express().use(store.follow(isLocked ? store.lock(plain) : plain))
       app.get('/', show).get('/view', view)
       app.get('/logout', (req, res) => req.session.destroy(() => res.json({})))
       app.get('/login', (req, _res, next) => req.session.regenerate(next), view)
+      app.get('/user', (req, res) => res.json(Object.assign(req.session, { user: req.query.name ?? null })))
       const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
       onTestFinished(async () => void (await stop()))
       return url
@@ -64,7 +68,7 @@ describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (is
     ['can log in', '/login', 1],
     ['can log out', '/logout', undefined],
   ])('a browser whose session has not arrived gets a stand-in, and %s', async (_, path, views) => {
-    const { regions, eu, us } = await shops()
+    const { regions, eu, us } = await shops(true)
     await regions.cut('eu', 'us')
     const browser = new Browser()
     for (const url of [eu, eu, eu, us, us]) await browser.json('GET', `${url}/view`)
@@ -75,6 +79,20 @@ describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (is
     for (const url of [eu, us]) expect(Object(await browser.json('GET', url)).views).toBe(views)
     // The first browser has one session. A login or logout has ended both the stand-in and the missing session.
     expect(await regions.eu.count()).toBe({ '/': 3, '/login': 2, '/logout': 1 }[path])
+  })
+
+  it.each([
+    ['a read keeps the user', false, '/', 'ada'],
+    ['a login counts without `subject`', false, '/user?name=bob', 'bob'],
+    ['a logout by null counts', true, '/user', null],
+  ])('while the session has not arrived, %s', async (_, hasSubject, path, user) => {
+    const { regions, eu, us } = await shops(hasSubject)
+    await regions.cut('eu', 'us')
+    const browser = new Browser()
+    for (const url of [`${eu}/user?name=ada`, us + path]) await browser.json('GET', url)
+    regions.heal('eu', 'us')
+    await regions.settled()
+    for (const url of [eu, us]) expect(Object(await browser.json('GET', url)).user).toBe(user)
   })
 
   it("a read sets no cookie, and ignores a damaged one or another session's", async () => {
