@@ -12,6 +12,7 @@ const CODES_BY_FILE: { readonly [file: string]: readonly string[] } = {
   'token-keys.test.ts': ['DEP0204'],
   // These make a storage or a process fail.
   'lease-lost-while-opening.test.ts': ['SOJOURN_FAULT'],
+  'pending-reads.test.ts': ['SOJOURN_FAULT'],
   'takeover.test.ts': ['SOJOURN_FAULT'],
 }
 
