@@ -16,7 +16,9 @@ export const BUILDING_MS = 900_000
  * @returns a function that gives the URL of a package's module
  */
 export const buildOf = async (commit: string, more: string[] = []): Promise<(name: string) => string> => {
-  const checkout = join(process.env.SOJOURN_EARLIER_BUILDS ?? inject('scratch'), commit)
+  const { SOJOURN_EARLIER_BUILDS: prebuilt, VITEST_POOL_ID: worker } = process.env
+  // Workers share no checkout, because one would take another's unfinished build for a complete one.
+  const checkout = prebuilt ? join(prebuilt, commit) : join(inject('scratch'), [commit, worker, ...more].join('-'))
   if (!existsSync(checkout)) {
     await mkdir(checkout)
     await output('git', ['archive', '--output', `${checkout}.tar`, commit], { cwd: ROOT })
