@@ -10,7 +10,7 @@ import { CALLERS, type Run } from './plan.js'
 import { CONTROL, type Row } from './results.js'
 import { RedisServer } from './servers.js'
 import type { Size } from './session-data.js'
-import { type ByColumn, type Contender, eachColumn, type Measured, mapColumns, takeTurns } from './turns.js'
+import { type ByColumn, type Contender, type Measured, mapColumns, present, takeTurns } from './turns.js'
 
 export interface Worker {
   readonly child: Child<AppMethods>
@@ -92,17 +92,20 @@ export class App {
     this.peakBytes[of] = Math.max(this.peakBytes[of], bytes)
   }
 
-  /** Starts processes until there are this many, and warms them up. */
-  async growTo(workers: number, users = this.#run.plan.sessions): Promise<void> {
+  /** Starts processes until there are this many, and warms them up. It yields between its stages, for {@link growApps}. */
+  async *growTo(workers: number, users = this.#run.plan.sessions): AsyncGenerator<void> {
     const { warmUpMs, warmUpRequests } = this.#run.plan
     const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
+    yield
     const isNew = this.#browsers.length === 0
     if (isNew) await this.logIn('cart of 10', users)
     const warmUp = async (load: Load, count: number) => {
       for (let sent = 0; sent < count; ) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
     }
+    yield
     await warmUp({ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, requests)
+    yield
     // The first request after a login renews the session, so rounds would get faster until most users have made one.
     await warmUp(this.load('a mix'), Math.max(requests, isNew ? users : 0))
   }
@@ -139,16 +142,24 @@ export const redisApps = async (run: Run, column: string): Promise<ByColumn<App>
   return { [column]: await start(), [CONTROL]: run.isHeadlines ? undefined : await start() }
 }
 
+/**
+ * Brings all apps to a number of workers, and warms them up together. One that was ready early would be slower, because
+ * more of its sessions are then due for a renewal, and V8 shrinks the heap of an idle process.
+ */
+export const growApps = async (apps: ByColumn<App>, workers: number, users?: number): Promise<void> => {
+  const warmUps = present(apps).map(([, app]) => app.growTo(workers, users))
+  for (let isDone = false; !isDone; )
+    isDone = (await Promise.all(warmUps.map((stages) => stages.next()))).every(({ done }) => done)
+}
+
 /** Brings all apps to a number of workers, and measures a row for each load. */
 export const compareApps = async (
   run: Run,
   apps: ByColumn<App>,
   { title, workers, loads }: { title: string; workers: number; loads: readonly LoadName[] },
 ): Promise<Measured[]> => {
-  await eachColumn(apps, (app, column) => {
-    run.say(`${title}: warming up ${column}`)
-    return app.growTo(workers)
-  })
+  run.say(`${title}: warming up`)
+  await growApps(apps, workers)
   const measured: Measured[] = []
   for (const load of loads) {
     const contenders = mapColumns(apps, (app) => app.contender(load))

@@ -177,9 +177,6 @@ export const fleet = async (run: Run): Promise<Table> => {
     values: mapColumns(figures, (each) => each[name as keyof Figures]),
   }))
   const apps = await eachColumn(setUps, async (setUp) => new App(run, ...(await setUp(run, 1))))
-  // A session is renewed by its first request in 90 seconds. Had one set-up warmed up before the other, it would write more.
-  for (const columns of [COLUMNS.slice(0, 2), COLUMNS.slice(2)])
-    await Promise.all(columns.map((column) => apps[column]?.growTo(2)))
   const loads = ['a mix', 'reads of 64 users'] as const
   const rates = await compareApps(run, apps, { title: 'two instances', workers: 2, loads })
   return { columns: COLUMNS, rows: [...rows, ...rates.map(({ row }) => row)] }

@@ -1,6 +1,6 @@
 /** The CPU time of a request by the size of its session, in one process beside connect-redis. */
 import { join } from 'node:path'
-import { App, type LoadName, redisApps } from '../app.js'
+import { App, growApps, type LoadName, redisApps } from '../app.js'
 import { CALLERS, type Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { SIZES, type Size } from '../session-data.js'
@@ -11,7 +11,7 @@ export const sizes = async (run: Run): Promise<Table> => {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  await eachColumn(apps, (app) => app.growTo(1, CALLERS))
+  await growApps(apps, 1, CALLERS)
   const rows: Row[] = []
   for (const size of Object.keys(SIZES) as Size[]) {
     await eachColumn(apps, (app) => app.logIn(size, CALLERS))
