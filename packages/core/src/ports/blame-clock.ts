@@ -12,7 +12,9 @@ import type { Clock, Timer } from './ports.js'
 const TICK_MS = 250
 /** A tick that is this late shows a block, and not just an imprecise timer. */
 const BLOCK_MS = 100
-/** A process cannot tell a freeze from a long queue of requests, but no queue is this long. */
+/** An event loop that has been idle for this long, although a tick was due, was frozen. A busy one is never idle. */
+const FROZEN_IDLE_MS = 5_000
+/** A freeze that begins inside a callback looks like a long queue of requests, but no queue is this long. */
 const FROZEN_MS = 60_000
 /** Real timers may fire this much too early. */
 const TIMER_ERROR_MS = 1
@@ -22,6 +24,7 @@ export class BlameClock implements Clock {
   /** The blocked and the frozen time up to the last tick. */
   #blockedMs = 0
   #frozenMs = 0
+  #idleMsAtTick = 0
   #blockEndedAt = Number.NEGATIVE_INFINITY
   #plannedTick: { readonly timer: Timer; readonly dueAt: number } | undefined
   #watchCount = 0
@@ -35,10 +38,15 @@ export class BlameClock implements Clock {
     return this.#blockedMsAt(this.#real.monotonic())
   }
 
-  /** The part of {@link blockedMs} that came in blocks of over a minute. */
+  /** The part of {@link blockedMs} in which the process was frozen, as by `docker pause`. */
   get frozenMs(): number {
     const latestMs = this.blockedMs - this.#blockedMs
-    return this.#frozenMs + (latestMs > FROZEN_MS ? latestMs : 0)
+    const wasFrozen = latestMs > FROZEN_MS || this.#idleMs - this.#idleMsAtTick > FROZEN_IDLE_MS
+    return this.#frozenMs + (wasFrozen ? latestMs : 0)
+  }
+
+  get #idleMs(): number {
+    return this.#real.idleTime?.() ?? 0
   }
 
   /** The real time since the last block. It is 0 during one, which is a turn of the event loop that has lasted long. */
@@ -70,6 +78,7 @@ export class BlameClock implements Clock {
   /** Adds up the blocked time, and plans the next tick if the clock is watching. */
   readonly #tick = (): void => {
     this.#frozenMs = this.frozenMs
+    this.#idleMsAtTick = this.#idleMs
     const now = this.#real.monotonic()
     if (this.msSinceBlock === 0) this.#blockEndedAt = now
     this.#blockedMs = this.#blockedMsAt(now)

@@ -25,6 +25,8 @@ export interface Clock {
   monotonic(): number
   /** Milliseconds since boot, including time in suspension, which `monotonic` may not count. Undefined if unknown. */
   uptime?(): number | undefined
+  /** The total milliseconds for which the event loop has waited for events. Undefined if unknown. */
+  idleTime?(): number | undefined
   /** Calls once after `delayMs`. The process may exit before, unless {@link Timer.hold} is called. */
   after(delayMs: number, callback: () => void): Timer
   /** Calls once on a later tick of the event loop, after pending I/O. */

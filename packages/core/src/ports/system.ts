@@ -30,6 +30,7 @@ export const systemClock: Clock = {
       return undefined
     }
   },
+  idleTime: () => stopwatch?.nodeTiming?.idleTime,
   after(delayMs, callback) {
     // Node.js changes longer delays to 1 ms, and warns about negative ones.
     const timer = detached(() => startTimer(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1))))

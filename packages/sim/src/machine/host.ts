@@ -24,6 +24,8 @@ export class SimulatedProcess implements Endpoint {
   /** The name of the machine on which the process runs. */
   readonly machine: string
   readonly clock: Clock
+  /** Add the length of a pause to this if it has found the event loop idle. Otherwise, the pause looks like a block. */
+  idleMs = 0
   readonly #hostMachine: HostMachine
   #isAlive = true
   #hasPower = true
@@ -38,6 +40,7 @@ export class SimulatedProcess implements Endpoint {
     this.clock = {
       now: () => clock.wall,
       monotonic: () => clock.monotonic,
+      idleTime: () => this.idleMs,
       after: (delayMs, callback) =>
         time.schedule(Math.max(clock.toSimulatedMs(delayMs), MIN_TIMER_MS), () => this.deliver(callback)),
       soon: (callback) => void time.schedule(0, () => this.deliver(callback)),

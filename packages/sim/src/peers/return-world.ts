@@ -38,6 +38,8 @@ const settingOf = (random: Prng) => {
     peer: random.pick(['well', 'thin', 'late', 'interrupted', 'gone', 'gone before'] as const),
     /** The longest turn of eu's event loops afterwards. */
     turnMs: random.pick([0, 0, 2_000, 20_000]),
+    /** True if a freeze finds the event loops idle. A short one is then an absence, too. */
+    isIdle: random.pick([true, false]),
   }
 }
 export type ReturnSetting = ReturnType<typeof settingOf>
@@ -73,7 +75,7 @@ class ReturnWorld {
 
   async play(): Promise<void> {
     const world = this.#world
-    const { absence, peer } = this.#setting
+    const { absence, peer, isIdle } = this.#setting
     try {
       const [us, ...leaving] = await Promise.all(['us-1', ...this.#names].map((name) => this.#open(name)))
       await this.#replaceUsers(us!)
@@ -81,7 +83,7 @@ class ReturnWorld {
       if (peer === 'gone before') await world.stop(us!).then(() => world.after(SETTLE_MS))
       const returns = await Promise.all(leaving.map((running) => this.#leave(running)))
       world.stepMs = 1_000
-      const awayMs = absence === 'freeze' ? FROZEN_MS : AWAY_MS
+      const awayMs = absence === 'freeze' && !isIdle ? FROZEN_MS : AWAY_MS
       await world.after(awayMs)
       if (peer === 'gone') await world.stop(us!)
       else if (peer !== 'gone before') await this.#replaceUsers(us!)
@@ -130,7 +132,7 @@ class ReturnWorld {
   async #leave(running: Running): Promise<() => Running | Promise<Running>> {
     const world = this.#world
     const { name, host, machineClock } = running
-    const { absence } = this.#setting
+    const { absence, isIdle } = this.#setting
     if (absence === 'stop' || absence === 'crash') {
       await (absence === 'stop' ? world.stop(running) : world.kill(host))
       return () => this.#open(name)
@@ -140,6 +142,7 @@ class ReturnWorld {
     else host.pause()
     if (absence === 'suspension') machineClock.setRate(0)
     return () => {
+      if (absence === 'freeze' && isIdle) host.idleMs += AWAY_MS
       machineClock.setRate(1)
       machineClock.step(-machineClock.errorMs)
       if (absence === 'outage') world.network.unblock(name, database)

@@ -11,12 +11,14 @@ const PLAIN: ReturnSetting = {
   third: 'none',
   peer: 'late',
   turnMs: 0,
+  isIdle: false,
 }
 
 it.each<[string, Partial<ReturnSetting>]>([
   ['waits for a silent peer after a stop', {}],
   ['waits after an outage of its database, and so does its caller', { absence: 'outage', sibling: 'caller' }],
   ['waits after a suspension', { absence: 'suspension', storage: 'directory' }],
+  ['waits after a short freeze', { absence: 'freeze', isIdle: true }],
   ['waits through a gap in its catch-up', { peer: 'interrupted' }],
   ['waits for its relay', { third: 'relay', peer: 'thin' }],
   ['does not wait for a region that returns with it', { third: 'peer', peer: 'well' }],
