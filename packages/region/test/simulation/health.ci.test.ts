@@ -158,6 +158,20 @@ it('[HEALTH-7] a region waits for a dead peer as long as it was away, warns, and
   await world.until(() => isHealthy(survivor), 5_500)
 })
 
+it('[HEALTH-7] a long stop during the wait for a peer does not count as waiting', async () => {
+  const { world, open } = start()
+  const [eu, us] = [await open('eu-1', ['us']), await open('us-1', ['eu'])]
+  await eu.region.create({})
+  await world.after(3_000)
+  await Promise.all([world.stop(eu), world.stop(us)])
+  await world.stop(await open('eu-2', ['us']))
+  await world.after(90_000)
+  const returned = await open('eu-3', ['us'])
+  await world.after(50_000)
+  expect(returned.region.health()).toEqual(unhealthy('"us"'))
+  await world.until(() => isHealthy(returned), 12_000)
+})
+
 it('[HEALTH-1] a storage that refuses writes makes a process unhealthy only while it also refuses logouts', async () => {
   const { world, open } = start()
   let refuses: 'nothing' | 'data' | 'everything' = 'nothing'

@@ -13,6 +13,8 @@ import { absentFrom, type SyncState } from './sync-state.js'
 
 /** Raise it when the handoff state changes its form. Other versions then ignore it, as after a crash. */
 const VERSION = 1
+/** The wait for a peer runs on during a restart, but not during a longer stop, in which more logouts were missed. */
+const MAX_RESTART_MS = 60_000
 
 /** @internal For how long a shard has waited for each peer without progress. */
 export type WaitedTimes = readonly (readonly [peer: string, ms: number])[]
@@ -83,7 +85,7 @@ export const initialHandoffState = (
     standings.some(([name, state]) => name === peer && absentFrom(state) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
-    waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, ms + closedMs]),
+    waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, closedMs > MAX_RESTART_MS ? ms : ms + closedMs]),
     phase: firstPhase(phase, peers),
     // A half-filled store has records and progress, which prove nothing.
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
