@@ -130,7 +130,10 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
       openingError: () => this.#shards.keyError,
-      isStorageBroken: () => this.#shards.all.some(({ store }) => store.isRefusingEssentials),
+      storage: () => ({
+        isStorageBroken: this.#shards.all.some(({ store }) => store.isRefusingEssentials),
+        pausedPeers: this.#shards.all.map(({ syncTracker }) => syncTracker.pausedPeers),
+      }),
       placement: () =>
         this.#parts.placement.movedAwayError
           ? { hasMovedAway: true }

@@ -127,7 +127,7 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await expect(eu.create({})).rejects.toMatchObject({ code: 'STORE_FAILED' })
   })
 
-  it('[ROOM-2] [ROOM-6] two regions that fill during a partition use their reserves, serve, log out, and recover', async () => {
+  it('[ROOM-2] [ROOM-6] [HEALTH-1] two regions that fill during a partition use their reserves, serve, log out, and recover', async () => {
     await using euRedis = await startService('redis')
     await using usRedis = await startService('redis')
     const listen = { host: '127.0.0.1', port: await freePort() }
@@ -158,8 +158,14 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await eu.end(ended.id, { write: 'all', timeout: '1m' })
     expect(await us.get(ended.id)).toBeUndefined()
 
-    for (const { url } of [euRedis, usRedis]) fill(url, 0)
+    const areHealthy = () => eu.health().isHealthy && us.health().isHealthy
+    await until(areHealthy, 'the health of two full regions')
+    fill(euRedis.url, 0)
+    await until(() => !us.health().isHealthy, 'the failover to the region with space')
+    expect(eu.health()).toEqual({ isHealthy: true })
+    fill(usRedis.url, 0)
     for (const region of [eu, us]) await until(async () => (await region.count()) === 2 * drafts + 1, 'all sessions')
+    expect(areHealthy()).toBe(true)
   })
 
   it('[HEALTH-1] [ROOM-2] all processes stay healthy meanwhile, and users log out by deleting a field', async () => {

@@ -18,8 +18,8 @@ export interface HealthCheckOptions {
   readonly isMember?: () => boolean
   /** Returns the error that keeps this process from opening any shard. */
   readonly openingError?: () => Error | undefined
-  /** @internal See `HealthFacts`. */
-  readonly isStorageBroken?: () => boolean
+  /** @internal Returns the facts about writes that the storage refuses. */
+  readonly storage?: () => Pick<HealthFacts, 'isStorageBroken' | 'pausedPeers'>
   /** @internal Returns the facts about the process's place in its region. */
   readonly placement?: () => Pick<HealthFacts, 'hasMovedAway' | 'ownerFaults'>
 }
@@ -53,11 +53,11 @@ export class HealthCheck {
   }
 
   get #shardFacts(): HealthFacts {
-    const { isRemoved, isStorageBroken, openingError, replica, catchUpReasons } = this.#options
+    const { isRemoved, storage, openingError, replica, catchUpReasons } = this.#options
     const shards = replica()
     return {
       isRemoved: isRemoved(),
-      isStorageBroken: isStorageBroken?.(),
+      ...storage?.(),
       openingError: openingError?.(),
       peersOfClone: this.#peersLinkedToDuplicate(shards),
       shards,

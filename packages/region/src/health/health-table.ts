@@ -1,9 +1,10 @@
 /**
  * The whole rule of `health()`, as one pure function (ADR 120).
  *
- * A process is unhealthy only if it cannot serve its users correctly, or is leaving. A sick peer, a full storage and an
- * overload are not among its facts. They hit all processes at once, so a load balancer would turn them into an outage.
+ * A process is unhealthy only if it cannot serve its users correctly, or is leaving. A sick peer, an overload and a full
+ * storage that has all sessions are no reasons. They hit all processes at once, so a load balancer would cause an outage.
  */
+import { quoted } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
 
 /** A missing fact is a good one. */
@@ -16,6 +17,8 @@ export interface HealthFacts {
   readonly isStorageAway?: boolean
   /** True if the storage refuses even renewals and logouts, which a merely full one takes. Plain requests then fail, too. */
   readonly isStorageBroken?: boolean | undefined
+  /** For each shard, the linked peers whose commits the storage refuses, and those that do not take ours. */
+  readonly pausedPeers?: readonly { readonly byUs: readonly string[]; readonly byThem: readonly string[] }[]
   /** The error that keeps the process from opening any shard, such as a wrong key. */
   readonly openingError?: Error | undefined
   /** The reasons why it cannot call the owners of other shards. */
@@ -32,7 +35,7 @@ const REMOVED = 'this region was removed from the others'
 
 /** Returns the reasons why a process should get no users, or an empty list if it is healthy. */
 export const unhealthyReasons = (facts: HealthFacts): string[] => {
-  const { openingError, ownerFaults = [], peersOfClone = [], catchUpReasons = [] } = facts
+  const { openingError, ownerFaults = [], pausedPeers = [], peersOfClone = [], catchUpReasons = [] } = facts
   const { clock, links = {}, vector = {} } = facts.shards ?? {}
 
   // Each of these hides the later reasons, which would only be its symptoms.
@@ -44,6 +47,11 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
 
   const reasons = [...ownerFaults]
   if (facts.isStorageBroken) reasons.push('its storage refuses writes, even renewals and logouts')
+  // Only that peer has the newest logins. If it is full, too, no region is better, and both keep their users.
+  const betterPeer = pausedPeers
+    .flatMap(({ byUs }) => byUs)
+    .find((peer) => !pausedPeers.some(({ byThem }) => byThem.includes(peer)))
+  if (betterPeer) reasons.push(`its storage refuses writes, so it lacks the newest sessions of ${quoted(betterPeer)}`)
   if (peersOfClone.length > 0)
     reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   if (clock && !clock.isTrusted && !clock.isDisputed) {

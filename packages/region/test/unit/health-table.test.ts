@@ -14,6 +14,7 @@ it.each<[string, HealthFacts]>([
   ['all refuse it', withLinks('LINK_REGION', 'LINK_REGION')],
   ['does not answer', { isStorageAway: true, ownerFaults: ['a symptom'] }],
   ['even renewals and logouts', { isStorageBroken: true }],
+  ['lacks the newest sessions of "us"', { pausedPeers: [{ byUs: ['ap', 'us'], byThem: ['ap'] }] }],
   ['cannot open', { openingError: new Error('a wrong key') }],
   ['cannot reach', { ownerFaults: ['cannot reach an owner'] }],
   ['clock is behind by 9 s', { shards: { clock: { isTrusted: false, offBy: -9_000 } } }],
@@ -25,6 +26,15 @@ it.each<[string, HealthFacts]>([
 
 it.each<[string, HealthFacts]>([
   ['its peers refuse it for different reasons', withLinks('LINK_REGION', 'LINK_SECRET')],
+  [
+    'it is full, and so is its peer in another shard',
+    {
+      pausedPeers: [
+        { byUs: ['us'], byThem: [] },
+        { byUs: [], byThem: ['us'] },
+      ],
+    },
+  ],
   ['its only peer disputes its clock', { shards: { clock: { isTrusted: false, isDisputed: true, offBy: 9_000 } } }],
 ])('[HEALTH-2] a process is healthy although %s', (_, facts) => {
   expect(unhealthyReasons(facts)).toEqual([])

@@ -235,6 +235,11 @@ export class Link {
     return this.peerHead.refusedUntil === Number.POSITIVE_INFINITY
   }
 
+  /** True while the peer has paused our feed, because its storage refuses it, or during its initial sync. */
+  get isPausedByPeer(): boolean {
+    return this.#outbound.isPaused
+  }
+
   /** Starts to send. Call it after the link was registered with the host. */
   start(): void {
     this.#host.format.announce(this)

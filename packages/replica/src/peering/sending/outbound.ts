@@ -150,6 +150,10 @@ export class Outbound {
     return this.#isLive === true && this.#state.name !== 'closed'
   }
 
+  get isPaused(): boolean {
+    return this.#state.name === 'paused'
+  }
+
   /** False until the sender has reached the end of the feed, or has found that it must read the storage. */
   get hasStarted(): boolean {
     return this.#isLive !== undefined
@@ -212,7 +216,7 @@ export class Outbound {
    * Called when the peer has acknowledged our feed. It can be ahead of us, if another region has relayed our commits.
    */
   handleAck(through: number): void {
-    if (through > this.#position) this.#moveTo({ from: through, scanned: 0, isPaused: this.#state.name === 'paused' })
+    if (through > this.#position) this.#moveTo({ from: through, scanned: 0, isPaused: this.isPaused })
     else this.#releaseSegments(through)
   }
 

@@ -407,6 +407,15 @@ export class SyncTracker {
     return this.waits.isAwaitingLink || [...this.#peers.values()].some(isMissing)
   }
 
+  /** The linked peers whose commits our storage refuses, and those that do not take ours. */
+  get pausedPeers(): { readonly byUs: string[]; readonly byThem: string[] } {
+    const peers = [...this.#peers.values()]
+    return {
+      byUs: peers.flatMap(({ region, link }) => (link?.awaitsStorage ? region : [])),
+      byThem: peers.flatMap(({ region, link }) => (link?.isPausedByPeer ? region : [])),
+    }
+  }
+
   /** The links whose peers may have writes that this replica lacks, and can be asked for them. */
   get laggingLinks(): Link[] {
     return [...this.#peers.values()].flatMap(({ link, syncState }) => (isAsked(syncState) ? link! : []))
