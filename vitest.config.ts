@@ -67,17 +67,8 @@ const OF_A_REGION = ['end-signal', 'identity-api', 'provider-sessions', 'session
   (name) => `test/api/${name}.test.ts`,
 )
 
-/** Tests of the session API in which the encoding of values and options counts. */
-const OF_A_PROTOCOL = ['call-options', 'key-order', 'odd-values', 'session-data'].map(
-  (name) => `test/api/${name}.test.ts`,
-)
-
 /** Runs tests of the session API again, through another way to reach it (test/support/regions/entry-point.ts). */
-const through = (door: string, include: string[], tier = 'ci') => ({
-  name: `${tier}:${door}`,
-  include,
-  env: { SOJOURN_DOOR: door },
-})
+const through = (door: string, include: string[]) => ({ name: `ci:${door}`, include, env: { SOJOURN_DOOR: door } })
 
 /**
  * The three tiers of tests. A file's name says its tier, and each tier is a project, or several with one prefix.
@@ -98,14 +89,13 @@ const TIERS = [
   { name: 'ci:alone', include: [ALONE], isolate: true },
   // The session API answers the same through a client, also through one that has no connection.
   through('client', ['test/api/*.test.ts']),
-  through('fetch', OF_A_PROTOCOL),
+  through('fetch', ['test/api/*.test.ts']),
   // And through openRegion: with 16 shards that this member runs, and with one that another member runs.
   through('region', OF_A_REGION),
   through('neighbour', OF_A_REGION),
 
   // These files always include their slow variants, which tests know by `EVERYTHING`.
   { name: 'full', include: named('.full.test.ts'), env: { SOJOURN_TESTS: 'all' } },
-  through('fetch', ['test/api/*.test.ts', ...OF_A_PROTOCOL.map((file) => `!${file}`)], 'full'),
 ]
 
 const SOURCE_FILE = /(\/packages\/[^/]+)\/src\/(.+)\.ts$/

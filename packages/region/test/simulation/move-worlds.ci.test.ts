@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions move and split', () => {
-  it.each(worldSeeds(5))(
+  it.each(worldSeeds(10))(
     '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] simulated worlds whose regions move break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {

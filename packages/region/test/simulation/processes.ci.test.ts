@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions have several processes', () => {
-  it.each(worldSeeds(10))(
+  it.each(worldSeeds(15))(
     '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] simulated regions of several processes break no rule of the specification, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(PLANS.processes(seed)))

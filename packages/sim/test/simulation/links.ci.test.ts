@@ -3,7 +3,7 @@ import { runLinks } from '@sojourn/sim'
 import { expect, it } from 'vitest'
 import { worldSeeds } from '#support/simulation/clean-world.js'
 
-it.each(worldSeeds(20))(
+it.each(worldSeeds(40))(
   '[SIM-12] [CATCH-5] [CATCH-6] [CATCH-8] [CATCH-10] every backlog ends under load, and small calls pass it, from seed $first',
   async ({ seeds }) => {
     for (const seed of seeds) {
