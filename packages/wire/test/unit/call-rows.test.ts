@@ -41,6 +41,7 @@ const FIELDS_BY_VERSION: { readonly [version: number]: { readonly [call in CallN
   14: { increment: 'atomic merge', end: 'hasSuccessor', rotate: 'nextId' },
   15: { create: 'firstHandle' },
   16: { create: 'reopens keptForMs renewsExpired' },
+  17: { replace: 'readSet' },
 }
 
 const FIRST_LISTED_VERSION = 13
