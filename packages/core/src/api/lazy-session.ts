@@ -74,7 +74,12 @@ export class LazySession<T extends object> implements Session<T> {
     this.createdAt = source.createdAt
     this.expiresAt = source.expiresAt
     this.lastUsedAt = source.lastUsedAt
-    if (source.isNamed) Object.defineProperties(this, LazySession.#loginProperties)
+    if (!source.isNamed) return
+    // `defineProperties` takes twice as long.
+    const { subject, device, auth } = LazySession.#loginProperties
+    Object.defineProperty(this, 'subject', subject!)
+    Object.defineProperty(this, 'device', device!)
+    Object.defineProperty(this, 'auth', auth!)
   }
 
   /** Not enumerable, because it is replication metadata. */
