@@ -301,7 +301,9 @@ export class RequestSession implements SessionOwner, SaverContext {
     const saver = this.#saver
     const found = await this.#readAgain(options)
     if (found === undefined || saver !== this.#saver)
-      throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
+      throw withStatus(
+        new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet'),
+      )
     // Refill the same object, because the app may still use it, as the handler of a socket does.
     this.#session = this.#sessionObjectOf(found, Object.isExtensible(this.#session) ? this.#session : undefined)
     this.#options.expose?.(this.#session)

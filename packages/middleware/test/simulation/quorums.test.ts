@@ -89,6 +89,16 @@ it('[WEB-55] a quorum read sees a write that has not arrived yet', async () => {
   expect(seen).toEqual([false, true])
 })
 
+it('[WEB-55] a quorum read after a logout fails with a status that does not blame the server', async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  const { id } = await regions.eu.create({}, { write: 'all' })
+  const reading = request(regions.eu, id, async (session) => {
+    await regions.us.end(id)
+    await session.reload({ read: 'all' })
+  })
+  await expect(reading).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND', status: 404 })
+})
+
 it('[WEB-55] a save with a level fails if a logout has dropped its data, but not for a visitor without data', async () => {
   await using regions = await openRegions(['eu'])
   const { id } = await regions.eu.create({})
