@@ -27,16 +27,22 @@ process.stdout.on('error', () => {})
 /** Prints events. Returns a function that stops reporting links, for the shutdown. */
 const follow = (replica: Replica): (() => void) => {
   /** The first link with a region is no news. */
-  const inStep = new Map<string, boolean>()
+  const inSync = new Map<string, boolean>()
+  /** The code of each region's latest refusal, so that redials print nothing. */
+  const refusals = new Map<string, LinkChange['code']>()
   const linkChanged = ({ region, state, code }: LinkChange) => {
     if (state === 'live') {
       // A link that lagged for a moment becomes live again.
-      if (inStep.get(region) === false) log(`in step with ${region}`)
-      inStep.set(region, true)
-    } else if (state === 'down' && inStep.get(region)) {
-      inStep.set(region, false)
+      if (inSync.get(region) === false) log(`in sync with ${region}`)
+      inSync.set(region, true)
+      refusals.delete(region)
+    } else if (state === 'down' && inSync.get(region)) {
+      inSync.set(region, false)
       log(`lost ${region}`)
-    } else if (state === 'refused') log(`cannot link with ${region} (${code})`)
+    } else if (state === 'refused' && refusals.get(region) !== code) {
+      refusals.set(region, code)
+      log(`cannot link with ${region} (${code})`)
+    }
     if (state === 'live' && isLinked(replica)) report({ kind: 'linked' })
   }
   replica.on('link', linkChanged)

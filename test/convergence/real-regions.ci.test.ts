@@ -149,7 +149,8 @@ const play = async ({ history }: { readonly history: readonly Step[] }) => {
   expect(difference).toBeUndefined()
 
   // Garbage collection: a tombstone stays while its session could be live, and nothing stays after the last deadline.
-  if (isOver(users.Ada)) expect(cluster.region('eu').status().tombstones, "Ada's tombstone").toBeGreaterThan(0)
+  if (isOver(users.Ada))
+    expect(cluster.region('eu').status().tombstones, "Ada's tombstone was collected too early").toBeGreaterThan(0)
   await cluster.skip(100 * 24 * HOUR)
   const recordsIn = (name: Name) => {
     const { sessions, expired, tombstones } = cluster.region(name).status()

@@ -61,7 +61,7 @@ export const DATA_OPTIONS = {
   merge: option(
     pointersRule('/cart', true),
     [],
-    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of `sessions`',
+    'JSON pointers of arrays and objects that merge even when they are assigned. Added to those of `sessions`',
   ),
   subject: optional(
     typedOption<SubjectOf>('SubjectOf', FUNCTION_RULE),

@@ -97,7 +97,7 @@ export const SESSION_OPTIONS = {
     option(
       DURATION_RULE,
       DEFAULT_MAX_LIFETIME,
-      'A session expires after this, even if in use. Regions remember ended sessions as long',
+      'A session expires after this, even if in use. Tombstones stay up to twice as long',
     ),
   ),
   touchGranularity: optional(
@@ -116,7 +116,7 @@ export const SESSION_OPTIONS = {
     option(
       pointersRule('/cart', true),
       [],
-      'JSON pointers of arrays and objects that always merge, also when they are assigned',
+      'JSON pointers of arrays and objects that merge even when they are assigned',
     ),
   ),
   maxPerSubject: shared(optional(wholeNumberRule(1), 'How many sessions a subject may have', 'no limit')),

@@ -136,7 +136,7 @@ describe('the demo', () => {
       'eu  ada logged in',
       'ap  session … began in eu',
       'ap  lost eu',
-      'ap  in step with eu',
+      'ap  in sync with eu',
       'ap  stopped',
     ]
     for (const event of events) expect(said).toContain(event)

@@ -172,7 +172,7 @@ export const MATRIX: { readonly [K in Pair]: Outcome } = {
 
   'delete a field × delete a field': { cell: 'deleted', after: profile({ city: 'London' }) },
   'delete a field × replace an object': {
-    cell: 'the value wins',
+    cell: 'the new object',
     after: profile({ name: 'new in us', usRole: 'admin' }),
   },
   'delete a field × delete the object': { cell: 'deleted', after: WITHOUT },

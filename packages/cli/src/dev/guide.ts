@@ -61,7 +61,7 @@ ${paint('bold', 'An app connects to its own region first, with one of these line
   ${IMPORT_PREFIX} 'sojourn'
 ${plan.map((home) => connectSnippet(plan, home, tokens.app)).join('\n')}
 
-${paint('bold', 'You look at the cluster from another terminal:')}
+${paint('bold', 'Look at the cluster from another terminal:')}
   export SOJOURN_ADMIN_URL=${urlsOf(first!).admin} SOJOURN_TOKEN=${tokens.ops}
   sojourn status --watch
 

@@ -115,7 +115,7 @@ export const MERGE_OPTION = sent(
   'merge',
   optional(
     pointersRule('/cart', true),
-    'JSON pointers of arrays and objects that always merge, also when they are assigned. Added to those of the store',
+    'JSON pointers of arrays and objects that merge even when they are assigned. Added to those of the store',
     'none',
   ),
   SINCE_LISTS,

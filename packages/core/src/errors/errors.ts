@@ -34,7 +34,7 @@ const ERRORS = {
   STORE_FAILED: [500, 'The disk is full or broken, or the database does not answer. `cause` has the error.'],
   STORE_FENCED: [500, 'Another process has taken the shard over, and a region goes on by itself. With `openReplica`, stop one of them, and restart the other.'],
   STORE_MOVED: [500, 'The region has left this location, or has not arrived yet. Give the new `location`, with `movedFrom` until the move is done.'],
-  STORE_FORMAT: [500, 'A version of Sojourn wrote the directory that this one cannot read. Upgrade.'],
+  STORE_FORMAT: [500, 'This version of Sojourn cannot read the format of the store. Upgrade.'],
   ENCRYPTION_KEY: [500, 'A key of the key ring is missing or wrong, or the store is not encrypted. Nothing was changed.'],
   SINK_FAILED: [503, 'A sink or the archive cannot be reached, or refused a request. Events wait in the journal; the message has the cause.'],
   CLOCK_UNTRUSTED: [500, 'The wall clock jumped, or most regions disagree with it. Fix NTP.'],

@@ -39,7 +39,7 @@ export const LIMITS = {
   ),
   maxHeldJournalBytes: limit(
     256 * MB,
-    'Bytes of the journal kept for its named readers. Beyond it, the slowest reader misses entries',
+    'Bytes of the journal kept for sinks and other readers. Beyond it, the slowest reader misses entries',
   ),
   maxBacklogBytes: limit(
     256 * MB,
@@ -47,7 +47,7 @@ export const LIMITS = {
   ),
   maxUnknownIdsPerSecond: limit(
     200,
-    'Questions to peers about cookies that no region knows. Beyond it, the visitor of an unknown cookie is a guest at once',
+    'Questions to peers about cookies that no region knows. Beyond it, such a request is served without a session',
   ),
   maxUnknownEndsPerDay: limit(
     4_096,
@@ -71,7 +71,7 @@ export const LIMITS = {
   maxCacheBytes: budgeted(limit(12 * MB, 'Encoded bytes of those sessions'), 1),
   maxRowCacheBytes: budgeted(limit(120 * MB, 'Bytes of further sessions of a database, cached without decoding'), 1),
   maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
-  maxVectorFeeds: limit(64, 'Feeds whose progress is remembered. Forgetting one costs a longer catch-up'),
+  maxVectorFeeds: limit(64, 'Streams of deltas whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),
   maxHandshakesPerAddress: limit(64, 'Unauthenticated connections from one address (IPv6: one /64 network)'),
 }
