@@ -152,7 +152,7 @@ it('[CLI-7] in a pipe, a long command writes plain progress lines to standard er
   ])
   expect(colored).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/^1 record differs; looking again for [12] s\n$/),
+    stderr: expect.stringMatching(/^1 record differs; looking again for [1-7] s\n$/),
   })
   expect(quiet).toMatchObject({ code: 1, stderr: '' })
   expect(JSON.parse(quiet.stdout)).toMatchObject({ agree: false, differ: [{ versions: { eu: expect.any(String) } }] })

@@ -48,7 +48,8 @@ const cartAt = async (member: MemberProcess, id: string): Promise<string[]> =>
 /** Two regions, of which `us` dials `eu`. */
 const twoRegions = async () => {
   const locations = { eu: await temporary(), us: await temporary() }
-  const links = { heartbeat: 50, maxReconnectDelay: 100 }
+  // A new region that meets no peer within the timeout switches its format alone, and a start can be slow.
+  const links = { heartbeat: 50, timeout: 120_000, maxReconnectDelay: 100 }
   const listen = { port: 0 }
   const options = { secret: SECRET, links }
   const eu = await start('current', { ...options, region: 'eu', location: locations.eu, listen, peers: { us: null } })
