@@ -52,6 +52,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
   isUnreachable = false
   /** True if the next start gets a key service that never answers. */
   hasHangingKeys = false
+  #pauseCount = 0
   readonly #host: ProcessHost
 
   constructor(number: number, role: Role, machine: HostMachine, world: World, host: ProcessHost) {
@@ -63,9 +64,10 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     // The check of the session limit reports a shard that does not answer, and a process in a database an owner.
     // In a directory, a process reports an owner that is paused or cut off for long [LIVE-4].
     const { storage, later = [] } = sites[host.name]!
-    const hasSilentOwner = world.plan.steps.some(
-      (step) => step.do === 'process-fault' && step.region === host.name && SILENCING_FAULTS.includes(step.fault),
-    )
+    const faults = world.plan.steps
+      .flatMap((step) => (step.do === 'ambush' ? step.steps : step))
+      .flatMap((step) => (step.do === 'process-fault' && step.region === host.name ? step.fault : []))
+    const hasSilentOwner = faults.some((fault) => SILENCING_FAULTS.includes(fault))
     if ('session.maxPerSubject' in options || [storage, ...later].includes('database') || hasSilentOwner)
       this.expectedFaultCodes.add('UNAVAILABLE')
     // A process that runs no shards reports that all others are down (FLEET-3).
@@ -74,6 +76,13 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')
     // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
     if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expectedFaultCodes.add('SINK_FAILED')
+  }
+
+  override pause(): boolean {
+    const isPaused = super.pause()
+    // A process that keeps stalling reports that [RANK-2].
+    if (isPaused && ++this.#pauseCount > 1) this.expectedFaultCodes.add('OVERLOADED')
+    return isPaused
   }
 
   /** Closes the process, and starts it again. @param whileDown runs in between */
