@@ -17,6 +17,9 @@ import { isNonOwner, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { machineOf, type RunningShard, Site } from './site.js'
 
+/** A round trip between regions. It is shorter than a question's timeout, which would hide a lost answer. */
+const LAST_ANSWERS_MS = 250
+
 /** Scripts and commands start this much later, when the apps are running. */
 const NON_OWNER_DELAY_MS = 250
 /** Time after the regions agree, for sinks to receive their events and for sessions beyond a limit to be ended. */
@@ -165,7 +168,7 @@ export class ProcessWorld extends World {
     }
     const reads = operations.slice(firstReadIndex)
     await this.time.advance(60_000, () => reads.every(({ outcome }) => outcome !== 'pending'))
-    return this.programs.map((process) => {
+    const states = this.programs.map((process) => {
       const ownReads = reads.filter(({ client }) => client === clientOf(process))
       const failedRead = ownReads.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
       if (failedRead)
@@ -177,6 +180,18 @@ export class ProcessWorld extends World {
       )
       return this.#stateOf(process, new Map(observations))
     })
+    // During a handover, these reads can end before their questions to peers. The world is at rest after the answers.
+    const isAtRest = () => states.every(({ region }) => this.#pendingIn(region) === 0)
+    if (isAtRest()) return states
+    await this.time.advance(LAST_ANSWERS_MS, isAtRest)
+    return states.map((state) => ({ ...state, status: { ...state.status, pending: this.#pendingIn(state.region) } }))
+  }
+
+  /** Pending commits are left out: a purge of expired sessions may be on its way to the database. */
+  #pendingIn(region: string): number {
+    return this.sites
+      .get(region)!
+      .shards.reduce((sum, { replica: { pending } }) => sum + pending.reads + pending.writes, 0)
   }
 
   #stateOf({ region, hostMachine }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
@@ -194,8 +209,7 @@ export class ProcessWorld extends World {
         sessions: Math.min(sessions.size, expiredCount + liveCount),
         expired: sum(({ replica }) => replica.expired),
         tombstones: sum(({ replica }) => replica.tombstones),
-        // Pending commits are left out: a purge of expired sessions may be on its way to the database.
-        pending: sum(({ replica: { pending } }) => pending.reads + pending.writes),
+        pending: this.#pendingIn(region),
         cacheEntries: sum(({ replica }) => replica.cache.entries),
       },
       diskRows: this.countRows(region),
