@@ -15,7 +15,7 @@ const loadsOf = (size: number): [string, ClusterLoad][] => {
   const levels = size === 1 ? { local: 1 } : { local: 1, majority: (size + 1) / 2, all: size }
   return (['reads', 'writes'] as const).flatMap((kind) =>
     Object.entries(levels).map(([level, regions]): [string, ClusterLoad] => [
-      level === 'all' ? `${kind} at all` : `${level} ${kind}`,
+      level === 'all' ? `all-region ${kind}` : `${level} ${kind}`,
       { kind, regions },
     ]),
   )

@@ -106,7 +106,7 @@ export const REGION_OPTIONS = {
       ),
       maxGrants: budgeted(limit(10_000, 'On a directory: sessions of other processes that this one caches'), 1),
       maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those cache entries'), 1),
-      maxGrantsInAll: limit(200_000, 'Has no effect'),
+      maxGrantsInAll: limit(200_000, 'Has no effect, and can be removed'),
     },
     'How the processes of the region reach each other',
   ),

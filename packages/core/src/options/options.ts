@@ -80,7 +80,7 @@ export const optionTable = <T extends object>(
 /**
  * Validates options against their table. It costs almost nothing for an empty object, because hot calls use it.
  *
- * @example checkOptions({ wirte: 'all' }, table, 'update') // wirte is no option of update: it is "all". Did you mean write? …
+ * @example checkOptions({ wirte: 'all' }, table, 'update') // wirte is not an option of update. It is "all". …
  * @param owner the function that receives the options
  * @param groupPath the path of the group that `given` is, or '' for the top level
  * @throws INVALID_OPTION, with the name, the value, the allowed values, and a suggestion for a misspelt name
