@@ -48,7 +48,7 @@ interface WiredParts {
   readonly desired: DesiredSettings
   readonly phase: RegionPhase
   /** Undefined in a process that may run shards. */
-  readonly ownerReports: OwnerReports | undefined
+  readonly ownerReports: OwnerReports
 }
 
 export abstract class RegionInternals<D extends object> extends SessionCalls<D> implements SyncSessionCalls {
@@ -78,7 +78,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
         host,
         onError: events.emitFault,
         peers: () => Object.keys(this.peers),
-        onReturn: () => this.#parts.ownerReports?.renew(),
+        onReturn: () => this.#parts.ownerReports.renew(),
         warn: (text) => events.warn('SOJOURN_LINK', text),
       },
       () => this.membership,
@@ -98,9 +98,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       perform: (call) => this.#observe(call),
       isNeeded: () => this.#shards.hasExpiringLeases || this.#shards.roster.members.length > 1,
     })
-    const ownerReports = settings.processes.runsShards
-      ? undefined
-      : new OwnerReports(settings, () => this.membership, events.emitFault)
+    const ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
     const context: RegionContext = {
       settings,
@@ -125,7 +123,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
           this.#shards.all.map(({ replica }) => replica.status()),
         ),
       catchUpReasons: () => [
-        ...new Set([...waitingReasons(this.#parts.phase.waitingShards), ...(this.#parts.ownerReports?.reasons ?? [])]),
+        ...new Set([...waitingReasons(this.#parts.phase.waitingShards), ...this.#parts.ownerReports.reasons]),
       ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,

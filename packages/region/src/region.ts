@@ -26,7 +26,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
         await proveKeys(region.membership, encryption, settings.clock)
       region.#hasOpened = true
       phase.watch()
-      await ownerReports?.start()
+      await ownerReports.start()
       return region
     } catch (error) {
       await region.close()
@@ -139,7 +139,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
     this.parts.phase.close()
-    this.parts.ownerReports?.close()
+    this.parts.ownerReports.close()
     this.parts.events.close()
     this.closing ??= this.#close()
     return this.closing

@@ -137,6 +137,8 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await using us = await open({ ...common, region: 'us', location: usRedis.url, peers })
     const [kept, ended] = [await eu.create({}), await eu.create({})]
     await until(() => us.get(ended.id), 'the initial sync')
+    await using withoutShard = await open({ ...common, region: 'us', location: usRedis.url, peers })
+    await until(() => withoutShard.health().isHealthy, 'a second process')
     const [replica] = us.replicas.values()
     replica!.isolate()
     const drafts = 6 * USERS
@@ -158,14 +160,16 @@ describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {
     await eu.end(ended.id, { write: 'all', timeout: '1m' })
     expect(await us.get(ended.id)).toBeUndefined()
 
-    const areHealthy = () => eu.health().isHealthy && us.health().isHealthy
+    const areHealthy = () => [eu, us, withoutShard].every((region) => region.health().isHealthy)
     await until(areHealthy, 'the health of two full regions')
     fill(euRedis.url, 0)
     await until(() => !us.health().isHealthy, 'the failover to the region with space')
+    await until(() => !withoutShard.health().isHealthy, 'the failover of a process without a shard')
+    expect([withoutShard.replicas.size, withoutShard.health()]).toEqual([0, us.health()])
     expect(eu.health()).toEqual({ isHealthy: true })
     fill(usRedis.url, 0)
     for (const region of [eu, us]) await until(async () => (await region.count()) === 2 * drafts + 1, 'all sessions')
-    expect(areHealthy()).toBe(true)
+    await until(areHealthy, 'the recovery')
   })
 
   it('[HEALTH-1] [ROOM-2] all processes stay healthy meanwhile, and users log out by deleting a field', async () => {

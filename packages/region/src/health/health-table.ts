@@ -32,6 +32,8 @@ export interface HealthFacts {
 }
 
 const REMOVED = 'this region was removed from the others'
+/** The beginning of each reason that concerns the storage, and so all processes of the region. */
+export const REFUSING_STORAGE = 'its storage refuses writes'
 
 /** Returns the reasons why a process should get no users, or an empty list if it is healthy. */
 export const unhealthyReasons = (facts: HealthFacts): string[] => {
@@ -46,12 +48,12 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
   if (openingError) return [`it cannot open the shards: ${openingError.message}`]
 
   const reasons = [...ownerFaults]
-  if (facts.isStorageBroken) reasons.push('its storage refuses writes, even renewals and logouts')
+  if (facts.isStorageBroken) reasons.push(`${REFUSING_STORAGE}, even renewals and logouts`)
   // Only that peer has the newest logins. If it is full, too, no region is better, and both keep their users.
   const betterPeer = pausedPeers
     .flatMap(({ byUs }) => byUs)
     .find((peer) => !pausedPeers.some(({ byThem }) => byThem.includes(peer)))
-  if (betterPeer) reasons.push(`its storage refuses writes, so it lacks the newest sessions of ${quoted(betterPeer)}`)
+  if (betterPeer) reasons.push(`${REFUSING_STORAGE}, so it lacks the newest sessions of ${quoted(betterPeer)}`)
   if (peersOfClone.length > 0)
     reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   if (clock && !clock.isTrusted && !clock.isDisputed) {

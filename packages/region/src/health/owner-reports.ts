@@ -4,11 +4,15 @@
  * Only an owner knows that the region is half filled, restored, returning, or a clone of another. But the load
  * balancer asks the app, which would get users for a region that cannot serve them. So the app asks its owners, and is
  * unhealthy while all of them are. One healthy owner is enough, or the fault of one server would stop every app.
+ *
+ * Any other process without shards asks one owner, and adopts only the storage's faults. It may be about to replace an
+ * owner that has another fault.
  */
 import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import { type OwnerOptions, unmatchedOptions } from '../owner-options.js'
+import { REFUSING_STORAGE } from './health-table.js'
 
 /** The report of a process about its shards, for the others. */
 export interface OwnerReport {
@@ -31,7 +35,11 @@ const FIRST_REPORT_MS = 1_000
  * Asks each other owner for its report or, without any owner, each process that should be one. One that does not answer
  * gives undefined, and an earlier version no options.
  */
-export const askForReports = ({ shards, processes, nonOwners }: Membership, signal?: AbortSignal) => {
+export const askForReports = (
+  { shards, processes, nonOwners }: Membership,
+  signal?: AbortSignal,
+  maxOwners = Infinity,
+) => {
   const { members, owners } = shards.roster
   const ask = (owner: Member) =>
     processes
@@ -39,16 +47,17 @@ export const askForReports = ({ shards, processes, nonOwners }: Membership, sign
       .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
   const isAsked = (id: string) =>
     owners.some(Boolean) ? owners.some((owner) => owner?.id === id) : nonOwners.roleOf(id) === 'app'
-  return members.filter(({ id }) => id !== shards.member.id && isAsked(id)).map(ask) as Promise<
-    (Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined
-  >[]
+  return members
+    .filter(({ id }) => id !== shards.member.id && isAsked(id))
+    .slice(0, maxOwners)
+    .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
 }
 
 const NO_REPORT = ['the processes that run the shards have not answered yet']
 
 export class OwnerReports {
   /** The owners' reasons. They stay as they are while no owner answers, as during a takeover. */
-  reasons: readonly string[] = NO_REPORT
+  #reasons: readonly string[] = NO_REPORT
   /** Counts the polls, so that a late answer to an earlier one is ignored. */
   #pollCount = 0
   readonly #settings: RegionSettings
@@ -56,7 +65,7 @@ export class OwnerReports {
   readonly #onError: (error: unknown) => void
   readonly #task: Task
   readonly #reportedOptions = new Set<string>()
-  /** True once the region has opened. Until then, the app has no listener for faults. */
+  /** True once a region that runs no shards has opened. Until then, the app has no listener for faults. */
   #checksOptions = false
 
   constructor(settings: RegionSettings, membership: () => Membership, onError: (error: unknown) => void) {
@@ -66,8 +75,18 @@ export class OwnerReports {
     this.#task = new Task(settings.clock)
   }
 
+  /** The reasons for the health check. */
+  get reasons(): readonly string[] {
+    return this.#mayRunShards ? this.#reasons.filter((reason) => reason.startsWith(REFUSING_STORAGE)) : this.#reasons
+  }
+
+  get #mayRunShards(): boolean {
+    return this.#settings.processes.runsShards
+  }
+
   /** Begins to ask. Resolves at the first report, so that a process is usually healthy when it has opened. */
   async start(): Promise<void> {
+    if (this.#mayRunShards) return this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     void this.#poll(1)
     await this.#task.sleep(FIRST_REPORT_MS, true)
     this.#checksOptions = true
@@ -75,14 +94,18 @@ export class OwnerReports {
 
   /** Forgets the reports, and asks again. Call it when the region may have been away since the last ones. */
   renew(): void {
-    this.reasons = NO_REPORT
+    this.#reasons = NO_REPORT
     this.#task.after(0, () => this.#poll(1))
   }
 
   async #poll(attempt: number): Promise<void> {
     const poll = ++this.#pollCount
+    const membership = this.#membership()
+    const hasShards = membership.shards.all.length > 0
+    if (hasShards) this.#adopt([])
+    const maxOwners = this.#mayRunShards ? Number(!hasShards) : Infinity
     const reports = await Promise.all(
-      askForReports(this.#membership(), this.#task.signal).map(async (asking) => {
+      askForReports(membership, this.#task.signal, maxOwners).map(async (asking) => {
         const report = await asking
         if (poll !== this.#pollCount) return []
         // A healthy owner counts at once, because another one may be frozen.
@@ -99,7 +122,7 @@ export class OwnerReports {
   }
 
   #adopt(reasons: readonly string[]): void {
-    this.reasons = reasons
+    this.#reasons = reasons
     this.#task.wake()
   }
 
