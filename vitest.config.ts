@@ -128,7 +128,7 @@ const builtFiles: Plugin = {
   },
 }
 
-const { TEST_REPORTS, SOJOURN_COUNT_CASES } = process.env
+const { TEST_REPORTS, SOJOURN_COUNT_CASES, SOJOURN_RUNS = 1 } = process.env
 
 export default defineConfig(({ mode }) => ({
   plugins: [builtFiles],
@@ -146,7 +146,7 @@ export default defineConfig(({ mode }) => ({
     // For the table at the end of `.ci/run` and `npm run test:all`.
     ...(TEST_REPORTS && { reporters: ['default', ['json', { outputFile: `${TEST_REPORTS}/${process.pid}.json` }]] }),
     // Ends a test that hangs. It is no measure of speed: other programs may have the processors for minutes.
-    testTimeout: 300_000,
+    testTimeout: 300_000 * Math.max(1, Number(SOJOURN_RUNS)),
     hookTimeout: 300_000,
     projects: TIERS.map((tier) => ({ extends: true, mode, test: { ...tier, globalSetup: 'test/support/scratch.ts' } })),
     // What runs in processes of its own (the demo, servers, examples) runs what `tsc -b` built, and does not count.

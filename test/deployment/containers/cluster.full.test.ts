@@ -202,7 +202,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
       expect(await ask('/metrics', metrics)).toBe('200')
       expect(await ask('/backup', metrics)).toBe('403')
     },
-    MINUTES,
+    5 * MINUTES,
   )
 
   it(
@@ -237,7 +237,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
       expect(await cluster.logs('us')).not.toContain('"level":"fatal"')
       for (const secret of secrets) expect(await cluster.logs('us')).not.toContain(secret)
     },
-    MINUTES,
+    5 * MINUTES,
   )
 })
 
@@ -281,6 +281,6 @@ describe.skipIf(without !== undefined)('one server in a container', () => {
         'a write to be taken again',
       )
     },
-    MINUTES,
+    5 * MINUTES,
   )
 })
