@@ -92,11 +92,11 @@ class Browsing {
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
     const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
     if (!overlap(late, other) || !isLast) return false
-    const hadNone = late.sentIds.length === 0 && late.kind !== 'return'
+    const hadNone = late.lacksCookie && late.kind !== 'return'
     const checkedAt = answersEarly || seesOnlyCookie ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
     // A login without a cookie cannot end the other session of its browser.
-    return foreignCookies || hadNone || wasSaved || (other.sentIds.length === 0 && late.kind !== 'return')
+    return foreignCookies || hadNone || wasSaved || (other.lacksCookie === true && late.kind !== 'return')
   }
 
   *#userFaults(page: Exchange): Generator<string> {

@@ -38,6 +38,8 @@ export interface Exchange extends Plan {
   /** The session ids in the request, and in the response. That of a deleted cookie is empty. */
   readonly sentIds: readonly string[]
   setIds: readonly string[]
+  /** True if it had no cookie, or only dead ones, which count as none [WEB-58]. */
+  lacksCookie?: boolean
   /** True if the request or its response had a guest's spare cookie. */
   hasSpare?: boolean
   status: number
@@ -123,6 +125,8 @@ class Play {
   readonly #store: Replica
   readonly #isStoreSlow: boolean
   readonly #jars = BROWSERS.map(() => new CookieJar())
+  /** The browsers' ids that have opened nothing after a wait, which lasts over a minute. */
+  readonly #deadIds = new Set<string>()
   /** The asset, if the cache that both browsers share has kept it. */
   #cached: Answer | undefined
   /** Events that can happen next, in any order. */
@@ -149,7 +153,10 @@ class Play {
 
   async round({ wait, job, fault, callsBefore, requests, order, looks }: Round, isLast: boolean): Promise<void> {
     this.#time += wait
-    if (job) for (const browser of [0, 1]) for (const id of this.#idsOf(browser)) await this.#store.touch(id)
+    for (const id of [0, 1].flatMap((browser) => this.#idsOf(browser))) {
+      if (job) await this.#store.touch(id)
+      if (wait > 0 && !(await this.#store.get(id))) this.#deadIds.add(id)
+    }
     this.#fault = fault
     this.#callsBefore = callsBefore
     await this.#overlap(requests, order)
@@ -192,6 +199,7 @@ class Play {
     }
     const sentIds = held.map(({ value }) => idIn(value))
     const exchange: Exchange = { ...plan, ...pending, name, time: this.#time, sentAt: this.#tick++, sentIds }
+    exchange.lacksCookie = sentIds.every((id) => this.#deadIds.has(id))
     this.exchanges.push(exchange)
     const headers = {
       ...(held.length > 0 && { cookie: held.map((cookie) => cookie.cookieString()).join('; ') }),
