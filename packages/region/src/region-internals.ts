@@ -47,7 +47,6 @@ interface WiredParts {
   readonly events: RegionEvents
   readonly desired: DesiredSettings
   readonly phase: RegionPhase
-  /** Undefined in a process that may run shards. */
   readonly ownerReports: OwnerReports
 }
 
