@@ -20,7 +20,7 @@ import {
 } from '@sojourn/core/internal'
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { LocalRequests, localCookie } from './cookies/local-cookie.js'
-import { guardWrite, type IncomingRequest } from './cookies/other-sites.js'
+import { guardWrite, type IncomingRequest, isRead } from './cookies/other-sites.js'
 import { isAborted, RequestLock } from './locks/request-lock.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOLDER_KEY } from './options.js'
 import { BaseSession, type SessionClass, withOverridableMembers } from './request/app-session.js'
@@ -308,7 +308,7 @@ export class SessionMiddleware {
   #readSession({ id, after }: CookieValue, request: IncomingRequest): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isPositionToken(after))
-        return getPresentedSession(sessions, id, () => isAborted(request as object))
+        return getPresentedSession(sessions, id, () => isAborted(request as object), /* keepsOrder */ !isRead(request))
       return getFollowedSession(sessions, id, after, request)
     })
   }

@@ -172,10 +172,10 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     id: string,
     options?: ReadOptions,
     isAborted?: () => boolean,
+    keepsOrder?: boolean,
   ): MaybePromise<Session<T> | undefined> {
-    return this.#readPacer.read(new Call('get', [id, options], undefined, isAborted)) as MaybePromise<
-      Session<T> | undefined
-    >
+    const call = new Call('get', [id, options], undefined, isAborted)
+    return this.#readPacer.read(call, keepsOrder) as MaybePromise<Session<T> | undefined>
   }
 
   /** @internal Like `touch`, but may return synchronously. */

@@ -46,22 +46,25 @@ export const getSession = (
   id: string,
   options?: ReadOptions,
   isAborted?: () => boolean,
+  keepsOrder?: boolean,
 ): MaybePromise<Session | undefined> =>
-  sessions.getNow ? sessions.getNow<Data>(id, options, isAborted) : sessions.get<Data>(id, options)
+  sessions.getNow ? sessions.getNow<Data>(id, options, isAborted, keepsOrder) : sessions.get<Data>(id, options)
 
 /**
  * Reads the session of an id that a browser has presented. If this region lacks it, the other regions are asked,
  * because it may not have arrived yet, and its user would be taken for a visitor.
  * @param isAborted lets a region stop waiting for another process once the request has gone
+ * @param keepsOrder true if later requests must not overtake this one, even after it has gone
  */
 export const getPresentedSession = (
   sessions: ResilientSessions,
   id: string,
   isAborted?: () => boolean,
+  keepsOrder?: boolean,
 ): MaybePromise<Session | undefined> =>
   andThen(
-    getSession(sessions, id, undefined, isAborted),
-    (found) => found ?? readFromPeers((options) => getSession(sessions, id, options, isAborted)),
+    getSession(sessions, id, undefined, isAborted, keepsOrder),
+    (found) => found ?? readFromPeers((options) => getSession(sessions, id, options, isAborted, keepsOrder)),
   )
 
 /** Renews a session, synchronously if the store can. */

@@ -6,8 +6,9 @@
  * then move, more requests wait for them, and the next batch is larger still. A store with a pool of connections is
  * paced by that pool. Here, the answers queue instead, but only in a process whose loop has been blocked.
  *
- * A request whose client has gone must still run, because it may be a logout. But it goes last. Otherwise, the app would
- * work for nobody long after a rush, while each new request times out in the queue.
+ * A request whose client has gone must still run, because it may be a logout. If it is a GET or HEAD, it goes last.
+ * Otherwise, the app would work for nobody long after a rush, while each new request times out in the queue. Any other
+ * request keeps its place, because it would overwrite the user's later writes.
  */
 import { andThen, type BlameClock, blameClockOf, type Call, type Clock, callAsPromise } from '@sojourn/core/internal'
 
@@ -21,6 +22,7 @@ const MAX_WAITING = 10_000
 
 interface WaitingRead {
   readonly call: Call
+  readonly keepsOrder: boolean
   readonly answer: unknown
   readonly resolve: (answer: unknown) => void
 }
@@ -50,19 +52,22 @@ export class ReadPacer {
     this.#blameClock = blameClockOf(options.clock)
   }
 
-  /** Performs a read now. Returns its answer, or a promise that delivers the answer in its turn. */
-  read(call: Call): unknown {
+  /**
+   * Performs a read now. Returns its answer, or a promise that delivers the answer in its turn.
+   * @param keepsOrder true if the read keeps its place in the queue when its client has gone
+   */
+  read(call: Call, keepsOrder = false): unknown {
     const answer = this.#options.perform(call)
     const cautionMs = answer instanceof Promise ? CAUTION_MS : 0
     const isCalm = this.#waiting.length === 0 && this.#blameClock.msSinceBlock > cautionMs
     if (isCalm || !this.#options.isNeeded()) return answer
-    return andThen(answer, (found) => this.#enqueue(call, found))
+    return andThen(answer, (found) => this.#enqueue(call, keepsOrder, found))
   }
 
-  #enqueue(call: Call, answer: unknown): unknown {
+  #enqueue(call: Call, keepsOrder: boolean, answer: unknown): unknown {
     if (this.#waiting.length >= MAX_WAITING) return answer
     return new Promise((resolve) => {
-      this.#waiting.push({ call, answer, resolve })
+      this.#waiting.push({ call, keepsOrder, answer, resolve })
       if (this.#sliceStart === undefined) this.#plan()
     })
   }
@@ -77,7 +82,7 @@ export class ReadPacer {
     const now = this.#options.clock.monotonic()
     this.#sliceStart ??= now
     const read = now - this.#sliceStart < SLICE_MS ? this.#waiting.shift() : undefined
-    if (read?.call.isAborted?.() && this.#abandoned.length < MAX_WAITING)
+    if (read?.call.isAborted?.() && !read.keepsOrder && this.#abandoned.length < MAX_WAITING)
       this.#abandoned.push({ ...read, answer: undefined })
     else read?.resolve(read.answer)
     if (--this.#plannedCount > 0) return
