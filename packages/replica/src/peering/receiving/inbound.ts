@@ -266,6 +266,16 @@ export class Inbound {
       progress.advance(this.feed, head)
     }
     this.#options.host.settleAcks()
+    if (this.#needsLostFeed) this.restart()
+  }
+
+  /**
+   * True if an acknowledgement waits for a feed that no link brings. The peer leaves out entries by our last list of
+   * links, which can be outdated: the list in our hello stays as it is if another link is lost during the handshake.
+   */
+  get #needsLostFeed(): boolean {
+    const arriving = new Map(this.#options.host.directFeeds.map((feed) => [feed, Number.POSITIVE_INFINITY]))
+    return this.#pendingAcks.some((ack) => findUnmetNeed(ack, this.#context.progress, arriving) !== undefined)
   }
 
   /** Asks the peer to resend from the last acknowledgement, after a frame or a link with needed entries was lost. */
