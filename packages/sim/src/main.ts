@@ -13,10 +13,10 @@ import type { FoundWorld } from './bugs/mutations.js'
 import { runPlan } from './run.js'
 import { shrink } from './shrink.js'
 import { addTotals, emptyTotals, formatProgress, formatTotals, type Totals } from './totals.js'
-import type { Plan, Step } from './world/plan.js'
+import type { Step } from './world/plan.js'
 import type { RunResult } from './world/result.js'
 import { formatSeconds } from './world/trace.js'
-import { flagOf, PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, WORLD_KINDS, type WorldKind } from './worlds.js'
+import { PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, WORLD_KINDS, type WorldKind } from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
 
@@ -32,6 +32,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --save FILE    store the shrunken plan of the first failure
   --soak         go on until stopped
   --regions      worlds of linked regions (the default)
+  --relinks      short worlds in which a region fails during the handshakes of another one
   --clients      worlds with apps in them, whose clients call servers over the network
   --processes    worlds whose regions have several processes each, on one directory or database
   --moves        such worlds, whose regions get more shards or another location while they serve
@@ -128,7 +129,7 @@ const main = async (): Promise<number> => {
     return 0
   }
   process.stdout.write(`seeds that broke a rule: ${failedSeeds.sort((a, b) => a - b).join(' ')}\n\n`)
-  const shrunkenRun = await explainFailure(drawPlan(failedSeeds[0]!), values['no-shrink'] ?? false)
+  const shrunkenRun = await explainFailure(kind, failedSeeds[0]!, values['no-shrink'] ?? false)
   if (values.save !== undefined) {
     const foundWorld = { found: '', breaks: shrunkenRun.violations[0]!.rule, bug: '', plan: shrunkenRun.plan }
     writeFileSync(values.save, JSON.stringify(foundWorld satisfies FoundWorld))
@@ -226,9 +227,8 @@ const printResult = (result: RunResult): number => {
 }
 
 /** Reruns and shrinks a failing plan, and prints its steps, transcript and violations. */
-const explainFailure = async (plan: Plan, skipShrinking: boolean): Promise<RunResult> => {
-  const { seed } = plan
-  const fullRun = await runPlan(plan)
+const explainFailure = async (kind: WorldKind, seed: number, skipShrinking: boolean): Promise<RunResult> => {
+  const fullRun = await runPlan(PLANS[kind](seed))
   process.stdout.write(
     `seed ${seed}: ${fullRun.plan.faults.join(' ') || 'no faults'}\n${formatViolations(fullRun)}\n\n`,
   )
@@ -240,7 +240,9 @@ const explainFailure = async (plan: Plan, skipShrinking: boolean): Promise<RunRe
   process.stdout.write(`schedule, ${result.plan.steps.length} of ${fullRun.plan.steps.length} steps:\n`)
   for (const step of result.plan.steps) process.stdout.write(`  ${formatStep(step)}\n`)
   process.stdout.write(`\ntranscript:\n${result.transcript.join('\n')}\n\n${formatViolations(result)}\n`)
-  process.stdout.write(`\nreplay the whole of it: npm run sim -- ${flagOf(plan)}--seed ${seed}\n`)
+  process.stdout.write(
+    `\nreplay the whole of it: npm run sim -- ${kind === 'regions' ? '' : `--${kind} `}--seed ${seed}\n`,
+  )
   return result
 }
 

@@ -16,6 +16,7 @@ import { withAdminCalls } from './processes/admin-swarm.js'
 import { withBadDay } from './processes/bad-day-swarm.js'
 import { withDrains } from './processes/drain-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
+import { relinkPlanOf } from './regions/relinks.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
 
@@ -25,6 +26,7 @@ import { planOf } from './world/swarm.js'
  */
 export const BASIC_PLANS = {
   regions: planOf,
+  relinks: relinkPlanOf,
   clients: clientPlanOf,
   processes: processPlanOf,
   moves: movePlanOf,

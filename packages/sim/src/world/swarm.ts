@@ -30,14 +30,21 @@ const LOSSY_FAULTS: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore'
 /** Returns the full plan for regions with one process each: the base plan plus array edits. Same seed, same plan. */
 export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
 
+/** The size of a world, for plans that do not leave it to chance. */
+interface WorldSize {
+  readonly regionCount: number
+  readonly endsAt: number
+  readonly settings: SharedSettings
+}
+
 /** Draws the base plan, which `planOf` and the plans with clients, processes or moves extend. */
-export const regionPlanOf = (seed: number): Plan => {
+export const regionPlanOf = (seed: number, size?: WorldSize): Plan => {
   const random = new Prng(`plan ${seed}`)
-  const regionCount = random.weighted({ 2: 1, 3: 8, 5: 1 })
+  const regionCount = size?.regionCount ?? random.weighted({ 2: 1, 3: 8, 5: 1 })
   const regions = REGION_NAMES.slice(0, Number(regionCount))
   const faults = drawFaultKinds(random)
-  const endsAt = random.pick([20_000, 60_000, 60_000, 180_000, 600_000])
-  const settings = drawSharedSettings(random)
+  const endsAt = size?.endsAt ?? random.pick([20_000, 60_000, 60_000, 180_000, 600_000])
+  const settings = size?.settings ?? drawSharedSettings(random)
   const plan: Plan = {
     seed,
     regions,

@@ -1,5 +1,8 @@
-/** Runs basic worlds again: with reads that reach the disk, and twice, to see that a seed gives one history. */
-import { type Plan, planOf, runPlan } from '@sojourn/sim'
+/**
+ * Runs basic worlds again: with reads that reach the disk, with faults in handshakes, and twice, to see that a seed
+ * gives one history.
+ */
+import { PLANS, type Plan, planOf, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { expectClean } from '#support/simulation/clean-world.js'
@@ -17,6 +20,11 @@ const withAsyncReads = (plan: Plan): Plan => ({
 describe('simulated runs', () => {
   it('[SIM-1] [STORE-1] regions break no rule when they read rows asynchronously and cache only one session', async () => {
     for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(withAsyncReads(planOf(seed))))
+  })
+
+  it('[SIM-1] [CONV-5] regions break no rule when one fails during the handshakes of another', async () => {
+    for (let seed = 1; seed <= runs(20); seed++)
+      expectClean(await runPlan(PLANS.relinks(seed)), `--relinks --seed ${seed}`)
   })
 
   it('[SIM-2] the simulator gives the same trace for the same seed, and a different one for another seed', async () => {
