@@ -26,6 +26,9 @@ export type StartApp = (
 const MINUTE_MS = 60_000
 const DAY_MS = 1_440 * MINUTE_MS
 
+/** These need no store, and so work while it is away. */
+const LOCAL_METHODS: readonly unknown[] = ['lifetimes', 'now', 'abandon']
+
 /** A session API that a test can take away, or send to another region. */
 const awayable = (sessions: SessionApi) => {
   const state = { isAway: false, region: sessions }
@@ -35,7 +38,7 @@ const awayable = (sessions: SessionApi) => {
       const value = Reflect.get(region, name, region)
       if (typeof value !== 'function') return value
       return (...args: unknown[]) => {
-        if (state.isAway && name !== 'lifetimes' && name !== 'now')
+        if (state.isAway && !LOCAL_METHODS.includes(name))
           throw new SojournError('UNAVAILABLE', 'no server can be reached')
         return value.apply(region, args)
       }

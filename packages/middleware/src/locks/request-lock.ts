@@ -45,9 +45,12 @@ export interface RequestLockSettings {
 /** A request of Node.js or of the Fetch standard. */
 type AbortableRequest = Partial<IncomingMessage> & { readonly signal?: AbortSignal }
 
-/** Returns true if the browser has disconnected. */
-export const isAborted = ({ socket, signal }: AbortableRequest): boolean =>
-  (socket ? socket.destroyed : signal?.aborted) === true
+/**
+ * Returns true if the browser has disconnected. `signal` is read only without a socket, because Node.js's getter throws
+ * if the socket is the stub of a Lambda adapter.
+ */
+export const isAborted = (request: AbortableRequest): boolean =>
+  (request.socket ? request.socket.destroyed : request.signal?.aborted) === true
 
 /** Returns true if an abort has discarded the request's unread body. The handler would hang, or run without it. */
 const hasLostBody = ({ readableAborted, headers }: AbortableRequest): boolean =>

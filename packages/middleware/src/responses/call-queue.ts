@@ -6,7 +6,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { systemClock } from '@sojourn/core/internal'
+import { isPlainObject, systemClock } from '@sojourn/core/internal'
 
 /** The methods that send the headers, directly or implicitly. */
 export const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as const
@@ -82,6 +82,15 @@ export const hasBody = ([name, [chunk]]: ResponseCall): boolean => isChunk(chunk
  */
 export const discardAfterEnd = (response: ServerResponse, call: ResponseCall): unknown =>
   discardCall(response, call, new ResponseError('ERR_STREAM_WRITE_AFTER_END', 'write after end'))
+
+/**
+ * True if a Lambda adapter would return this response, still empty, as soon as it looks ended. serverless-http and
+ * serverless-express give a response a plain object as its socket, call the app, and then check its flags once. If it
+ * has not ended, they wait with one listener for `error`, `end` and `finish`, and from then on ignore the flags.
+ */
+const isCollectedOnceEnded = (response: ServerResponse): boolean =>
+  isPlainObject(response.socket) &&
+  !response.listeners('end').some((listener) => response.listeners('error').includes(listener))
 
 export class CallQueue {
   readonly calls: ResponseCall[] = []
@@ -165,6 +174,7 @@ export class CallQueue {
     this.writableEnded = true
     this.writableNeedDrain = false
     this.#isComplete = !response.destroyed
+    if (isCollectedOnceEnded(response)) return
     // Node.js reads `finished` itself, and would refuse the data that a compressor below us has yet to write.
     if (this.#isUnwrapped && Object.hasOwn(response, 'finished')) {
       this.#replaced.finished = response.finished
