@@ -1,7 +1,11 @@
-/** The option `checkOrigin`, which lets the post of a SAML login through. */
+/** The writes that skip the check of their origin, such as the post of a SAML login with the option `checkOrigin`. */
+import { createRequire } from 'node:module'
 import type { AnyData } from '@sojourn/core'
 import { type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
+import express from 'express'
+import { session } from 'sojourn/express'
 import { expect, it } from 'vitest'
+import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
@@ -41,3 +45,22 @@ it('[WEB-4] a link from another site opens the session also if the method is unk
   const post = middleware.open({ headers: { ...headers, origin: 'https://other.invalid' } })
   await expect(post).rejects.toMatchObject({ code: 'CSRF_REFUSED' })
 })
+
+it.each([
+  ['GET', 'cross-site', 403],
+  ['HEAD', 'same-site', 403],
+  ['GET', 'same-origin', 200],
+  ['POST', 'cross-site', 200],
+])(
+  '[WEB-4] a %s without Origin (%s) that method-override makes a DELETE gets status %d',
+  async (method, site, status) => {
+    const { sessions } = await regionOfTest()
+    const methodOverride = createRequire(import.meta.url)('method-override')
+    const app = express()
+      .set('env', 'test')
+      .use(methodOverride('_method', { methods: [method] }), session({ sessions }))
+    const { url, stop } = await serving(app.delete('/', (_req, res) => res.end()).listen(0, '127.0.0.1'))
+    const headers = { cookie: `__Host-sid=${(await sessions.create({})).id}`, 'sec-fetch-site': site }
+    expect((await fetch(`${url}/?_method=DELETE`, { method, headers }).finally(stop)).status).toBe(status)
+  },
+)

@@ -6,6 +6,8 @@ import type { MiddlewareSettings } from '../options.js'
 /** The parts that Node.js requests and Fetch requests have in common. */
 export interface IncomingRequest {
   readonly method?: string | undefined
+  /** The method that the browser sent, if method-override has seen the request. */
+  readonly originalMethod?: string | undefined
   readonly headers: RequestHeaders
   /** True if an earlier step has let the request pass, as `proxy` does in Next.js. */
   readonly isOriginChecked?: boolean
@@ -38,8 +40,10 @@ export const guardWrite = (
 ): void => {
   if (isRead(request) || isChecked === false || request.isOriginChecked) return
   // Browsers send Origin with every write. Without it, a server has made the request, and any Sec-Fetch-Site describes
-  // another one: Nuxt forwards that of the page which it renders.
-  if (headerOf(request.headers, 'origin') === undefined) return
+  // another one: Nuxt forwards that of the page which it renders. But a link has no Origin either, and method-override
+  // can turn it into a write.
+  const wasSentAsRead = request.originalMethod === 'GET' || request.originalMethod === 'HEAD'
+  if (!wasSentAsRead && headerOf(request.headers, 'origin') === undefined) return
   try {
     rejectCrossSiteWrite(request, cookie.origin, origins)
   } catch (error) {
