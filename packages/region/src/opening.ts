@@ -1,5 +1,7 @@
 /** Opens a region, and adds the duties of an app's process: to store its settings, and to answer operators. */
 import { SojournError } from '@sojourn/core/internal'
+// Not loaded on demand, because a deploy may have removed its file by the time an operator asks.
+import { AppProcess } from './admin/app-process.js'
 import { WholeRegion } from './admin/whole-region.js'
 import { writeAppMetadata } from './app-metadata.js'
 import { EmptyStart, isEmptyStartExpected } from './empty-start.js'
@@ -26,8 +28,6 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
     async *answer(request) {
       if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
       if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
-      // Loaded on demand, because most apps never get such a request.
-      const { AppProcess } = await import('./admin/app-process.js')
       yield* AppProcess.of(region, host.isCommand ? 'command' : 'app').answer(request)
     },
     shardHost: (shard, storage, failed) => ({

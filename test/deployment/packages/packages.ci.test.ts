@@ -4,9 +4,11 @@
  */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, posix } from 'node:path'
+import { promisify } from 'node:util'
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
 import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
@@ -17,7 +19,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { runSnippet, type Snippet, snippetsOf } from '#support/pages/snippets.js'
 import { outputOf } from '#support/processes/child-output.js'
 import { manifestOf, pack, unpack } from '#support/processes/packages.js'
-import { output } from '#support/processes/program.js'
+import { output, run } from '#support/processes/program.js'
 import { filesBelow, importsIn, ROOT, readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
 import { type Manifest, shippedWorkspaces } from '../../../tools/release/library.mjs'
@@ -311,6 +313,38 @@ Promise.all([import('sojourn'), import('sojourn/express')]).then(() => inspector
       expect(output[0]).toMatchObject({ imports: [], exports: ['connect'] })
     },
   )
+
+  it('[PACK-4] webpack bundles an app that has not installed the drivers of brokers', async () => {
+    const code = `import { openRegion } from 'sojourn'
+openRegion({ region: 'eu', location: ':memory:' }).then(async (sessions) => console.log(await sessions.count()))`
+    await writeFile(join(project, 'bundled.mjs'), code)
+    const { compilation } = await promisify(createRequire(import.meta.url)('webpack'))({
+      mode: 'none',
+      target: 'node20',
+      context: project,
+      entry: './bundled.mjs',
+      externals: [...Object.keys(manifest.dependencies!), 'pg', 'ioredis', 'mongodb'],
+      externalsType: 'commonjs',
+      output: { path: join(project, 'bundle') },
+    })
+    expect(compilation.errors.map(String)).toEqual([])
+    expect(await output(process.execPath, [join(project, 'bundle/main.js')], { env: { FORCE_COLOR: '0' } })).toBe('0')
+  })
+
+  it('[CLI-12] an app answers status --check after a deploy has removed its files', async () => {
+    const release = join(project, 'release/node_modules')
+    await cp(join(modules, 'sojourn'), join(release, 'sojourn'), { recursive: true })
+    const location = join(project, 'deployed')
+    const code = `import { openRegion } from 'sojourn'
+await openRegion({ region: 'eu', location: process.env.LOCATION })
+console.log('serving')
+process.stdin.resume()`
+    await using running = await runSnippet({ code }, { modules: release, env: { LOCATION: location } })
+    await until(() => running.output().includes('serving'), 'the app')
+    await rm(release, { recursive: true })
+    const command = [join(modules, 'sojourn', manifest.bin!.sojourn!), 'status', '--check', '--location', location]
+    expect(await run(process.execPath, command)).toMatchObject({ code: 0 })
+  })
 
   it('[PACK-4] a replica finds the parts that it loads on demand', async () => {
     const code = `import { existsSync } from 'node:fs'

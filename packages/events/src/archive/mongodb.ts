@@ -1,7 +1,8 @@
 /** Stores the archive in MongoDB. docs/reference/events.md describes the collections. */
 import { SojournError } from '@sojourn/core/internal'
 import type * as Mongo from 'mongodb'
-import { type Destination, throwMissingPackage } from '../sinks/destination.js'
+import type { Destination } from '../sinks/destination.js'
+import { loadMongo } from '../sinks/drivers.js'
 import { type ArchiveEntry, type ArchiveStore, DELETE_BATCH_SIZE, entryOfRow } from './store.js'
 
 const COLLECTION = 'sojourn_archive'
@@ -35,7 +36,7 @@ const hasOnlyDuplicates = ({ writeErrors = [], result }: Mongo.MongoBulkWriteErr
 }
 
 const connect = async (url: string, destination: Destination): Promise<Mongo.Db> => {
-  const { MongoClient } = await import('mongodb').catch(throwMissingPackage('mongodb'))
+  const { MongoClient } = await loadMongo()
   let client: Mongo.MongoClient
   try {
     client = new MongoClient(url, {

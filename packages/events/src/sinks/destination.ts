@@ -18,10 +18,7 @@ const CLOSE_TIMEOUT_MS = 2_000
 const CALL_TIMEOUT_MS = 10 * 60_000
 const MAX_CAUSE_DEPTH = 8
 
-/**
- * Returns the handler for a failed import of an optional driver. Write `import('name').catch(…)` with a literal name:
- * file tracers, as in a standalone build of Next.js, then copy the driver, and bundlers accept that it is missing.
- */
+/** Returns the handler for a failed import of an optional driver. */
 export const throwMissingPackage =
   (name: string, install = name) =>
   (cause: unknown): never => {

@@ -3,8 +3,9 @@ import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, SojournError, systemClock } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { Destination } from './destination.js'
+import { loadKafka } from './drivers.js'
 import { addSnappyFraming } from './kafka-snappy.js'
-import { kafkaTopic, loadKafka } from './kafka-topic.js'
+import { kafkaTopic } from './kafka-topic.js'
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const NO_EPOCH = -1

@@ -2,7 +2,6 @@
 import type * as Kafka from '@platformatic/kafka'
 import { refuseOption } from '@sojourn/core/internal'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { throwMissingPackage } from './destination.js'
 import type { KafkaOptions } from './options.generated.js'
 import { KAFKA_OPTIONS } from './options.js'
 import { parseBrokerUrl, settingsWithUrl } from './url.js'
@@ -10,9 +9,6 @@ import { parseBrokerUrl, settingsWithUrl } from './url.js'
 const STANDARD_PORT = 9092
 /** The driver retries long enough for a leader election. After that, the region sends the batch again later. */
 const RETRY_OPTIONS = { timeout: 20_000, connectTimeout: 20_000, retries: 8, retryDelay: 250 }
-
-export const loadKafka = () =>
-  import('@platformatic/kafka').catch(throwMissingPackage('@platformatic/kafka', '@platformatic/kafka@1'))
 
 /** Validates the options, and returns the topic with a factory for client options. @throws INVALID_OPTION */
 export const kafkaTopic = (options: KafkaOptions) => {

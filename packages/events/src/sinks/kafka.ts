@@ -2,7 +2,8 @@
 import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, type EventSink, KEY_BYTES, type RejectedEvent, SojournError } from '@sojourn/core/internal'
 import { createSink } from './destination.js'
-import { kafkaTopic, loadKafka } from './kafka-topic.js'
+import { loadKafka } from './drivers.js'
+import { kafkaTopic } from './kafka-topic.js'
 import type { KafkaOptions } from './options.generated.js'
 import { CONTENT_TYPE } from './session-queues.js'
 

@@ -4,7 +4,8 @@ import type * as Nats from '@nats-io/transport-node'
 import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type SettingsOf } from '@sojourn/core/internal'
 import { checkIdentityOr, readText } from '@sojourn/net'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { createSink, throwMissingPackage } from './destination.js'
+import { createSink } from './destination.js'
+import { loadJetStream, loadNats } from './drivers.js'
 import type { NatsOptions } from './options.generated.js'
 import { NATS_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
@@ -13,7 +14,6 @@ import { type BrokerUrl, parseBrokerUrl, settingsWithUrl } from './url.js'
 type NatsSettings = SettingsOf<typeof NATS_OPTIONS>
 
 const STANDARD_PORT = 4222
-const PACKAGES = '@nats-io/transport-node @nats-io/jetstream'
 const REQUEST_TIMEOUT_MS = 20_000
 /** Reserved for headers, which the server counts toward `max_payload`. */
 const HEADER_BYTES = 256
@@ -65,8 +65,8 @@ export const natsSink = (options: NatsOptions): EventSink => {
     refuseOption('url', 'the prefix of subjects must be words separated by dots, without wildcards')
   const queues = new SessionQueues()
   return createSink('nats', `NATS at ${url.servers}`, settings, async (destination) => {
-    const nats = await import('@nats-io/transport-node').catch(throwMissingPackage('@nats-io/transport-node', PACKAGES))
-    const { jetstream } = await import('@nats-io/jetstream').catch(throwMissingPackage('@nats-io/jetstream', PACKAGES))
+    const nats = await loadNats()
+    const { jetstream } = await loadJetStream()
     const connection = await nats.connect({
       servers: url.servers,
       name: 'sojourn',

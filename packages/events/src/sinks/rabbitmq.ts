@@ -2,7 +2,8 @@
 import { type EventSink, SojournError } from '@sojourn/core/internal'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
-import { createSink, throwMissingPackage } from './destination.js'
+import { createSink } from './destination.js'
+import { loadAmqp } from './drivers.js'
 import type { RabbitmqOptions } from './options.generated.js'
 import { RABBITMQ_OPTIONS } from './options.js'
 import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
@@ -47,7 +48,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
   const queues = new SessionQueues()
   let connectionCount = 0
   return createSink('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
-    const { connect } = await import('amqplib').catch(throwMissingPackage('amqplib'))
+    const { connect } = await loadAmqp()
     // Each reconnection tries the next server.
     const { host: hostname, port } = url.hosts[connectionCount++ % url.hosts.length]!
     const login = url.user && { username: url.user, password: passwordOf(url, settings) ?? '' }

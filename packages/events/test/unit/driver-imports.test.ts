@@ -2,12 +2,11 @@
 import { expect, it } from 'vitest'
 import { readSource } from '#support/sources.js'
 
-it.each([
-  ['amqplib', 'sinks/rabbitmq'],
-  ['@nats-io/transport-node', 'sinks/nats'],
-  ['@nats-io/jetstream', 'sinks/nats'],
-  ['@platformatic/kafka', 'sinks/kafka-topic'],
-  ['mongodb', 'archive/mongodb'],
-])('a tracer sees the import of %s, and a bundler sees that it may fail', (driver, file) => {
-  expect(readSource(`packages/events/src/${file}.ts`).text).toContain(`import('${driver}').catch(`)
-})
+it.each(['amqplib', '@nats-io/transport-node', '@nats-io/jetstream', '@platformatic/kafka', 'mongodb'])(
+  'a tracer sees the import of %s, and a bundler sees that it may fail',
+  (driver) => {
+    expect(readSource('packages/events/src/sinks/drivers.ts').text).toContain(
+      `try {\n    return await import('${driver}')`,
+    )
+  },
+)
