@@ -8,21 +8,53 @@ import type { RegionAccess } from './region-access.js'
 export * from '@sojourn/express'
 export type * from './adapter-types.js'
 
+type ExpressCallback = (error: AnyData) => void
+
+/** Any value, since an app may overwrite a member with its data. `unknown` would leave a stub's parameters untyped. */
+type MemberOrData<Member> = Member | NonNullable<unknown> | null | undefined
+
+interface HandleMember {
+  /** The session's public identifier, as used in lists of devices. Undefined until the session is stored. */
+  get handle(): SessionMethods['handle']
+  set handle(value: unknown)
+}
+
+interface RememberMember {
+  get remember(): SessionMethods['remember']
+  set remember(value: MemberOrData<SessionMethods['remember']>)
+}
+
+interface FlashMember {
+  get flash(): SessionMethods['flash']
+  set flash(value: MemberOrData<SessionMethods['flash']>)
+}
+
+/** A field of the app hides the member of the same name, here as at run time. */
+type UnlessField<Member> = keyof Member extends keyof AppFields ? object : Member
+
 /**
  * Adds the members of Sojourn's session to `request.session`, whose type comes from @types/express-session. An app that
  * keeps express-session imports `SojournStore` from `sojourn`, which adds nothing.
  */
 declare module 'express-session' {
-  // A field of the app hides the member of the same name, here as at run time.
-  interface Session extends Omit<Pick<SessionMethods, 'handle' | 'remember' | 'flash'>, keyof AppFields> {
+  // Each method has our form, that of express-session, and one for both, because `call` and `apply` see only the last.
+  interface Session extends UnlessField<HandleMember>, UnlessField<RememberMember>, UnlessField<FlashMember> {
     /** Saves now, instead of with the response. With `write`, it waits until a quorum of regions holds the session. */
     save(options?: WriteOptions, callback?: Callback): Promise<void>
+    save(callback?: ExpressCallback): this
+    save(first?: WriteOptions | ExpressCallback, callback?: Callback): Promise<void>
     /** Reads the session again, and discards unsaved changes. With `read`, it asks a quorum of regions. */
     reload(options?: Pick<ReadOptions, 'read' | 'timeout'>, callback?: Callback): Promise<void>
+    reload(callback: ExpressCallback): this
+    reload(first?: Pick<ReadOptions, 'read' | 'timeout'> | ExpressCallback, callback?: Callback): Promise<void>
     /** Ends the session in all regions. With `write`, it waits until a quorum of them knows that. */
     destroy(options?: WriteOptions, callback?: Callback): Promise<void>
+    destroy(callback: ExpressCallback): this
+    destroy(first?: WriteOptions | ExpressCallback, callback?: Callback): Promise<void>
     /** Ends the session and starts a new one, which keeps the listed fields. */
     regenerate(keep?: readonly string[], callback?: Callback): Promise<void>
+    regenerate(callback: ExpressCallback): this
+    regenerate(first?: readonly string[] | ExpressCallback, callback?: Callback): Promise<void>
   }
 }
 

@@ -139,6 +139,23 @@ session.flash = { info: 'Hello' }
 session.handle = 5
 session.remember = true
 delete session.flash`,
+  'takes the calls and casts of an app that was written for express-session': `import { promisify } from 'node:util'
+import type { Session } from 'express-session'
+import 'sojourn/express'
+for (const name of ['save', 'reload', 'destroy'] as const) session[name]((error) => error.message).touch()
+session.save.call(session, (error: unknown) => error)
+session.reload.call(session, (error) => error.message)
+session.destroy.apply(session, [() => {}])
+session.regenerate.call(session, () => {})
+await promisify(session.save).call(session)
+const own = session as Session & { flash?: string[]; remember?: boolean }
+own.flash = ['saved']
+own.remember = true`,
+  'keeps our members when it is passed on, called indirectly or stubbed': `import type { Session } from 'express-session'
+import 'sojourn/express'
+export const shown = (passed: Session) => passed.flash('info').map((text) => text.trim())
+session.save.call(session, { write: 'all' }).catch((error) => error)
+session.remember = (duration) => void duration`,
   'stays that of express-session with SojournStore': `export { SojournStore } from 'sojourn'
 // @ts-expect-error
 session.destroy()`,
