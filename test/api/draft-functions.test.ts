@@ -38,10 +38,18 @@ it.each([
   expect(await updatedBy(body)).toEqual(data)
 })
 
-it.each(['(draft.saved ??= {})', 'draft.saved ?? (draft.saved = {})', 'Object.assign(draft.saved, {})'])(
-  '[DOC-2] the edit `%s` keeps the session if it finds nothing to change',
-  async (body) => expect(await updatedBy(body)).toEqual(DATA),
-)
+it('[DOC-2] a short arrow that assigns or calls, but changes nothing, keeps the session and warns once', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  for (const body of [
+    'draft.cart.find(Boolean)',
+    '(draft.saved ??= {})',
+    'draft.saved ?? (draft.saved = {})',
+    'Object.assign(draft.saved, {})',
+  ])
+    expect(await updatedBy(body), body).toEqual(DATA)
+  expect(warn.mock.calls.filter(([, options]) => Object(options).code === 'SOJOURN_RESULT_IGNORED')).toHaveLength(1)
+})
 
 it('[DOC-2] a function that returns a number is told to use braces', () =>
   expect(updatedBy('(draft.n = 1)')).rejects.toThrow('put braces around'))

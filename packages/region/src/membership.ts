@@ -47,6 +47,7 @@ export interface RegionContext {
   /** True once the app has called `drain`. */
   readonly isDraining: () => boolean
   readonly onError: (error: unknown) => void
+  readonly warn: (code: string, message: string) => void
   /** Called with each session call of another process. */
   readonly onCalled: () => void
   /** The part of `RegionPhase` that opening a location and its shards needs. */
@@ -94,11 +95,11 @@ export class Membership {
   #closing: Promise<void> | undefined
 
   constructor(located: FoundLocation, context: MemberContext) {
-    const { settings, host, onError } = context
+    const { settings, onError } = context
     this.located = located
     this.#context = context
     this.served = new ServedShards(settings, () => this.shards, context.onCalled)
-    this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', onError)
+    this.nonOwners = new NonOwners(context, located.location.secret !== '')
     this.ownerHealth = new OwnerHealth(this, settings.timeoutMs, onError)
   }
 

@@ -106,6 +106,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       onShardOpened,
       isDraining: () => this.isDraining,
       onError: events.emitFault,
+      warn: (code, message) => events.warn(code, message),
       onCalled: ownerDelay.onCalled,
       phase,
     }

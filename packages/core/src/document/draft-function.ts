@@ -58,7 +58,14 @@ const nextData = (draft: object, result: unknown, originals: Originals, draftFun
     )
   const isPart = result !== null && (originals.has(result) || contains(draft, result))
   if (!isPart) return result
-  if (!isPlainObject(result) || hasChanged(originals) || isShortEdit(String(draftFunction))) return draft
+  if (!isPlainObject(result) || hasChanged(originals)) return draft
+  if (isShortEdit(String(draftFunction))) {
+    warnOnce(
+      'SOJOURN_RESULT_IGNORED',
+      'update: the function changed nothing and returned a part of its draft, which is ignored. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',
+    )
+    return draft
+  }
   warnOnce(
     'SOJOURN_PART_OF_DRAFT',
     'update: the function changed nothing and returned a part of its draft, which replaces all data of the session. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',

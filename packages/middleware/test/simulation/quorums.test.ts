@@ -2,7 +2,7 @@
 import type { AnyData, SessionApi } from '@sojourn/core'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { createSojournSessionStorage } from 'sojourn/react-router'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
 type Handler = (session: AppSession) => unknown
@@ -111,9 +111,19 @@ it('[WEB-55] a save with a level fails if a logout has dropped its data, but not
   expect([response.status, await regions.eu.count()]).toEqual([200, 0])
 })
 
+it('[WEB-56] save({ user }) warns, without showing the data', async () => {
+  await using regions = await openRegions(['eu'])
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await request(regions.eu, undefined, (session) => session.save({ user: 'ada' } as never))
+  const options = expect.objectContaining({ code: 'SOJOURN_METHOD_OPTION: save' })
+  expect(warn).toHaveBeenCalledWith(expect.not.stringContaining('ada'), options)
+})
+
 it.each<[string, unknown, RegExp]>([
   ['save', { wirte: 'all' }, /wirte.*write/],
   ['save', { write: 'most' }, /most.*majority/],
+  ['save', { write: 2, user: 'ada' }, /user/],
   ['save', 'all', /give an object/],
   ['reload', { write: 'all' }, /write/],
   ['destroy', { read: 'all' }, /read/],
@@ -123,6 +133,21 @@ it.each<[string, unknown, RegExp]>([
   await expect(request(regions.eu, id, (session) => session[method](options))).rejects.toThrow(message)
   expect(await regions.eu.count()).toBe(method === 'destroy' ? 0 : 1)
 })
+
+it.each([{ user: 'bob' }, { provider: 'local' }, { title: 'News', read: true, timeout: 5 }])(
+  '[WEB-56] save, reload and destroy ignore the data %j as their argument',
+  async (data) => {
+    await using regions = await openRegions(['eu'])
+    const { id } = await regions.eu.create({})
+    await request(regions.eu, id, async (session) => {
+      await Object.assign(session, { theme: 'dark' }).save(data as never)
+      await session.reload(data as never)
+      expect({ ...session }).toEqual({ theme: 'dark' })
+      await session.destroy(data as never)
+    })
+    expect(await regions.eu.count()).toBe(0)
+  },
+)
 
 it('[WEB-56] destroy ignores an id as its argument', async () => {
   await using regions = await openRegions(['eu'])

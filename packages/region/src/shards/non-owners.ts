@@ -105,6 +105,13 @@ const REPORT_AFTER_MS = 2_000
 /** How long a command, such as `sojourn status`, gives an app to restart before it takes the shards. */
 const RESTART_MS = 5_000
 
+interface NonOwnersContext {
+  readonly settings: RegionSettings
+  readonly host: RegionHost
+  readonly onError: (error: unknown) => void
+  readonly warn: (code: string, message: string) => void
+}
+
 export class NonOwners implements FormatHost {
   /** Short hashes of this process's settings, which it publishes in the roster. */
   readonly fingerprints: Fingerprints
@@ -118,6 +125,8 @@ export class NonOwners implements FormatHost {
   readonly #needsSecret: boolean
   readonly #clock: Clock
   readonly #onError: (error: unknown) => void
+  readonly #warn: NonOwnersContext['warn']
+  #hasWarnedOfTimeout = false
   /** The fingerprints of the region's settings, if they differ from those of this process. */
   #regionSettings: Fingerprints | undefined
   /** The monotonic time at which to report the difference. Infinite once it was reported. */
@@ -129,12 +138,13 @@ export class NonOwners implements FormatHost {
   #noCandidateSince: number | undefined
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
-  constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, onError: (error: unknown) => void) {
+  constructor({ settings, host, onError, warn }: NonOwnersContext, needsSecret: boolean) {
     this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true, settings.processes.runsShards)
     this.#awaitsRestart = host.visit !== undefined
     this.#needsSecret = needsSecret
     this.#clock = settings.clock
     this.#onError = onError
+    this.#warn = warn
   }
 
   /**
@@ -169,6 +179,7 @@ export class NonOwners implements FormatHost {
     const hasOtherSettings =
       isApp && inForce !== undefined && differingOptions(this.#decisive, inForce.fingerprints).length > 0
     this.#recordDifference(hasOtherSettings && !isDraining ? inForce.fingerprints : undefined)
+    if (!isDraining) this.#warnOfMissingTimeout()
     const apps = processes.filter(({ isCommand }) => !isCommand)
     const hasCandidate = apps.length === 0 || apps.some(({ fingerprints }) => fingerprints?.role !== 'caller')
     this.#noCandidateSince = hasCandidate
@@ -243,6 +254,18 @@ export class NonOwners implements FormatHost {
     if (options.join() === 'secret' && conflictOf(this.fingerprints, regionSettings, true) === undefined) return
     const text = `other processes of the region have other values for ${options.join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
     this.#onError(new SojournError('OPTIONS_DIFFER', text))
+  }
+
+  /** Warns a job that lacks the app's idle timeout. That difference does not make it a non-owner (ADR 122). */
+  #warnOfMissingTimeout(): void {
+    const option = 'session.idleTimeout'
+    if (this.#hasWarnedOfTimeout || this.fingerprints.role !== 'app' || option in this.fingerprints) return
+    if (!this.processes.some(({ fingerprints }) => fingerprints?.role === 'app' && option in fingerprints)) return
+    this.#hasWarnedOfTimeout = true
+    this.#warn(
+      'SOJOURN_IDLE_TIMEOUT_DIFFERS',
+      `other processes set ${option}, but the sessions that this one creates get the default. Set the same value. In a job or script, set processes: { runsShards: false } instead: it then uses the app's timeout, and takes no shards`,
+    )
   }
 
   /** The reason why this process cannot join even as a non-owner, according to the last roster. */

@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core'
 import { openRegion, type Region, type RegionOptions, visitRegion } from '@sojourn/region'
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
 import { memorySink } from '#support/services/memory-sink.js'
@@ -112,6 +112,20 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     ])
     await usual.close()
     expect(await hoursAt(await enter({ ...APP, session: {}, processes: { runsShards: false } }))).toEqual([24])
+  })
+
+  it("[GUEST-10] a job that lacks the app's idle timeout warns once, unless it runs no shards", async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const warnings = () =>
+      warn.mock.calls.filter(([, options]) => Object(options).code === 'SOJOURN_IDLE_TIMEOUT_DIFFERS')
+    const { enter, visit } = await directory()
+    const app = await enter(APP)
+    const caller = await enter({ ...APP, session: {}, processes: { runsShards: false } })
+    await expectStaying([app, caller, await visit()], [4, 0, 0])
+    expect(warnings()).toEqual([])
+    await untilRunning([app, await enter({ ...APP, session: {} })], [2, 2])
+    expect(warnings()).toEqual([[expect.stringContaining('runsShards: false'), expect.anything()]])
   })
 
   it('a process with different settings does not take the only shard, however many processes share them', async () => {

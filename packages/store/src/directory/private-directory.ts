@@ -1,7 +1,7 @@
 /** Creates a store's directory and restricts it to its owner, because it contains sessions. */
 import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { refuseOption } from '@sojourn/core/internal'
+import { printWarning, refuseOption } from '@sojourn/core/internal'
 import { fileError, tryOrUndefined } from './small-files.js'
 
 const DIRECTORY_MODE = 0o700
@@ -26,21 +26,30 @@ const missingPartOf = (path: string): string => {
   return existingPart === '.' ? path : path.slice(existingPart.length)
 }
 
-/** Refuses new folders whose names were meant as something else. Existing ones may hold a store, and so still open. */
-const refuseMistakenPath = (missingPart: string): void => {
-  const [, scheme] = FILE_SCHEME.exec(missingPart) ?? []
+/** Describes a folder's name that was probably meant as something else. */
+const mistakeIn = (path: string): string | undefined => {
+  const [, scheme] = FILE_SCHEME.exec(path) ?? []
   if (scheme)
-    refuseOption(
-      'location',
-      `has the prefix ${scheme}, but Sojourn takes neither a file's URL nor a SQLite database. Give the plain path of a directory, such as ./data/eu`,
-    )
-  if (UNEXPANDED_HOME.test(missingPart))
-    refuseOption('location', 'has a folder named ~, which only a shell replaces with your home. Give the whole path')
+    return `has the prefix ${scheme}, but Sojourn takes neither a file's URL nor a SQLite database. Give the plain path of a directory, such as ./data/eu`
+  if (UNEXPANDED_HOME.test(path))
+    return 'has a folder named ~, which only a shell replaces with your home. Give the whole path'
+  return undefined
+}
+
+/** Checks the names of new folders. Existing ones may hold a store, and so always open. */
+const checkNewFolders = (missingPart: string): void => {
+  const mistake = mistakeIn(missingPart)
   // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
   if (DATABASE_ADDRESS.test(missingPart))
     refuseOption(
       'location',
-      'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
+      mistake ??
+        'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
+    )
+  if (mistake)
+    printWarning(
+      'SOJOURN_LITERAL_LOCATION',
+      `location is taken literally, as the path of a new directory. It ${mistake}`,
     )
 }
 
@@ -59,10 +68,10 @@ const isSyncDenied = (): boolean => {
  * depend on the process's umask.
  * @example
  * makePrivateDirectory('/var/lib/sojourn') // mode 0700
- * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for a mistaken path, and under --permission
+ * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database, and under --permission
  */
 export const makePrivateDirectory = (path: string): void => {
-  refuseMistakenPath(missingPartOf(path))
+  checkNewFolders(missingPartOf(path))
   if (isSyncDenied())
     refuseOption(
       'location',
