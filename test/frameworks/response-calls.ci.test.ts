@@ -1,13 +1,15 @@
 /** Random sequences of calls on a response, with a slow save, beside the same app without sessions. */
 import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import { createRequire } from 'node:module'
 import { type AddressInfo, connect } from 'node:net'
+import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { AnyData, SessionApi } from '@sojourn/core'
 import express from 'express'
 import fc from 'fast-check'
-import fastify from 'fastify'
+import fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
 import Koa from 'koa'
 import { session as onExpress } from 'sojourn/express'
 import { session as onFastify } from 'sojourn/fastify'
@@ -179,3 +181,89 @@ it.each(Object.keys(APPS))(
     })
   },
 )
+
+/** Large enough to be compressed, which Fastify does after the save, and asynchronously. */
+const LOGIN_PAGE = 'Please log in. '.repeat(10_000)
+
+const PAYLOADS = {
+  short: () => 'Please log in',
+  text: () => LOGIN_PAGE,
+  bytes: () => Buffer.from(LOGIN_PAGE),
+  json: () => ({ page: LOGIN_PAGE }),
+  stream: () => Readable.from([LOGIN_PAGE]),
+}
+const GUARD_HOOKS = ['onRequest', 'preValidation', 'preHandler'] as const
+const guardSteps = fc.array(fc.constantFrom('change', 'pause'), { maxLength: 3 })
+
+/** An async hook that refuses a request: it takes some steps, awaits its reply, and takes more. */
+const guards = fc.record({
+  hook: fc.constantFrom(...GUARD_HOOKS),
+  before: guardSteps,
+  payload: fc.constantFrom(...(Object.keys(PAYLOADS) as (keyof typeof PAYLOADS)[])),
+  after: guardSteps,
+  encoding: fc.constantFrom('gzip', 'identity'),
+})
+type Guard = typeof guards extends fc.Arbitrary<infer T> ? T : never
+
+/** Starts Fastify with compression, and returns a function that runs one guarded request in it. */
+const startGuarded = async (sessions?: SessionApi) => {
+  const app = fastify({ forceCloseConnections: true })
+  onTestFinished(() => app.close())
+  if (sessions) await app.register(onFastify, { sessions })
+  await app.register(createRequire(import.meta.url)('@fastify/compress'))
+  let runGuard: (request: FastifyRequest, reply: FastifyReply) => Promise<void>
+  let seen: unknown[]
+  for (const hook of GUARD_HOOKS)
+    app.get(
+      `/${hook}`,
+      { [hook]: (request: FastifyRequest, reply: FastifyReply) => runGuard(request, reply) },
+      async () => seen.push('handler'),
+    )
+  const url = await app.listen({ port: 0, host: '127.0.0.1' })
+  return async ({ hook, before, payload, after, encoding }: Guard, isCancelled = false) => {
+    seen = []
+    const guarded = new Promise<void>((resolve) => {
+      runGuard = async ({ session = {}, socket }, reply) => {
+        for (const name of before) await STEPS[name]({ session } as Exchange)
+        reply.code(401).send(PAYLOADS[payload]())
+        if (isCancelled) socket.destroy(new Error('the client has left'))
+        await reply
+        for (const name of after) {
+          await STEPS[name]({ session } as Exchange)
+          seen.push(reply.sent)
+        }
+        resolve()
+      }
+    })
+    const response = await fetch(`${url}/${hook}`, { headers: { 'accept-encoding': encoding } }).catch(() => undefined)
+    const length = (await response?.text())?.length
+    await guarded.then(() => turn())
+    return { status: response?.status, encoding: response?.headers.get('content-encoding'), length, seen }
+  }
+}
+
+const PAGE_GUARD: Guard = {
+  hook: 'preHandler',
+  before: ['change'],
+  payload: 'text',
+  after: ['pause', 'pause'],
+  encoding: 'gzip',
+}
+
+it('[WEB-38] in Fastify with compression, a guard that awaits its reply behaves like one without sessions', async () => {
+  const delay = { turns: 0 }
+  const plain = await startGuarded()
+  const held = await startGuarded(slowed((await regionOfTest()).sessions, delay))
+  const property = fc.asyncProperty(guards, fc.constantFrom(0, 2, 30), async (guard, turns) => {
+    delay.turns = turns
+    const actual = await held(guard)
+    expect(actual.seen).not.toContain('handler')
+    expect(actual).toEqual(await plain(guard))
+  })
+  await fc.assert(property, { numRuns: runs(300), examples: [[PAGE_GUARD, 0]] })
+})
+
+it('[WEB-38] in Fastify, a client that leaves during the save does not get past a guard', async () => {
+  const held = await startGuarded(slowed((await regionOfTest()).sessions, { turns: 30 }))
+  expect((await held({ ...PAGE_GUARD, after: [] }, /* isCancelled */ true)).seen).toEqual([])
+})

@@ -39,7 +39,7 @@ export {
   readFollowCookie,
 } from './cookies/follow-cookie.js'
 export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
-export { cookiesToSend, isPublic, makePrivate, warnCachedRoute } from './cookies/shared-caches.js'
+export { type CacheControl, cookiesToSend, isPublic, makePrivate, warnCachedRoute } from './cookies/shared-caches.js'
 export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
 export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signals/end-signal.js'

@@ -21,6 +21,7 @@ import {
 import { type CookieValue, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { LocalRequests, localCookie } from './cookies/local-cookie.js'
 import { guardWrite, type IncomingRequest, isRead } from './cookies/other-sites.js'
+import type { CacheControl } from './cookies/shared-caches.js'
 import { isAborted, RequestLock } from './locks/request-lock.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings, PLACEHOLDER_KEY } from './options.js'
 import { BaseSession, type SessionClass, withOverridableMembers } from './request/app-session.js'
@@ -127,6 +128,10 @@ export class SessionMiddleware {
 
   get cookieName(): string {
     return this.#settings.cookie.name
+  }
+
+  get cacheControl(): CacheControl {
+    return this.#settings.cacheControl
   }
 
   /** Returns the settings for a request. They differ only in the cookie. */

@@ -139,6 +139,14 @@ export const MIDDLEWARE_OPTIONS = {
     true,
     'Refuse writes from other origins (CSRF): all, or except those for which a function returns false, such as the callback of a SAML login',
   ),
+  cacheControl: option(
+    typedOption<string | false>('string | false', {
+      allowed: "the value of a Cache-Control header, such as 'private, no-store', or false",
+      takes: (value) => value === false || (typeof value === 'string' && /^[ -~]+$/.test(value)),
+    }),
+    'private',
+    "The `Cache-Control` of a user's response, if the app has set none. It is always made private. `false` changes only responses that set the cookie",
+  ),
   adoptFrom: optional(
     typedOption<FormerSessions>('FormerSessions', {
       ...portRule('idIn', 'find'),

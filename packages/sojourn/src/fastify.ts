@@ -52,23 +52,33 @@ class FastifySession extends BaseSession {
   }
 }
 
+const SENT = { value: true, configurable: true }
+
 /**
- * Makes a streamed reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook
- * that has already replied, and would reply again for a handler that does not return its reply.
+ * Makes a reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook that has
+ * already replied, and would reply again for a handler that does not return its reply.
+ *
+ * `await reply` still waits for the real end, because `sent` is false again while later hooks, such as a compressor,
+ * work on the reply.
  * @returns a function that restores the reply
  */
 const pretendSent = (reply: FastifyReply): (() => void) => {
   const deferredThens: Parameters<FastifyReply['then']>[] = []
   const then = (...callbacks: Parameters<FastifyReply['then']>) => void deferredThens.push(callbacks)
   Object.defineProperties(reply, {
-    sent: { value: true, configurable: true },
+    sent: SENT,
     // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
     then: { value: then, configurable: true },
   })
   return () => {
     Reflect.deleteProperty(reply, 'then')
     Reflect.deleteProperty(reply, 'sent')
-    for (const callbacks of deferredThens) reply.then(...callbacks)
+    for (const [onEnded, onFailed] of deferredThens)
+      reply.then(() => {
+        // If the client has left during the save, the response closes without an end.
+        if (!reply.sent) Object.defineProperty(reply, 'sent', SENT)
+        onEnded()
+      }, onFailed)
   }
 }
 
@@ -85,19 +95,22 @@ const createSaveHook = (
     report(error)
     answerFailure(reply.raw, error)
   }
-  const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
+  const { cacheControl } = requestSession.settings
+  const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report, cacheControl)
   return (payload, done) => {
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
-    // After a wait, nobody else catches the errors of sending, such as that for an invalid header.
-    if (!isStream) return void saveNow(done as (error?: unknown) => void)?.catch(onError)
-    const saved = saveNow()
-    if (!types.isPromise(saved)) return done()
-    const restore = pretendSent(reply)
-    const onSettled = (error?: unknown) => {
-      restore()
+    let restore: (() => void) | undefined
+    const send = (error?: unknown) => {
+      restore?.()
       done(error as Error | undefined)
     }
-    saved.then(onSettled, onSettled).catch(onError)
+    const sendAfter = (saved: unknown) => (types.isPromise(saved) ? saved.then(send, send) : send())
+    // Without the wait, any other payload would have ended `reply.raw` by now, so `saveNow` makes that look ended.
+    const sending = isStream ? sendAfter(saveNow()) : saveNow(send)
+    if (!sending) return
+    restore = pretendSent(reply)
+    // After a wait, nobody else catches the errors of sending, such as that for an invalid header.
+    sending.catch(onError)
   }
 }
 

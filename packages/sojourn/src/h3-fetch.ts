@@ -2,6 +2,7 @@
 import { SojournError } from '@sojourn/core'
 import {
   BaseSession,
+  type CacheControl,
   cookiesToSend,
   isPublic,
   makePrivate,
@@ -42,6 +43,7 @@ const asResponse = (value: unknown, { res }: FetchEvent): Response | undefined =
 /** A request that has ended without a `Response`, so that h3 may still call the app's `onError`. */
 interface OpenAnswer {
   readonly cookies: readonly string[]
+  readonly cacheControl: CacheControl
   saveLate(): unknown
 }
 
@@ -59,7 +61,7 @@ const followErrorHandler = (config: AppConfig | undefined): void => {
     const answer = await onError(error, event)
     const open = (event as { readonly [OPEN_ANSWER]?: OpenAnswer })[OPEN_ANSWER]
     await open?.saveLate()
-    return open && answer instanceof Response ? withCookies(answer, open.cookies) : answer
+    return open && answer instanceof Response ? withCookies(answer, open.cookies, open.cacheControl) : answer
   }
   wrappedHandlers.add(config.onError)
 }
@@ -68,8 +70,7 @@ const followErrorHandler = (config: AppConfig | undefined): void => {
 const makePreparedPrivate = ({ res }: FetchEvent, response: Response): void => {
   const prepared = response.status >= 400 ? res.errHeaders : res.headers
   if (!prepared) return
-  if (!prepared.has('cache-control')) prepared.set('cache-control', response.headers.get('cache-control') ?? 'private')
-  makePrivate(prepared)
+  makePrivate(prepared, response.headers.get('cache-control') ?? undefined, response.headers.has('set-cookie'))
 }
 
 /** @param defineSession returns a function that reads the session as the app left it */
@@ -84,6 +85,7 @@ export const respondInH3 = async (
     throw new SojournError('INVALID_OPTION', 'session: h3 passed no `next`. Mount it as middleware, not as a route')
   if (!middleware.tagOnce(event)) return next()
   const finalSession = defineSession()
+  const { cacheControl } = middleware
   let value: unknown
   let opened: RequestSession | undefined
   const handler = async (session: object) => {
@@ -93,12 +95,14 @@ export const respondInH3 = async (
     return asResponse(value, event)
   }
   const sendCookies = (cookies: readonly string[]): undefined => {
-    Object.assign(event, { [OPEN_ANSWER]: { cookies, saveLate: () => opened!.close(finalSession(), true) } })
+    Object.assign(event, {
+      [OPEN_ANSWER]: { cookies, cacheControl, saveLate: () => opened!.close(finalSession(), true) },
+    })
     followErrorHandler(event.app?.config)
     for (const headers of [event.res.headers, event.res.errHeaders]) {
-      const sent = headers && cookiesToSend(headers, cookies)
+      const sent = headers && cookiesToSend(headers, cookies, cacheControl)
       if (!sent) continue
-      makePrivate(headers)
+      makePrivate(headers, cacheControl, sent.length > 0)
       for (const cookie of sent) headers.append('set-cookie', cookie)
     }
   }
@@ -109,6 +113,7 @@ export const respondInH3 = async (
     sendCookies,
   })
   const isPersonal = response && opened?.hadSession && !isPublic(response.headers) && !isPublic(event.res.headers)
-  if (isPersonal || response?.headers.has('set-cookie')) makePreparedPrivate(event, response)
+  if ((isPersonal && cacheControl !== false) || response?.headers.has('set-cookie'))
+    makePreparedPrivate(event, response)
   return response ?? value
 }

@@ -69,6 +69,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       (error) => ctx.onerror(error as Error),
       () => requestSession.failureCookies(),
       (error) => ctx.app.emit('error', error, ctx),
+      middleware.cacheControl,
     )
     await next()
     warnOfMaxAge(ctx.session as object)

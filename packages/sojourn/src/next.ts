@@ -4,6 +4,7 @@ import type { AnyData } from '@sojourn/core'
 import {
   type AppSession,
   BaseSession,
+  type CacheControl,
   checkPeer,
   closeWithServer,
   headersOf,
@@ -60,20 +61,19 @@ const importServer = () => import('next/server.js')
 /** True in `next start`, `next dev` and a standalone build, but not in a custom server or a serverless function. */
 const isOwnServer = (): boolean => globalThis.process?.title?.startsWith('next-server') === true
 
-/** The names of the session cookies of this process. */
-const cookieNames = new Set<string>()
+/** The names of the session cookies of this process, each with the option `cacheControl` of its middleware. */
+const cacheControlByCookie = new Map<string, CacheControl>()
 
 /** False for the request that makes Next.js load the app's module. */
 let seesResponses = false
 
-const hasSessionCookie = (header: unknown): boolean =>
-  header !== undefined && [...cookieNames].some((name) => String(header).includes(name))
-
 function writePrivateHead(this: ServerResponse, writeHead: ServerResponse['writeHead'], ...args: unknown[]) {
   const headers = headersOf(this)
-  const isPersonal =
-    hasSessionCookie(this.getHeader('set-cookie')) || (hasSessionCookie(this.req.headers.cookie) && !isPublic(headers))
-  if (isPersonal && !this.headersSent) makePrivate(headers)
+  for (const [name, cacheControl] of cacheControlByCookie) {
+    const setsCookie = headers.get('set-cookie')?.includes(name) === true
+    const isPersonal = cacheControl !== false && this.req.headers.cookie?.includes(name) && !isPublic(headers)
+    if ((setsCookie || isPersonal) && !this.headersSent) makePrivate(headers, cacheControl, setsCookie)
+  }
   return Reflect.apply(writeHead, this, args)
 }
 
@@ -180,7 +180,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   const usedOptions =
     isBuilding() && typeof options.sessions === 'function' ? { ...options, cookie: {}, signed: true } : options
   const middleware = new SessionMiddleware(usedOptions, BaseSession, { hasLastingCookies: true })
-  for (const name of middleware.cookieNames) cookieNames.add(name)
+  for (const name of middleware.cookieNames) cacheControlByCookie.set(name, middleware.cacheControl)
   watchRequests()
   if (isOwnServer()) watchRequests(keepUsersPrivate)
   return withRegion(middleware, {

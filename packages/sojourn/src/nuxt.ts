@@ -5,6 +5,7 @@ import type { AnyData } from '@sojourn/core'
 import {
   addCookies,
   answerFailure,
+  type CacheControl,
   holdResponse,
   type MiddlewareOptions,
   type RequestSession,
@@ -61,6 +62,7 @@ const saveInBackground = (
   response: SocketlessResponse,
   close: () => ReturnType<RequestSession['closeAhead']>,
   closeLate: () => unknown,
+  cacheControl: CacheControl,
 ): void => {
   let body = response._data
   let isClosed = false
@@ -69,7 +71,7 @@ const saveInBackground = (
     if (isClosed) return
     isClosed = true
     const { cookies, saved } = close()
-    addCookies(response, cookies)
+    addCookies(response, cookies, cacheControl)
     if (types.isPromise(saved) && body !== undefined && body !== null) body = delayUntilSaved(body, saved)
   }
   const setBody = (data: unknown) => {
@@ -158,13 +160,13 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
         event.waitUntil?.(pendingSave)
         return closed
       }
-      return saveInBackground(res, closeAhead, () => close(true))
+      return saveInBackground(res, closeAhead, () => close(true), middleware.cacheControl)
     }
     const onError = (error: unknown) => {
       report(error)
       answerFailure(res, error)
     }
-    holdResponse(res, close, onError, () => requestSession.failureCookies(), report)
+    holdResponse(res, close, onError, () => requestSession.failureCookies(), report, middleware.cacheControl)
   }
   // h3 2 passes `next` only to a function that declares two parameters.
   return withRegion(middleware, (event: NitroEvent, next?: Next): Promise<AnyData> => {

@@ -1,6 +1,7 @@
 /** The entry point `sojourn/sveltekit`: a hook for SvelteKit. */
 import type { AnyData } from '@sojourn/core'
 import {
+  type CacheControl,
   closeAtEvent,
   drainWithServer,
   isRenewal,
@@ -44,7 +45,12 @@ const isAnswer = (thrown: unknown): boolean => {
 }
 
 /** SvelteKit adds `event.cookies` to a thrown redirect, but nothing to an error, so this answers in its place. */
-const sendCookies = (event: SvelteKitEvent, cookies: readonly string[], thrown: unknown): Response | undefined => {
+const sendCookies = (
+  event: SvelteKitEvent,
+  cookies: readonly string[],
+  thrown: unknown,
+  cacheControl: CacheControl,
+): Response | undefined => {
   // A renewal can wait for a response whose `Cache-Control` we can set.
   if (thrown === undefined || cookies.length === 0 || isRenewal(cookies)) return undefined
   const { status, location, body } = thrown as ThrownAnswer
@@ -53,7 +59,8 @@ const sendCookies = (event: SvelteKitEvent, cookies: readonly string[], thrown: 
     return undefined
   }
   const wantsJson = event.isDataRequest || event.request.headers.get('accept')?.startsWith('application/json')
-  return withCookies(wantsJson ? Response.json(body, { status }) : new Response(body?.message, { status }), cookies)
+  const response = wantsJson ? Response.json(body, { status }) : new Response(body?.message, { status })
+  return withCookies(response, cookies, cacheControl)
 }
 
 /** For `__data.json`, SvelteKit turns a returned redirect into JSON without its headers. This keeps the cookie. */
@@ -93,7 +100,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
         isExempt: event.isSubRequest,
         finalSession: () => (event.locals as { session?: unknown }).session,
         isAnswer,
-        sendCookies: (cookies, thrown) => sendCookies(event, cookies, thrown),
+        sendCookies: (cookies, thrown) => sendCookies(event, cookies, thrown, middleware.cacheControl),
       },
     )
     return event.isDataRequest ? asDataResponse(response) : response

@@ -92,7 +92,15 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
       if (isStub || isUpgrade(request)) requestSession.withoutResponse()
-      if (!isStub) holdResponse(response, save, next, () => requestSession.failureCookies())
+      if (!isStub)
+        holdResponse(
+          response,
+          save,
+          next,
+          () => requestSession.failureCookies(),
+          console.error,
+          middleware.cacheControl,
+        )
       next()
     }
     const setSession = (session: unknown) => {

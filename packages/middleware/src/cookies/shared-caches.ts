@@ -1,7 +1,8 @@
 /**
  * Keeps session cookies and users' pages out of shared caches (CDNs and proxies), which would hand them to other users.
  * A response that sets a cookie is private. So is any response to a request with a stored session, unless the app has
- * marked it as public. A public response skips a cookie that would only renew the session.
+ * marked it as public, or has set `cacheControl: false`. A public response skips a cookie that would only renew the
+ * session.
  */
 import { warnOnce } from '@sojourn/core/internal'
 import { isOverdueRenewal, isRenewal, ONLY_PRIVATE } from './browser-cookies.js'
@@ -14,8 +15,13 @@ export interface ResponseHeaders {
   keys(): Iterable<string>
 }
 
+/** The option `cacheControl`: the header of a private response that has none, or false to touch only those with a cookie. */
+export type CacheControl = string | false
+
 /** Headers that a CDN or a proxy obeys instead of `Cache-Control`. */
 const PROXY_HEADER = /^(?:surrogate-control|edge-control|x-accel-expires|.+-cache-control)$/
+/** Those of RFC 9213. A CDN that finds one ignores `Cache-Control`, even if its own header says nothing about storing. */
+const TARGETED_HEADER = /(?:cdn|akamai)-cache-control$/
 /** A directive of `Cache-Control`. Its argument may contain commas. */
 const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
 const SHARED_CACHE_DIRECTIVE = /^(?:public$|s-maxage\b)/i
@@ -26,6 +32,8 @@ const MUST_REVALIDATE = /^(?:no-cache|max-age\s*=\s*"?0+"?\s*)$/i
 const SHARED_AGE = /^(?:s-maxage|stale-while-revalidate)\b/i
 /** Directives that let a proxy cache the response. `X-Accel-Expires` is just seconds, or a time after `@`. */
 const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage|cache-maxage)\s*=\s*"?|@)?0*[1-9])/i
+/** Other directives that relax a proxy's rules. Akamai negates a prohibition with `!`. */
+const RELAXING = /^(?:stale-|!|downstream-ttl\s*=\s*0*[1-9]|(?:private|no-cache)\s*=)/i
 
 /** @param name in lower case */
 export const isCacheHeader = (name: string): boolean => name === 'cache-control' || PROXY_HEADER.test(name)
@@ -71,9 +79,16 @@ const isSetByApp = (headers: ResponseHeaders, cookies: readonly string[]): boole
  * Returns the cookies that a response sends, after it has been made private, or undefined if it stays as it is. A
  * renewal can wait, so it neither overwrites a cookie that the app has set, nor makes a public response private.
  */
-export const cookiesToSend = (headers: ResponseHeaders, cookies: readonly string[]): readonly string[] | undefined => {
+export const cookiesToSend = (
+  headers: ResponseHeaders,
+  cookies: readonly string[],
+  cacheControl?: CacheControl,
+): readonly string[] | undefined => {
   if (cookies !== ONLY_PRIVATE && !isRenewal(cookies)) return cookies.length > 0 ? cookies : undefined
-  if (!isPublic(headers)) return isSetByApp(headers, cookies) ? ONLY_PRIVATE : cookies
+  if (!isPublic(headers)) {
+    if (cookies !== ONLY_PRIVATE && !isSetByApp(headers, cookies)) return cookies
+    return cacheControl === false ? undefined : ONLY_PRIVATE
+  }
   if (isOverdueRenewal(cookies))
     warnOnce(
       'SOJOURN_ONLY_PUBLIC',
@@ -82,11 +97,23 @@ export const cookiesToSend = (headers: ResponseHeaders, cookies: readonly string
   return undefined
 }
 
+/** Removes the directives that let a proxy cache the response. Others stay, such as the request to process ESI. */
+const restrictProxyHeader = (headers: ResponseHeaders, name: string, setsCookie: boolean): void => {
+  const directives = directivesOf(headers, name)
+  if (forbidsSharing(directives)) return
+  const kept = directives.filter((directive) => !CACHEABLE.test(directive) && !RELAXING.test(directive))
+  // Revalidation protects a page, but not a cookie: after a 304, a CDN may send its stored headers to the next user.
+  const hidesPrivate = TARGETED_HEADER.test(name) && (setsCookie || !isAlwaysRevalidated(kept))
+  if (kept.length === 0 || hidesPrivate) headers.delete(name)
+  else if (kept.length < directives.length) headers.set(name, kept.join(', '))
+}
+
 /** Allows only the user's own browser to cache the response. */
-export const makePrivate = (headers: ResponseHeaders): void => {
-  for (const name of proxyHeaders(headers)) if (!forbidsSharing(directivesOf(headers, name))) headers.delete(name)
+export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheControl, setsCookie = true): void => {
+  for (const name of proxyHeaders(headers)) restrictProxyHeader(headers, name, setsCookie)
+  const directives = (headers.get('cache-control') || cacheControl || '').match(DIRECTIVE) ?? []
   // `private="name"` would still let shared caches store the rest of the response.
-  const kept = directivesOf(headers, 'cache-control').filter(
+  const kept = directives.filter(
     (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
   headers.set(

@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { isSojournError, type MaybePromise, type SojournError, warnOnce } from '@sojourn/core/internal'
-import { cookiesToSend, makePrivate } from '../cookies/shared-caches.js'
+import { type CacheControl, cookiesToSend, makePrivate } from '../cookies/shared-caches.js'
 import type { SessionMiddleware } from '../middleware.js'
 import type { MiddlewareSettings } from '../options.js'
 import { type AppSession, BaseSession } from '../request/app-session.js'
@@ -16,19 +16,19 @@ import { savingAtEnd } from './late-saves.js'
 /**
  * Returns a response with the cookies. It is a copy, because the app may return the same response object to all users.
  */
-export const withCookies = (response: Response, offered: readonly string[]): Response => {
-  const cookies = cookiesToSend(response.headers, offered)
-  if (cookies === undefined || (cookies.length === 0 && makePrivateInPlace(response))) return response
+export const withCookies = (response: Response, offered: readonly string[], cacheControl?: CacheControl): Response => {
+  const cookies = cookiesToSend(response.headers, offered, cacheControl)
+  if (cookies === undefined || (cookies.length === 0 && makePrivateInPlace(response, cacheControl))) return response
   const copy = withBody(response, response.body)
-  makePrivate(copy.headers)
+  makePrivate(copy.headers, cacheControl, cookies.length > 0)
   for (const cookie of cookies) copy.headers.append('set-cookie', cookie)
   return copy
 }
 
 /** Saves a copy, which is slow in Hono. Returns false for immutable headers, such as those of `Response.redirect`. */
-const makePrivateInPlace = ({ headers }: Response): boolean => {
+const makePrivateInPlace = ({ headers }: Response, cacheControl: CacheControl | undefined): boolean => {
   try {
-    makePrivate(headers)
+    makePrivate(headers, cacheControl, /* setsCookie */ false)
     return true
   } catch {
     return false
@@ -89,7 +89,7 @@ export const respond = async (
     return (await runAndSave(requestSession, handler, binding)) as Response
   } catch (error) {
     if (!isRefused(error)) return answerError(error, requestSession, binding)
-    return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error)
+    return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? [], middleware.cacheControl), error)
   } finally {
     openSessions.set(context, outerSessions)
     // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
@@ -132,7 +132,7 @@ const runAndSave = async (
   const nodeResponse = nodeResponseOf(server)
   if (nodeResponse) saveBeforeEnd(nodeResponse, saveLate)
   else if (response.body?.locked === false) response = withBody(response, savingAtEnd(response.body, saveLate))
-  return withCookies(response, cookies)
+  return withCookies(response, cookies, opened.settings.cacheControl)
 }
 
 /** Returns the Node.js response in a server's bindings, as @hono/node-server passes them. */
@@ -165,14 +165,15 @@ const answerError = (
   // A thrown answer has got its cookies from `sendCookies`, unless the error is that of its save.
   const hasCookies = isAnswer?.(error) && !isSojournError(error)
   if (hasCookies || !opened?.hasNewId || cookies.length === 0) throw error
-  if (error instanceof Response) throw withCookies(error, cookies)
+  const { cacheControl } = opened.settings
+  if (error instanceof Response) throw withCookies(error, cookies, cacheControl)
   const nodeResponse = nodeResponseOf(server)
   if (nodeResponse?.headersSent === false) {
-    addCookies(nodeResponse, cookies)
+    addCookies(nodeResponse, cookies, cacheControl)
     throw error
   }
   console.error(error)
-  return withCookies(new Response(null, { status: errorStatusOf(error) }), cookies)
+  return withCookies(new Response(null, { status: errorStatusOf(error) }), cookies, cacheControl)
 }
 
 /** Returns the status of an error's response. As in Express, an error can name its own. */

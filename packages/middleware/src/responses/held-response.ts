@@ -9,7 +9,13 @@ import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type MaybePromise, rejectOnThrow } from '@sojourn/core/internal'
 import { ONLY_PRIVATE } from '../cookies/browser-cookies.js'
-import { cookiesToSend, isCacheHeader, makePrivate, type ResponseHeaders } from '../cookies/shared-caches.js'
+import {
+  type CacheControl,
+  cookiesToSend,
+  isCacheHeader,
+  makePrivate,
+  type ResponseHeaders,
+} from '../cookies/shared-caches.js'
 import {
   CallQueue,
   discardAfterEnd,
@@ -59,6 +65,7 @@ interface HoldOptions {
   readonly failed: (error: unknown) => void
   readonly cookies: () => Cookies
   readonly report: (error: unknown) => void
+  readonly cacheControl?: CacheControl | undefined
 }
 
 /** The states of a hold. A usual response goes from `open` to `released`. */
@@ -198,7 +205,7 @@ class ResponseHold {
     if (state === STREAMING && name !== 'end') this.#saveIfAborted()
     if ((cookies.length === 0 && cookies !== ONLY_PRIVATE) || response.headersSent) return this.intercept(name, args)
     const remainingArgs = name === 'writeHead' ? applyWriteHeadHeaders(response, args) : args
-    addCookies(response, cookies)
+    addCookies(response, cookies, this.#options.cacheControl)
     return this.intercept(name, remainingArgs)
   }
 
@@ -241,7 +248,7 @@ class ResponseHold {
     const { headersSent } = response
     if (!headersSent) {
       for (const name of BODY_HEADERS) response.removeHeader(name)
-      makePrivate(headersOf(response))
+      makePrivate(headersOf(response), this.#options.cacheControl)
     }
     try {
       this.#options.failed(withStatus(error))
@@ -310,8 +317,9 @@ export const holdResponse = (
   failed: HoldOptions['failed'],
   cookies: HoldOptions['cookies'] = () => [],
   report: HoldOptions['report'] = console.error,
+  cacheControl?: CacheControl,
 ): SaveEarly => {
-  const hold = new ResponseHold(response, { save, failed, cookies, report })
+  const hold = new ResponseHold(response, { save, failed, cookies, report, cacheControl })
   return (sendAnswer) => hold.saveEarly(sendAnswer)
 }
 
@@ -333,16 +341,20 @@ export const headersOf = (response: ServerResponse): ResponseHeaders => ({
 })
 
 /** Adds session cookies to a response, and makes it private if it has them or may show a session's data. */
-export const addCookies = (response: ServerResponse, offered: readonly string[]): void => {
+export const addCookies = (
+  response: ServerResponse,
+  offered: readonly string[],
+  cacheControl: CacheControl = 'private',
+): void => {
   // A shortcut for most responses to users.
-  if (offered === ONLY_PRIVATE && !response.getHeaderNames().some(isCacheHeader)) {
+  if (offered === ONLY_PRIVATE && cacheControl === 'private' && !response.getHeaderNames().some(isCacheHeader)) {
     response.setHeader('cache-control', 'private')
     return
   }
   const headers = headersOf(response)
-  const cookies = cookiesToSend(headers, offered)
+  const cookies = cookiesToSend(headers, offered, cacheControl)
   if (cookies === undefined) return
-  makePrivate(headers)
+  makePrivate(headers, cacheControl, cookies.length > 0)
   if (cookies.length === 0) return
   const existing = response.getHeader('set-cookie')
   // `appendHeader` would modify an array that the app may have passed in.
