@@ -1,14 +1,19 @@
 /** The session that a socket keeps from its handshake. */
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyData } from '@sojourn/core'
+import { SojournError } from '@sojourn/core/internal'
 import { sessionCookie } from '@sojourn/identity'
 import { session } from 'sojourn/express'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { steppedClock } from '#support/regions/regions.js'
 
+const UPGRADE = { headers: { upgrade: 'websocket' } }
+/** The first request of Socket.IO's default transport. */
+const LONG_POLL = { headers: {}, _query: { transport: 'polling' } }
+
 /** @param response what the socket library passes as the response */
-const openSocket = async (response: object = {}, isVisitor = false) => {
+const openSocket = async (response: object = {}, isVisitor = false, handshake: { headers: object } = UPGRADE) => {
   const [clock, dropped] = [steppedClock(), [] as string[]]
   const options = {
     ports: { clock },
@@ -21,7 +26,8 @@ const openSocket = async (response: object = {}, isVisitor = false) => {
   const stored = await sessions.create({ cart: ['tea'] })
   const request: AnyData = {
     method: 'GET',
-    headers: { upgrade: 'websocket', cookie: isVisitor ? '' : cookie.serialize(stored).split(';')[0] },
+    ...handshake,
+    headers: { ...handshake.headers, cookie: isVisitor ? '' : cookie.serialize(stored).split(';')[0] },
   }
   const onDropped = (reason: string) => dropped.push(reason)
   const middleware = session({ sessions, cookie, clock, subject: (data) => data.user, onDropped })
@@ -55,4 +61,61 @@ it.each([
   const { held, dropped, read } = await openSocket(response())
   await Object.assign(held, { user: 'ada' }).save()
   expect([dropped, await read()]).toEqual([['late'], { cart: ['tea'] }])
+})
+
+const saveByCallback = (held: AnyData) => new Promise((resolve) => held.save(resolve))
+
+it.each([
+  ['a WebSocket', UPGRADE, () => ({})],
+  ['a long poll with a stub', LONG_POLL, () => ({})],
+  ['an answered long poll', LONG_POLL, () => new ServerResponse({ method: 'GET' } as IncomingMessage).writeHead(200)],
+])(
+  '[WEB-43] the callback of save() gets an error for a login on %s, and the cart stays',
+  async (_, handshake, response) => {
+    const { held, dropped, read } = await openSocket(response(), false, handshake)
+    held.cart.push('milk')
+    expect(await saveByCallback(held)).toBeUndefined()
+    held.user = 'ada'
+    for (const _attempt of [1, 2]) expect(await saveByCallback(held)).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+    expect([dropped, await read()]).toEqual([['late'], { cart: ['tea', 'milk'] }])
+  },
+)
+
+it('[WEB-3] a long poll can log in while its response is open', async () => {
+  const { held, dropped } = await openSocket(new ServerResponse({ method: 'GET' } as IncomingMessage), false, LONG_POLL)
+  expect([await saveByCallback(Object.assign(held, { user: 'ada' })), dropped]).toEqual([undefined, []])
+})
+
+/** Returns a function that runs the middleware on one handshake, as each namespace does. Reads are asynchronous. */
+const sharedHandshake = async () => {
+  const regions = await openRegions(['eu'])
+  onTestFinished(() => regions.close())
+  const { id } = await regions.eu.create({ user: 'ada' })
+  const get = vi.fn(async () => regions.eu.get(id))
+  const sessions = new Proxy(regions.eu as AnyData, {
+    get: (region, name) => (name === 'get' || name === 'getNow' ? get : (region[name]?.bind?.(region) ?? region[name])),
+  })
+  const middleware = session({ sessions })
+  const request: AnyData = { method: 'GET', headers: { ...UPGRADE.headers, cookie: `__Host-sid=${id}` } }
+  const join = () =>
+    new Promise<AnyData>((resolve) =>
+      middleware(request, {} as ServerResponse, (error) => resolve(error ?? request.session)),
+    )
+  return { join, get }
+}
+
+it('[WEB-12] all calls of the middleware on one handshake get the same session, from one read', async () => {
+  const { join, get } = await sharedHandshake()
+  const [first, ...others] = [...(await Promise.all([join(), join()])), await join()]
+  expect(first.user).toBe('ada')
+  for (const other of others) expect(other).toBe(first)
+  expect(get).toHaveBeenCalledOnce()
+})
+
+it('[WEB-12] a failed read of a handshake fails the calls that wait for it, and a later call reads again', async () => {
+  const { join, get } = await sharedHandshake()
+  const failure = new SojournError('STORE_FAILED', 'the disk has failed')
+  get.mockRejectedValueOnce(failure)
+  expect(await Promise.all([join(), join()])).toEqual([failure, failure])
+  expect((await join()).user).toBe('ada')
 })

@@ -2,22 +2,23 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type AnyData, refuseOption, rejectOnThrow, SojournError } from '@sojourn/core/internal'
-import {
-  holdResponse,
-  isUpgrade,
-  type MiddlewareOptions,
-  type RequestSession,
-  SessionMiddleware,
-} from '@sojourn/middleware'
+import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { useDictionaryMode } from '../dictionary-mode.js'
-import { isHandshake, isSocket, sendByStub } from '../handshake.js'
+import { isHandshake, isSocket, lacksResponse, sendByStub } from '../handshake.js'
 import type { SojournStoreOptions } from '../options.js'
 import { SojournStore } from '../store/sojourn-store.js'
 import { defineSessionId, ExpressSession } from './members.js'
 
 type Next = (error?: unknown) => void
 
+const READ = Symbol.for('sojourn.read')
+
 interface SessionRequest extends IncomingMessage {
+  /**
+   * The read of the session, until it has succeeded. Sockets run the middleware on one handshake for each namespace or
+   * subscription, so a further call can arrive during the read, or after its failure.
+   */
+  [READ]?: Promise<unknown> | 'failed' | undefined
   session?: unknown
   sessionStore?: unknown
 }
@@ -49,17 +50,10 @@ class StoreOfMiddleware extends SojournStore {
   }
 }
 
-/**
- * Middleware that gives each request its session as `request.session`, and saves the changes before the response.
- *
- * @example app.use(session({ sessions: await openRegion({ region: 'eu', location: './data/eu' }) }))
- * @throws INVALID_OPTION
- */
-export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
-  const middleware = new SessionMiddleware(options, ExpressSession)
+const createSessionStore = (middleware: SessionMiddleware, options: MiddlewareOptions): StoreOfMiddleware => {
   const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
   const adoptionOptions = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
-  const sessionStore = new StoreOfMiddleware({
+  return new StoreOfMiddleware({
     sessions: middleware.source.get,
     counters,
     atomic,
@@ -69,6 +63,17 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     clock,
     ...adoptionOptions,
   })
+}
+
+/**
+ * Middleware that gives each request its session as `request.session`, and saves the changes before the response.
+ *
+ * @example app.use(session({ sessions: await openRegion({ region: 'eu', location: './data/eu' }) }))
+ * @throws INVALID_OPTION
+ */
+export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
+  const middleware = new SessionMiddleware(options, ExpressSession)
+  const sessionStore = createSessionStore(middleware, options)
   return middleware.source.handOut((request: IncomingMessage, response: ServerResponse, next: Next): void => {
     if (typeof next !== 'function')
       refuseOption(
@@ -77,8 +82,11 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       )
     const sessionRequest: SessionRequest = request
     useDictionaryMode(request)
-    if (!middleware.tagOnce(request)) {
-      next()
+    const read = sessionRequest[READ]
+    const isRetry = read === 'failed' && isSocket(request, response)
+    if (!middleware.tagOnce(request) && !isRetry) {
+      if (types.isPromise(read)) read.then(() => next(), next)
+      else next()
       return
     }
     if (sessionRequest.sessionStore !== undefined)
@@ -88,10 +96,11 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       )
     const isStub = isHandshake(request, response)
     const onOpened = (requestSession: RequestSession) => {
+      sessionRequest[READ] &&= undefined
       sessionRequest.sessionStore = sessionStore
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
-      if (isStub || isUpgrade(request)) requestSession.withoutResponse()
+      if (lacksResponse(request, response)) requestSession.withoutResponse()
       if (!isStub)
         holdResponse(
           response,
@@ -109,7 +118,12 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     const opened = rejectOnThrow(() =>
       middleware.open(request, setSession, isStub ? sendByStub(response) : undefined, isSocket(request, response)),
     )
-    if (types.isPromise(opened)) opened.then(onOpened, next)
-    else onOpened(opened)
+    if (types.isPromise(opened)) {
+      sessionRequest[READ] = opened
+      opened.then(onOpened, (error: unknown) => {
+        sessionRequest[READ] = 'failed'
+        next(error)
+      })
+    } else onOpened(opened)
   })
 }

@@ -106,7 +106,7 @@ export interface SessionOwner {
   takeBackId(value: unknown): boolean
   /** Renews the session in the background, if that is due. */
   touch(): void
-  save(quorum?: WriteOptions): Promise<void>
+  save(quorum?: WriteOptions, hasCallback?: boolean): Promise<void>
   reload(options?: ReloadOptions): Promise<void>
   lockable(): Lockable
   /** @param keep set by `regenerate`: the names of the fields to carry over to the new session */
@@ -192,8 +192,9 @@ export class BaseSession {
   }
 
   save(...args: MethodArguments) {
-    const saving = callAsPromise(() => ownerOf(this).save(methodOptions('save', args[0])))
-    return answer(saving, callbackIn(args))
+    const callback = callbackIn(args)
+    const saving = callAsPromise(() => ownerOf(this).save(methodOptions('save', args[0]), callback !== undefined))
+    return answer(saving, callback)
   }
 
   reload(...args: MethodArguments) {

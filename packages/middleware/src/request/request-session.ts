@@ -282,11 +282,14 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Implements `session.save()`. */
-  async save(quorum?: WriteOptions): Promise<void> {
+  async save(quorum?: WriteOptions, hasCallback = false): Promise<void> {
+    const saver = this.#saver
     // After the headers, `#save` does not renew an unchanged session, but a socket that calls `save` needs that.
     if (this.#areCookiesFinal) this.touch()
     try {
       await this.#save(this.#session, this.#areCookiesFinal, quorum)
+      // A promise still resolves: socket libraries do not catch a handler's rejection, so it would end the process.
+      if (hasCallback) saver.checkLogin()
     } catch (error) {
       this.#options.send?.(this.failureCookies())
       throw withStatus(error)

@@ -97,6 +97,7 @@ export class Saver {
   idleTimeout: number | 'default' | undefined
   /** True once a save has had something to write, even if it was dropped. */
   hasWritten = false
+  #hasDroppedLogin = false
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
@@ -196,6 +197,15 @@ export class Saver {
       )
   }
 
+  /** @throws SESSION_NOT_FOUND if the data has a user whose login came too late for a new cookie */
+  checkLogin(): void {
+    if (this.#hasDroppedLogin && !this.live && this.userIn(this.base.data) !== undefined)
+      throw new SojournError(
+        'SESSION_NOT_FOUND',
+        'save: the login was not saved, because it needs a new cookie. Log in over HTTP, before the response begins',
+      )
+  }
+
   /**
    * Writes the data, as a change, a new session, a login or a logout. Call it from the request's `SaveQueue`.
    * @param id the id that the session must have afterwards. Without it, the saver chooses
@@ -222,6 +232,7 @@ export class Saver {
       case 'drop':
         return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
       case 'drop late':
+        this.#hasDroppedLogin ||= change === 'login' || change === 'switch'
         // Detach from the anonymous session, so that no later write can put the user into it.
         if (this.live) this.state = { name: 'displaced', id: this.live.id }
         return this.#drop(next, 'late')
