@@ -1,5 +1,5 @@
 /** Starts a server on a host and port, and turns a failure into an error that says what the operator should change. */
-import type { AddressInfo, Server } from 'node:net'
+import { type AddressInfo, Server } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
 
 /** Advice for the operator, by the system's error code. */
@@ -51,7 +51,9 @@ export const listenOn = async (
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => reject(listenError(target, cause)))
     // Otherwise, workers of node:cluster would share the port, and a connection could reach any of them.
-    server.listen({ port: target.port, host: target.host, exclusive: true }, resolve)
+    const options = { port: target.port, host: target.host, exclusive: true }
+    // Phusion Passenger replaces `listen` of HTTP servers, and would take the first one that calls it for the app.
+    Server.prototype.listen.call(server, options, resolve)
   })
   const { address, port } = server.address() as AddressInfo
   return { host: address, port }

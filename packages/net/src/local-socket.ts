@@ -205,7 +205,7 @@ export class LocalListener {
     } catch (cause) {
       server.close()
       if (cause instanceof SojournError) throw cause
-      const text = `${this.#path}: cannot listen for other processes (${(cause as Error).message})`
+      const text = `${this.#path}: cannot listen for other processes (${(cause as Error).message}). If this is a shared folder of a virtual machine or a network drive, set location to a local disk or a named volume`
       throw new SojournError('STORE_FAILED', text, { cause })
     }
   }

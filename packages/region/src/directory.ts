@@ -110,7 +110,11 @@ const writeIfAbsent = (file: string, text: string, writer = 'new'): string => {
   // If another process created the file, it may not have synced the directory yet.
   syncDirectory(dirname(file))
   const stored = readIfExists(file)
-  if (stored === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
+  if (stored === undefined)
+    throw new SojournError(
+      'STORE_FAILED',
+      `${file} cannot be created as a hard link. Set location to a local disk or a named volume`,
+    )
   return stored
 }
 
