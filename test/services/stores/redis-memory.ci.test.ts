@@ -1,9 +1,11 @@
 /** A move into the Redis of the previous store, which may be too small for both. */
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { SojournStore } from '@sojourn/express'
 import { openRegion } from '@sojourn/region'
 import { RedisStore } from 'connect-redis'
 import { createClient } from 'redis'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { hasService, startService } from '#support/services/services.js'
 
@@ -64,4 +66,46 @@ it.runIf(hasRedis)('[EXPR-41] syncWith warns only if Redis can evict', async () 
   expect(await warns('0', 'volatile-lru')).toBe(false)
   expect(await warns('100mb', 'noeviction')).toBe(false)
   expect(await warns('100mb', 'volatile-lru')).toBe(true)
+})
+
+/** Imitates a service whose scripts may not call INFO, and whose INFO may also omit the limit. Returns its address. */
+const managedRedis = async (url: string, hidesLimit: boolean): Promise<string> => {
+  const proxy = createServer((client) => {
+    const server = connect(Number(new URL(url).port), '127.0.0.1')
+    for (const socket of [client, server])
+      socket
+        .setEncoding('latin1')
+        .setDefaultEncoding('latin1')
+        .on('error', () => {})
+    client.on('data', (text: string) => server.write(text.replaceAll("call('INFO'", "call('NONE'")))
+    server.on('data', (text: string) => client.write(hidesLimit ? text.replace('\nmaxmemory:', '\nsomething:') : text))
+    client.on('close', () => server.destroy())
+  }).listen(0, '127.0.0.1')
+  onTestFinished(() => void proxy.close())
+  await once(proxy, 'listening')
+  return `redis://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+}
+
+it.runIf(hasRedis).each([
+  ['finds the limit', false, 'Raise maxmemory'],
+  ['says that the limit is hidden', true, 'hides its maxmemory'],
+])('[EXPR-41] if scripts may not call INFO, an import %s, and syncWith warns', async (_, hidesLimit, text) => {
+  await using redis = await sharedRedis()
+  const location = await managedRedis(redis.url, hidesLimit)
+  await redis.client.set('sess:a', ENTRY)
+  await redis.client.setRange('ballast', 20_000_000, 'x')
+  await redis.client.configSet('maxmemory', `${Math.ceil((await redis.figure('used_memory')) / 0.85)}`)
+  const { code, stdout, stderr } = await sojourn(
+    ['import', 'redis', location, '--location', location, '--region', 'eu'],
+    { SOJOURN_SECRET: SECRET },
+  )
+  expect([code === 0, stdout + stderr]).toEqual([hidesLimit, expect.stringContaining(text)])
+
+  // A process prints each warning only once.
+  vi.resetModules()
+  const fresh = await import('sojourn')
+  using warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using sessions = await fresh.openRegion({ region: 'eu', location, secret: SECRET })
+  await new fresh.SojournStore({ sessions, syncWith: new RedisStore({ client: redis.client }) }).get('a')
+  expect(JSON.stringify(warned.mock.calls)).toContain('SOJOURN_REDIS_EVICTS')
 })

@@ -101,7 +101,7 @@ const runFinish = async (
       limits,
       maxRemoved,
       exportedAt,
-      availableBytes: await readAvailableBytes(flags, redisAddress),
+      availableBytes: await readAvailableBytes(flags, redisAddress, out),
       isDryRun: Boolean(dryRun),
       clock: systemClock,
     }
@@ -129,7 +129,7 @@ const runImport = async (
       const targetInfo = target
         ? { isLifetimeGuessed: target.isLifetimeGuessed }
         : { limits: await readAppLimits(flags.location) }
-      const availableBytes = await readAvailableBytes(flags, details.redisAddress)
+      const availableBytes = await readAvailableBytes(flags, details.redisAddress, out)
       const options = { subject, idleTimeout, availableBytes, ...targetInfo, clock: systemClock }
       return await importSessions(source, target?.sessions, options, out)
     } finally {

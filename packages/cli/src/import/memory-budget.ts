@@ -5,6 +5,7 @@
 import { SojournError, systemClock } from '@sojourn/core/internal'
 import { readRedisMemory } from '@sojourn/engines/redis'
 import { formatMegabytes } from '../terminal/counted.js'
+import type { Output } from '../terminal/output.js'
 
 /** A session's memory in Redis, as measured with Redis 7: its keys and metadata, and its document with padding. */
 const OVERHEAD_BYTES = 700
@@ -19,13 +20,18 @@ const RESERVE_SHARE = 0.2
 export const readAvailableBytes = async (
   { location, url }: { readonly location?: string | undefined; readonly url?: string | undefined },
   sourceAddress: string | undefined,
+  out: Pick<Output, 'notice'>,
 ): Promise<number | undefined> => {
   const isRedis = /^\s*(redis|valkey)s?:\/\//i.test(location ?? '')
   // A source may forbid scripts, or be a replica.
   const source = url && sourceAddress ? await readRedisMemory(sourceAddress, systemClock).catch(() => []) : []
   if (!isRedis && !source.some(({ hasRegion }) => hasRegion)) return undefined
   const servers = isRedis ? await readRedisMemory(location!, systemClock) : source
-  const spare = servers.flatMap(({ limitBytes, usedBytes }) =>
+  if (servers.some(({ limitBytes }) => limitBytes === undefined))
+    out.notice(
+      "sojourn: Redis hides its maxmemory, so the import cannot check that the sessions fit. A full Redis evicts keys or refuses logins: compare the estimate of --dry-run with your provider's limit",
+    )
+  const spare = servers.flatMap(({ limitBytes = 0, usedBytes }) =>
     limitBytes > 0 ? Math.max(0, limitBytes * (1 - RESERVE_SHARE) - usedBytes) : [],
   )
   // Sessions spread over all servers, so the fullest one decides.

@@ -7,6 +7,7 @@ import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
+import { parseMemoryInfo } from './info.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
 import { ignoreSubscriptionErrors, sentinelFault, sentinelOptions } from './sentinel.js'
@@ -68,6 +69,8 @@ export const warnIfWaitNeedsAll = (wait: number, info: string): void => {
 
 export class RedisConnection implements DatabaseSession {
   readonly host: DatabaseHost
+  /** The server's memory at the time when the connection opened. */
+  memory = parseMemoryInfo('')
   readonly #client: Redis
   readonly #name: string
   readonly #location: RedisLocation
@@ -135,6 +138,7 @@ export class RedisConnection implements DatabaseSession {
         this.#name,
         `maxmemory-policy is ${policy}, so a full server would delete whole shards. Set maxmemory-policy to noeviction`,
       )
+    this.memory = parseMemoryInfo(info)
     warnIfWaitNeedsAll(this.#location.wait, info)
     if (this.#location.database !== 0) await this.#client.select(this.#location.database)
   }

@@ -114,10 +114,14 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const values = [this.#descriptionJson, heartbeat ? JSON.stringify(heartbeat) : '', ...expired]
     const endsOf = this.listsLogEnds ? Object.keys(heartbeat?.claims ?? {}).map(Number) : []
     const call: ScriptCall = { script: SCRIPTS.post, tag: 'region', values, endsOf }
+    const post = async (session: RedisSession) => {
+      const [reply] = await session.run<PostReply>([call])
+      return { reply, memory: (await session.connectionFor(call.tag)).memory }
+    }
     try {
-      const [reply] = await this.#pool.run('reads', (session) => session.run<PostReply>([call]), timeoutMs)
+      const { reply, memory } = await this.#pool.run('reads', post, timeoutMs)
       const [now, primarySince, storedHeartbeats, ends, freeBytes, canEvict] = reply!
-      this.canEvict = canEvict === 1
+      this.canEvict = canEvict === 1 || memory.canEvict
       this.freeBytes = freeBytes < 0 ? undefined : freeBytes
       return {
         heartbeats: storedHeartbeats.map((text) => {

@@ -1,16 +1,15 @@
 /** Reads the memory of the Redis servers at a location, so that `sojourn import` can refuse before it fills them. */
 import type { Clock } from '@sojourn/core/internal'
+import { formatHosts } from '../shared/address.js'
 import { resolveEngineOptions } from '../shared/options.js'
 import { splitIntoUrls } from '../shared/region.js'
 import { loadDriver } from './connection.js'
+import type { MemoryInfo } from './info.js'
 import { parseLocation } from './location.js'
 import { SCRIPTS } from './scripts.js'
 import { RedisSession } from './session.js'
 
-export interface RedisMemory {
-  /** The server's `maxmemory`: 0 if it has none, or hides it. */
-  readonly limitBytes: number
-  readonly usedBytes: number
+export interface RedisMemory extends Omit<MemoryInfo, 'canEvict'> {
   /** True if this server has the description of a region with the location's prefix. */
   readonly hasRegion: boolean
 }
@@ -30,10 +29,13 @@ export const readRedisMemory = async (location: string, clock: Clock): Promise<R
     try {
       session = await RedisSession.open({ ...options, location: parseLocation(address) }, new Map())
       const calls = TAGS.map((tag) => ({ script: SCRIPTS.memory, tag, values: [] }))
-      for (const [id, limitBytes, usedBytes, metadataCount] of await session.run<[Buffer, number, number, number]>(
-        calls,
-      ))
-        servers.set(`${id}` || address, { limitBytes, usedBytes, hasRegion: metadataCount > 0 })
+      const replies = await session.run<[Buffer, number, number, number]>(calls)
+      for (const [index, [id, limitBytes, usedBytes, metadataCount]] of replies.entries()) {
+        const connection = await session.connectionFor(TAGS[index]!)
+        // A script that may not call INFO sees neither a limit nor the server's id.
+        const memory = limitBytes > 0 ? { limitBytes, usedBytes } : connection.memory
+        servers.set(`${id}` || formatHosts([connection.host]), { ...memory, hasRegion: metadataCount > 0 })
+      }
     } finally {
       timer.cancel()
       session?.abort()

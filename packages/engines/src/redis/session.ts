@@ -57,9 +57,14 @@ export class RedisSession implements DatabaseSession {
     return calls.map((call) => results.get(call) as T)
   }
 
+  /** Returns the connection to the last known node of a hash tag. */
+  connectionFor(tag: ScriptCall['tag']): Promise<RedisConnection> {
+    return this.#connectionsByTag.get(tag) ?? this.#seedConnection
+  }
+
   /** Sends each call to its last known node. A redirected call gets no result, and is sent again in the next round. */
   async #sendRound(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
-    const groups = groupBy(calls, ({ tag }) => this.#connectionsByTag.get(tag) ?? this.#seedConnection)
+    const groups = groupBy(calls, ({ tag }) => this.connectionFor(tag))
     await Promise.all(
       [...groups].map(async ([connection, group]) => {
         for (const [index, reply] of (await (await connection).run(group)).entries())
