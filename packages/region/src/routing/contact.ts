@@ -9,6 +9,8 @@ import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
 import {
   answerIn,
+  explainFailure,
+  failureIn,
   type HandshakeAnswer,
   type HandshakeHints,
   type HandshakeRequest,
@@ -47,6 +49,8 @@ export class Contact implements OtherProcess {
   firstHandshake: Promise<void> | undefined
   /** Its latest answer. */
   answer: HandshakeAnswer | undefined
+  /** The error of our latest handshake, if that has not reached it. */
+  failure: string | undefined
   /** When our latest handshake began, in real time. */
   handshakeAt = Number.NEGATIVE_INFINITY
   hasShards = false
@@ -175,19 +179,28 @@ export class Contact implements OtherProcess {
   }
 
   /** The part of our answer that says whether our calls reach it. */
-  get reach(): Pick<HandshakeAnswer, 'reaches' | 'failingMs' | 'isCutOff'> {
+  get reach(): Pick<HandshakeAnswer, 'reaches' | 'failingMs' | 'failure' | 'isCutOff'> {
     if (this.#options.isLocal || this.isCaller) return { reaches: true }
     const failingMs = this.#failedSince === undefined ? undefined : this.#now - this.#failedSince
-    return { reaches: this.answer !== undefined && !this.#isCutOff, failingMs, isCutOff: this.#isCutOff }
+    return {
+      reaches: this.answer !== undefined && !this.#isCutOff,
+      failingMs,
+      failure: this.failure,
+      isCutOff: this.#isCutOff,
+    }
   }
 
   /** Says in which direction calls fail, and what an operator can do. */
   get obstacle(): string {
     const other = `the process at ${this.member.address}, which ${this.isOwner ? 'runs' : 'will run'} shards`
-    if (!this.isReached)
-      return `cannot reach ${other}. If it has crashed, its shards move within a lease. Otherwise, open the network between them, or set its processes.host or processes.advertise`
+    if (!this.isReached) {
+      const advice =
+        'If that process has crashed, its shards move within a lease. Otherwise, open the network between them, or set its processes.host or processes.advertise'
+      return `cannot reach ${other}. ${explainFailure(this.failure, advice)}`
+    }
     if (!this.answer!.isListed) return `${other}, does not list this one. It may use a clone of the database`
-    return `${other}, cannot reach this one. If that lasts, open the network between them, or set processes.host or processes.advertise`
+    const advice = 'If that lasts, open the network between them, or set processes.host or processes.advertise'
+    return `${other}, cannot reach this one. ${explainFailure(this.answer!.failure, advice)}`
   }
 
   /** Call it for each roster that lists the process. */
@@ -215,6 +228,7 @@ export class Contact implements OtherProcess {
   /** Records that a connection to the process has opened. */
   confirm(): void {
     if (!this.answer) return
+    this.failure = undefined
     this.#failedSince = undefined
     this.#calledUsAt = undefined
   }
@@ -257,10 +271,9 @@ export class Contact implements OtherProcess {
     const sentAt = this.#now
     task.cancel()
     task.enter()
-    const answer = answerIn(
-      this.id,
-      await sendHandshake(this.member, handshake, task.signal).catch((error: unknown) => error),
-    )
+    const reply = await sendHandshake(this.member, handshake, task.signal).catch((error: unknown) => error)
+    const answer = answerIn(this.id, reply)
+    this.failure = answer ? undefined : failureIn(reply)
     task.leave()
     if (task.isClosed) return
     const before = this.#summary

@@ -119,8 +119,9 @@ export class Contacts {
     const contact = this.get(id)
     if (contact?.isCaller && !this.mayCall(id)) contact.sendHandshake()
     await contact?.firstHandshake
-    if (!this.mayCall(id))
-      throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region`)
+    if (this.mayCall(id)) return
+    const why = contact?.failure ? ` (${contact.failure})` : ''
+    throw new SojournError('CONNECTION_LOST', `the process at ${address} does not answer as one of the region${why}`)
   }
 
   close(): void {

@@ -40,6 +40,8 @@ export interface HandshakeAnswer {
   readonly reaches: boolean
   /** For how long its calls to the sender have failed. Undefined if they work. */
   readonly failingMs?: number | undefined
+  /** The error of its last connection to the sender, while those calls fail. */
+  readonly failure?: string | undefined
   /** Stands in for `failingMs` in earlier versions: true if that exceeds `CUT_OFF_LEASES`. */
   readonly isCutOff?: boolean
   readonly notice?: TaintNotice
@@ -64,4 +66,18 @@ export const answerIn = (id: string, reply: unknown): HandshakeAnswer | undefine
   if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false, isRefusal: true }
   // Versions without this request answer with an error.
   return ofEarlierVersion(true)
+}
+
+/** Returns the reason why the connection of a handshake has failed, if its reply is an error. */
+export const failureIn = (reply: unknown): string | undefined => {
+  if (!(reply instanceof Error)) return undefined
+  return typeof reply.cause === 'string' ? reply.cause : reply.message
+}
+
+/** Ends a message about an unreachable process with the connection's error, and with advice that fits it. */
+export const explainFailure = (failure: string | undefined, networkAdvice: string): string => {
+  if (!failure) return networkAdvice
+  const isTls = /certificate|\b(TLS|SSL)\b/.test(failure)
+  const advice = isTls ? 'Give all processes the same valid certificate in the option tls' : networkAdvice
+  return `The connection failed (${failure}). ${advice}`
 }

@@ -122,8 +122,10 @@ export const serveRequest = (
   return { ...NULL_HANDLER, received: () => void sendNext(), closed: () => void parts.return?.().catch(onError) }
 }
 
+/** The cause of a CONNECTION_LOST is the bare reason, such as the error of the dial. */
 const errorFromReason = (reason: string): Error =>
-  parseError(reason) ?? new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`)
+  parseError(reason) ??
+  new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`, { cause: reason })
 
 /**
  * Sends a request to another process, and yields the parts of its answer.

@@ -9,6 +9,7 @@ import { isSojournError, messageOf, quoted, SojournError } from '@sojourn/core/i
 import type { RegionSettings } from '../options.js'
 import { NO_CANDIDATE_TEXT } from '../shards/non-owners.js'
 import type { Shards } from '../shards/shards.js'
+import { explainFailure } from './handshake.js'
 import type { Processes } from './processes.js'
 
 export class TimeoutPolicy {
@@ -85,11 +86,16 @@ export class TimeoutPolicy {
       return new SojournError('UNAVAILABLE', text, { cause: storageError })
     }
     const owner = this.#shards.otherOwner(shard)
-    if (owner && hasExpiringLeases)
+    if (owner && hasExpiringLeases) {
+      const advice = explainFailure(
+        this.#processes.contacts?.get(owner.id)?.failure,
+        'If that address cannot be reached from here, set its processes.host or processes.advertise',
+      )
       return new SojournError(
         'UNAVAILABLE',
-        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${ms} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
+        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${ms} ms. ${advice}`,
       )
+    }
     if (owner)
       return new SojournError(
         'UNAVAILABLE',

@@ -96,6 +96,24 @@ it('[LIVE-3] calls that are under way at an outage fail in time, and name the da
   await expect(first.region.increment(ids[0]!, '/n', 1)).rejects.not.toHaveProperty('mayHaveApplied')
 })
 
+it.each([
+  ['the owner', 'eu-1'],
+  ['a new process', 'eu-2'],
+])('[LIVE-2] an expired certificate of %s is reported with the error of the dial', async (_, name) => {
+  const { world, open, write } = await start()
+  const dial = world.network.dial.bind(world.network)
+  vi.spyOn(world.network, 'dial').mockImplementation((from, url, handler, ...rest) =>
+    new URL(url).hostname === name
+      ? dial(from, `ws://${name}:1`, { ...handler, closed: () => handler.closed('certificate has expired') }, ...rest)
+      : dial(from, url, handler, ...rest),
+  )
+  const { region } = await open('eu-2')
+  await world.after(2_000)
+  const text = expect.stringMatching(/\(certificate has expired\)\. Give .* tls$/)
+  expect(region.health()).toMatchObject({ reason: text })
+  if (name === 'eu-1') expect((await write(region))[0]).toMatchObject({ message: text })
+})
+
 it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and takes over in the end', async () => {
   const { world, open, first, write, setWire } = await start()
   setWire('block', 'eu-1', 'eu-2')
