@@ -11,6 +11,7 @@ import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/
 import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { fileError, tryOrUndefined } from '../directory/small-files.js'
+import { checkRepairable, dataFilesIn, hasTruncatedTable, lacksManifest } from './level-damage.js'
 import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
@@ -65,7 +66,9 @@ const translateError = (error: unknown, operation: string): SojournError => {
 
 /** Opens LevelDB without compression, so that a flipped bit damages one row instead of its whole block. */
 const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
-  const options = { ...ENCODINGS, compression: false, writeBufferSize }
+  // Without its file CURRENT, LevelDB would create a new database, and delete the tables that it finds.
+  const createIfMissing = dataFilesIn(directory).length === 0
+  const options = { ...ENCODINGS, compression: false, writeBufferSize, createIfMissing }
   const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as Database
   await level.open()
   return level
@@ -73,6 +76,7 @@ const openLevel = async (directory: string, writeBufferSize: number): Promise<Da
 
 /** Rebuilds LevelDB after damage to its manifest or a table. The peers supply the lost rows. */
 const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
+  checkRepairable(directory, sizeOfFiles(directory, '.log'))
   await (await loadLevel()).repair(directory)
   return openLevel(directory, bufferBytes)
 }
@@ -147,15 +151,19 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
       const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
       if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
-      return new LevelRows(directory, await openLevel(directory, bufferBytes), bufferBytes, false, isTakenOver)
+      const level = await openLevel(directory, bufferBytes)
+      if (!tryOrUndefined(() => hasTruncatedTable(directory, level.getProperty('leveldb.sstables'))))
+        return new LevelRows(directory, level, bufferBytes, false, isTakenOver)
+      await level.close()
     } catch (error) {
       const failure = translateError(error, `opening ${directory}`)
-      if (failure.code !== 'STORE_CORRUPT') throw failure
+      const isManifestLost = failure.code === 'STORE_FAILED' && tryOrUndefined(() => lacksManifest(directory))
+      if (failure.code !== 'STORE_CORRUPT' && !isManifestLost) throw failure
     }
     try {
       return new LevelRows(directory, await repairLevel(directory, bufferBytes), bufferBytes, true, isTakenOver)
     } catch (error) {
-      throw translateError(error, `opening ${directory} after a repair`)
+      throw translateError(error, `repairing ${directory}`)
     }
   }
 

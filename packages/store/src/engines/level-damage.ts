@@ -1,0 +1,47 @@
+/**
+ * Recognizes damage that LevelDB reports as an ordinary I/O error. Its error cannot tell a lost file from a missing
+ * permission or a full disk, so these functions look at the files.
+ */
+import { accessSync, constants, existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { SojournError } from '@sojourn/core/internal'
+
+/** The space for a new manifest, and for the indexes of the tables that a repair makes from the logs. */
+const REPAIR_MARGIN_BYTES = 1024 * 1024
+
+/** Returns the paths of the tables and logs. */
+export const dataFilesIn = (directory: string): string[] =>
+  (existsSync(directory) ? readdirSync(directory) : [])
+    .filter((name) => /^\d+\.(ldb|log)$/.test(name))
+    .map((name) => join(directory, name))
+
+/** True if the manifest, which lists the tables, is gone, or the file CURRENT, which names the manifest. */
+export const lacksManifest = (directory: string): boolean => {
+  const names = readdirSync(directory)
+  if (!names.includes('CURRENT')) return dataFilesIn(directory).length > 0
+  return !names.includes(readFileSync(join(directory, 'CURRENT'), 'utf8').trim())
+}
+
+/**
+ * True if a table is shorter than the manifest says. An unlisted table does not count, because any crash can leave one.
+ * @param tables LevelDB's property `leveldb.sstables`, whose lines begin with a table's number and size
+ */
+export const hasTruncatedTable = (directory: string, tables: string): boolean =>
+  [...tables.matchAll(/^ (\d+):(\d+)\[/gm)].some(([, number, bytes]) => {
+    // A compaction may have removed the table by now.
+    const file = statSync(join(directory, `${number!.padStart(6, '0')}.ldb`), { throwIfNoEntry: false })
+    return file !== undefined && file.size < Number(bytes)
+  })
+
+/** Throws if a repair would lose intact data: it drops each file that it cannot read, and each log that it cannot copy. */
+export const checkRepairable = (directory: string, logBytes: number): void => {
+  for (const path of dataFilesIn(directory)) accessSync(path, constants.R_OK)
+  const { bavail, blocks, bsize } = statfsSync(directory)
+  const neededBytes = logBytes + REPAIR_MARGIN_BYTES
+  // Some network file systems report no size.
+  if (blocks > 0 && bavail * bsize < neededBytes)
+    throw new SojournError(
+      'STORE_FAILED',
+      `${directory} is damaged, and its disk has too little space for the repair. Free ${neededBytes} bytes`,
+    )
+}

@@ -1,0 +1,93 @@
+/** Files of LevelDB that are missing or cut short, as after a power loss. */
+import { readdirSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { openReplica } from '@sojourn/replica'
+import { afterEach, expect, it } from 'vitest'
+import { openRegions } from '#support/regions/region.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { mountSmall } from '#support/stores/small-disk.js'
+
+afterEach(closeOpened)
+
+const small = mountSmall(64 * 2 ** 20)
+
+const newestFile = (location: string, pattern: RegExp): string => {
+  const names = readdirSync(join(location, 'rows')).sort()
+  return join(location, 'rows', names.findLast((name) => pattern.test(name))!)
+}
+
+/** Returns a closed store with one session. */
+const closedStore = async (location: string) => {
+  const open = () => openReplica({ region: 'eu', location })
+  await using first = await open()
+  const { id } = await first.create({ user: 'ada' })
+  return {
+    file: (pattern: RegExp) => newestFile(location, pattern),
+    /** LevelDB's repair moves the files that it replaces to the folder `lost`. */
+    wasRepaired: () => readdirSync(join(location, 'rows')).includes('lost'),
+    async read() {
+      await using replica = await open()
+      return { data: (await replica.get(id))?.data, losses: replica.status().losses }
+    },
+  }
+}
+
+const INTACT = { data: { user: 'ada' }, losses: undefined }
+
+it.each([/^CURRENT/, /^MANIFEST/])('[ROT-4] a store without the file %s keeps its sessions', async (pattern) => {
+  const store = await closedStore(await temporary())
+  rmSync(store.file(pattern))
+  expect(await store.read()).toEqual(INTACT)
+})
+
+it.each([0, 100])('[ROT-4] a store whose table has only %i bytes opens, and reports the loss', async (bytes) => {
+  const store = await closedStore(await temporary())
+  truncateSync(store.file(/\.ldb$/), bytes)
+  expect((await store.read()).losses).toHaveLength(1)
+})
+
+it('[ROT-4] a peer supplies the logins and logouts of an empty table', async () => {
+  await using regions = await openRegions(['eu', 'us'], { disk: true })
+  const ended = await regions.eu.create({})
+  await regions.reopen('eu')
+  await regions.eu.end(ended.id)
+  const live = await regions.eu.create({})
+  await regions.settled()
+  await regions.shut('eu')
+  truncateSync(newestFile(regions.location('eu'), /\.ldb$/))
+  await regions.reopen('eu')
+  await regions.settled()
+  expect([await regions.eu.get(ended.id), (await regions.eu.get(live.id))?.id]).toEqual([undefined, live.id])
+})
+
+it('[ROT-4] the empty table of an interrupted compaction starts no repair', async () => {
+  const store = await closedStore(await temporary())
+  writeFileSync(join(store.file(/^CURRENT/), '../000099.ldb'), '')
+  expect([await store.read(), store.wasRepaired()]).toEqual([INTACT, false])
+})
+
+it.each([
+  ['the manifest', /^MANIFEST/, false],
+  ['a table of a damaged store', /\.ldb$/, true],
+])('[ROT-4] no repair starts while %s cannot be read', async (_, pattern, isDamaged) => {
+  const store = await closedStore(await temporary())
+  const path = store.file(pattern)
+  if (isDamaged) rmSync(store.file(/^CURRENT/))
+  // Permissions do not stop root, but a link to itself does.
+  renameSync(path, `${path}.away`)
+  symlinkSync(path, path)
+  await expect(store.read()).rejects.toMatchObject({ code: 'STORE_FAILED' })
+  expect(store.wasRepaired()).toBe(false)
+  renameSync(`${path}.away`, path)
+  expect(await store.read()).toEqual(INTACT)
+})
+
+it.skipIf(small === undefined)('[ROT-4] no repair starts on a full disk', async () => {
+  const store = await closedStore(join(small!.directory, 'eu'))
+  rmSync(store.file(/^CURRENT/))
+  small!.fill(16)
+  await expect(store.read()).rejects.toThrow('too little space for the repair')
+  expect(store.wasRepaired()).toBe(false)
+  small!.free()
+  expect(await store.read()).toEqual(INTACT)
+})
