@@ -4,6 +4,7 @@
  */
 import {
   type Conflict,
+  type DataOptions,
   FORMATS,
   isAtOrBelow,
   KEY_EXPIRY_FIELD,
@@ -34,15 +35,28 @@ const CAUSE_TEXTS = {
 const warnedPointers = new Set<string>()
 const MAX_WARNINGS = 20
 
-const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: () => boolean): void => {
+/** Returns true if the app has already declared the field, or a parent of it, in this option. */
+type IsDeclared = (option: 'atomic' | 'merge') => boolean
+
+const adviceFor = (isDeclared: IsDeclared): string[] => {
+  if (isDeclared('atomic'))
+    return [
+      'This data is atomic, so one write replaces all of it. To keep both edits, run requests one at a time with `lock`.',
+    ]
+  return [
+    'If fields depend on each other, as a stored total does on its items, declare their object in `atomic`, or run requests one at a time with `lock`: merging would make them disagree more often.',
+    isDeclared('merge')
+      ? 'This field already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
+      : 'To keep both edits of independent data, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',
+  ]
+}
+
+const warnAboutField = ({ pointer, kind }: Conflict, format: number, isDeclared: IsDeclared): void => {
   if (warnedPointers.has(pointer) || warnedPointers.size >= MAX_WARNINGS) return
   warnedPointers.add(pointer)
   const sentences = [
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSE_TEXTS[kind]}.`,
-    'If fields depend on each other, as a stored total does on its items, declare their object in `atomic`, or run requests one at a time with `lock`: merging would make them disagree more often.',
-    isMerged()
-      ? 'This field already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
-      : 'To keep both edits of independent data, declare an array in `merge`, or a number in `counters`. An array that you assign always needs `merge`.',
+    ...adviceFor(isDeclared),
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warnedPointers.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
   ]
@@ -53,8 +67,8 @@ export class Conflicts {
   readonly #context: ReplicaContext
   /** Lost edits by pointer. A new pointer replaces the rarest one, so counts are lower bounds. */
   readonly #counts = new Map<string, number>()
-  /** The latest `merge` option of a call. It is remembered because changes from peers do not carry one. */
-  #lastCallMerge: readonly string[] = []
+  /** The latest declarations of calls. They are remembered because changes from peers carry none. */
+  readonly #lastDeclared: Record<'atomic' | 'merge', readonly string[]> = { atomic: [], merge: [] }
 
   constructor(context: ReplicaContext) {
     this.#context = context
@@ -67,15 +81,16 @@ export class Conflicts {
   /**
    * Reports the lost edits of a commit once the journal has it.
    * @param origin `'local'`, or the region that sent it
-   * @param merge the option of a local call
+   * @param options the options of a local call
    */
   reportLostEdits(
     key: SessionKey,
     { decision: { conflicts }, entry, done }: CommitResult,
     origin: string,
-    merge?: readonly string[],
+    options?: DataOptions,
   ): void {
-    if (merge?.length) this.#lastCallMerge = merge
+    if (options?.atomic?.length) this.#lastDeclared.atomic = options.atomic
+    if (options?.merge?.length) this.#lastDeclared.merge = options.merge
     if (!conflicts?.length) return
     // The adapters for keys have none of the options that the warning recommends.
     const hasRemedy = !(entry && KEY_EXPIRY_FIELD in (this.#context.store.viewOf(entry)?.fields ?? {}))
@@ -87,12 +102,6 @@ export class Conflicts {
     else this.#context.clock.soon(report)
   }
 
-  /** Returns true if the app has already declared this field, or a parent of it, in `merge`. */
-  #isMerged(pointer: string): boolean {
-    const merged = pointerSet([...this.#context.settings.merge, ...this.#lastCallMerge])
-    return merged !== undefined && isAtOrBelow(merged, pointer)
-  }
-
   #report(key: SessionKey, { pointer, kind }: Conflict, origin: string, hasRemedy: boolean): void {
     const { store, events, settings, totals } = this.#context
     const conflict = { pointer: redactPointer(pointer), kind }
@@ -102,7 +111,11 @@ export class Conflicts {
       counts.delete([...counts].reduce((rarest, candidate) => (candidate[1] < rarest[1] ? candidate : rarest))[0])
     counts.set(conflict.pointer, count + 1)
     totals.conflicts++
-    if (hasRemedy) warnAboutField(conflict, store.format.current, () => this.#isMerged(pointer))
+    const isDeclared: IsDeclared = (option) => {
+      const declared = pointerSet([...settings[option], ...this.#lastDeclared[option]])
+      return declared !== undefined && isAtOrBelow(declared, pointer)
+    }
+    if (hasRemedy) warnAboutField(conflict, store.format.current, isDeclared)
     events.emit('conflict', { key, origin, ...conflict })
   }
 }

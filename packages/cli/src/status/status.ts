@@ -163,6 +163,10 @@ export const warnOfSkippedRegions = (reports: readonly RegionReport[], out: Pick
   if (skippedCount > 0) out.notice(`sojourn: not asked: ${share}${names.join(', ')}. ${remedy}`)
 }
 
+/** Leaves out the regions of that notice, unless their rows must explain that a silent address may be theirs. */
+const withoutSkippedRegions = (reports: readonly RegionReport[]): readonly RegionReport[] =>
+  reports.some(({ isUnidentified }) => isUnidentified) ? reports : reports.filter(({ client }) => client)
+
 export interface PollingOptions {
   readonly intervalMs: number
   /** The number of refreshes. Default: until the command is interrupted. */
@@ -258,6 +262,8 @@ export const showStatus = async (
   { intervalMs, times, isCheck }: PollingOptions & { readonly isCheck?: boolean },
   out: Output,
 ): Promise<number> => {
+  // A refresh clears the notice from the screen, so the table then keeps every region.
+  const shown = (reports: readonly RegionReport[]) => (times === 1 ? withoutSkippedRegions(reports) : reports)
   for (let round = 1; ; round++) {
     // `reports` is an error message if no region answers in a later round.
     const reports = await fetchRegionReports(clients).catch((error: unknown) => {
@@ -267,7 +273,7 @@ export const showStatus = async (
     if (round === 1 && !out.isJson && typeof reports !== 'string') warnOfSkippedRegions(reports, out)
     if (out.isJson) out.json(typeof reports === 'string' ? { error: reports } : statusJson(reports))
     else {
-      const text = typeof reports === 'string' ? out.paint('red', reports) : statusText(reports, out)
+      const text = typeof reports === 'string' ? out.paint('red', reports) : statusText(shown(reports), out)
       if (times === 1) out.text(text)
       else printRefresh(text, round === 1, out)
     }

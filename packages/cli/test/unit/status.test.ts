@@ -56,6 +56,11 @@ it('[CLI-3] `sojourn status` names the regions that it could not query', async (
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
 })
 
+it('[CLI-3] `sojourn status` names such a region only once', async () => {
+  const { text, aside } = await show(statusOf(['eu', 'us']))
+  expect(`${aside} ${text}`.match(/\bus\b/g)).toHaveLength(1)
+})
+
 it('[CLI-3] a region whose location may have failed is not reported as left out', async () => {
   const silent = { name: 'the database', url: new URL('file:///us'), ask: () => Promise.reject(new Error('timeout')) }
   const options = { code: 5, url: 'file:///eu', others: [silent as unknown as AdminClient] }

@@ -172,7 +172,7 @@ export class Changes {
             maxRecordBytes,
           }),
         (committed) => {
-          conflicts.reportLostEdits(key, committed, 'local', options.merge)
+          conflicts.reportLostEdits(key, committed, 'local', options)
           return this.#commits.toSession<T>(id, key, committed.entry!)
         },
         notFound,

@@ -114,3 +114,15 @@ it('[CONFLICT-2] the conflict warning does not recommend `merge` for a field tha
   await until(() => replica.status().totals.conflicts === 3, 'the counts')
   expect(warning.mock.calls.map(([text]) => String(text).includes('`merge`'))).toEqual([false, false, true])
 })
+
+it('[CONFLICT-2] the conflict warning does not recommend `atomic` for a field that is already atomic', async () => {
+  vi.resetModules()
+  const { openReplica } = await import('@sojourn/replica')
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { atomic: ['/order'] } })
+  const { id } = await replica.create({})
+  await replica.update(id, { step: 1 }, { atomic: ['/address'] })
+  for (const key of ['order', 'address', 'profile']) await overlap(replica, key, 'note')
+  await until(() => replica.status().totals.conflicts === 3, 'the counts')
+  expect(warning.mock.calls.map(([text]) => String(text).includes('`atomic`'))).toEqual([false, false, true])
+})
