@@ -3,7 +3,7 @@
 export { SessionCalls, subjectText } from './api/call.js'
 export { addContext, contextOf, withContext } from './api/call-context.js'
 export { SUBJECT_RULE } from './api/call-options.js'
-export { CALLS, checkCall } from './api/calls.js'
+export { CALLS, checkCall, isLogout } from './api/calls.js'
 export { LazySession } from './api/lazy-session.js'
 export { withNextId } from './api/next-id.js'
 export type { DataArgument, DeclaredData, StoredSessionOf, UpdateArgument } from './api/session.js'

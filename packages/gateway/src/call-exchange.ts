@@ -72,14 +72,18 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
 
   /** Sends a first line that describes the server, and starts all calls. @param bytes the size of the body */
   serve(body: CallsBody, bytes: number): void {
-    const { serverId, region, now, limits, version } = this.#host
-    const { calls } = body
-    this.#inFlight = calls.length
+    const { serverId, region, now, limits, version, prober } = this.#host
+    const { calls, probe } = body
+    this.#inFlight = calls.length + (probe ? 1 : 0)
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
     const lifetimes = this.#sessions.lifetimes()
-    this.#write(toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, version, ...lifetimes }))
-    if (calls.length === 0) this.#response.end()
+    const isImpaired = prober.seemsImpaired || undefined
+    this.#write(
+      toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, version, isImpaired, ...lifetimes }),
+    )
+    if (this.#inFlight === 0) this.#response.end()
+    if (probe) void prober.answer(probe).then((result) => this.answer(toJsonLine({ call: calls.length, result })))
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
   }
 

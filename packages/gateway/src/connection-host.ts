@@ -11,6 +11,7 @@ import { Budgets } from './budgets.js'
 import { Connections } from './connections.js'
 import type { Generations } from './generations.js'
 import { DEFAULT_CLIENT_LIMITS, type ListenerLimits } from './limits.js'
+import { type ProbedSessions, Prober } from './prober.js'
 import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import { Watches } from './watches.js'
@@ -20,6 +21,7 @@ export type ListenForSockets = typeof listenForWebSockets
 
 /** The sessions that a listener serves: one replica, or all replicas of a process. */
 export type ServedSessions = SessionApi &
+  ProbedSessions &
   Pick<Replica, 'region' | 'limits' | 'levels' | 'now' | 'abandon'> & {
     /** `committed` reports changed sessions, and `refused` those whose write the disk rejected. */
     on(name: 'committed' | 'refused', listener: (keys: readonly SessionKey[]) => void): unknown
@@ -83,6 +85,9 @@ export const createHost = (options: ListenForClientsOptions) => {
   const abandon = (caller: object) => replica.abandon(caller)
   const offer = protocolOfferOf(CLIENT_DIALECT, options.maxVersion)
   const totals = noTotals()
+  const reportIfBug = (error: unknown): void => {
+    if (!isSojournError(error)) failed?.(error)
+  }
   return {
     replica,
     region: replica.region,
@@ -97,6 +102,7 @@ export const createHost = (options: ListenForClientsOptions) => {
     budgets,
     totals,
     connections: new Connections(clock, limits),
+    prober: new Prober(replica, clock, reportIfBug),
     replyCache: new ReplyCache(limits, budgets, abandon),
     /** The reply cache for HTTP requests, each of which counts as a separate client. */
     requestReplies: new ReplyCache({ ...limits, maxAwayClients: limits.maxAwayRequests }, budgets, abandon),
@@ -126,8 +132,6 @@ export const createHost = (options: ListenForClientsOptions) => {
     countRefusal: (code: ErrorCode): void => {
       totals.refused[code] = (totals.refused[code] ?? 0) + 1
     },
-    reportIfBug: (error: unknown): void => {
-      if (!isSojournError(error)) failed?.(error)
-    },
+    reportIfBug,
   }
 }

@@ -20,6 +20,7 @@ import {
   MAX_HANDSHAKE_BYTES,
   needsCapability,
   negotiate,
+  type Probe,
   type PushedRevision,
   protocolOfferOf,
   ROUTING,
@@ -46,6 +47,9 @@ const FORGOTTEN_WRITE = new SojournError(
   'the server received this write before and no longer has its answer',
   { mayHaveApplied: true },
 )
+
+const notAgreedError = (capability: ClientCapability): SojournError =>
+  new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
 
 const NEWEST_OFFER = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
 const CAPABILITIES = clientCapabilitiesOf({
@@ -78,6 +82,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   #token = ''
   #replies: ClientReplies | undefined
   #isEnded = false
+  #isProbing = false
   /** The sessions whose invalidations have not been sent yet. */
   #changedKeys: SessionKey[] = []
 
@@ -146,6 +151,10 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
         this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
+        if (this.can('probes') && this.#host.prober.seemsImpaired) this.#send({ type: 'impaired' })
+        break
+      case 'probe':
+        this.#onProbe(message.number, message)
         break
       // The client has received all answers below this request number.
       case 'settled':
@@ -201,6 +210,17 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (connections.isDraining) this.drain()
   }
 
+  /** Answers a probe, unless an earlier one is still open. @throws FRAME_UNEXPECTED */
+  #onProbe(number: number, { region, positions }: Probe): void {
+    if (!this.can('probes')) throw notAgreedError('probes')
+    if (this.#isProbing) return
+    this.#isProbing = true
+    void this.#host.prober.answer({ region, positions }).then((report) => {
+      this.#isProbing = false
+      this.#send({ type: 'probed', number, ...report })
+    })
+  }
+
   /** Returns true if both sides have agreed on this protocol capability. */
   readonly can = (capability: ClientCapability): boolean => this.#capabilities.includes(capability)
 
@@ -209,8 +229,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const { totals } = this.#host
     const { number } = request
     for (const capability of this.#missingCapabilities)
-      if (needsCapability(request, capability))
-        throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
+      if (needsCapability(request, capability)) throw notAgreedError(capability)
     this.#writeIds?.confine(request)
     totals.requests++
     const call = callOf(request)

@@ -21,10 +21,13 @@ import {
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
+import type { ShardReport } from '@sojourn/replica'
+import type { Probe } from '@sojourn/wire'
 import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { HealthCheck } from './health/health-check.js'
 import { OwnerReports } from './health/owner-reports.js'
+import { probeShards } from './health/probe-shards.js'
 import { ReadPacer } from './health/read-pacer.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
@@ -235,6 +238,16 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
   /** @internal */
   unhealthyReasons(): string[] {
     return this.readiness.reasons()
+  }
+
+  /** @internal True if clients should prefer another server. Unlike {@link unhealthyReasons}, it considers quorums. */
+  isImpaired(): boolean {
+    return this.unhealthyReasons().length > 0 || this.#shards.all.some(({ replica }) => replica.isImpaired())
+  }
+
+  /** @internal */
+  probeShards(probe: Probe, signal: AbortSignal): Promise<ShardReport[]> {
+    return probeShards(this.membership, probe, signal)
   }
 
   /**

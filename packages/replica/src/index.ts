@@ -115,5 +115,6 @@ export { Replica } from './replica.js'
 export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { FormatHost, MoveHost, ShardHost, Visit } from './shard-host.js'
+export type { ShardReport } from './shard-probe.js'
 export { emptyStatus } from './status.js'
 export { ExcessSessions } from './subjects/excess-sessions.js'

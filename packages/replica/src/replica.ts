@@ -46,7 +46,7 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 import type { Encryption } from '@sojourn/store'
-import type { Inspection, ReplicaStatus } from '@sojourn/wire'
+import type { Inspection, Probe, ReplicaStatus } from '@sojourn/wire'
 import { Changes } from './calls/changes.js'
 import { Commits } from './calls/commits.js'
 import { EndLog } from './calls/end-log.js'
@@ -60,6 +60,7 @@ import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
 import { listSessions, liveKeysIn, recentActivity } from './record-scan.js'
 import type { Runtime } from './runtime.js'
+import { meetsLevels, probeShard, type ShardReport } from './shard-probe.js'
 import { buildStatus } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
 import { SubjectCalls } from './subjects/subject-calls.js'
@@ -289,6 +290,21 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     const runtime = this.#checkedRuntime('recentEnds', options)
     this.#endLog ??= new EndLog(runtime)
     return this.#endLog.since(options?.since?.[0])
+  }
+
+  /** @internal True if too few regions are within reach for the default levels. */
+  isImpaired(): boolean {
+    return !meetsLevels(this.#runtime)
+  }
+
+  /** @internal Answers a client's probe, as one of a region's shards. */
+  probeShard(probe: Probe, shard: number, shardCount: number): ShardReport {
+    return probeShard(this.#checkedRuntime(), probe, shard, shardCount)
+  }
+
+  /** @internal Answers a client's probe, as a whole region. */
+  async probeShards(probe: Probe): Promise<ShardReport[]> {
+    return [this.probeShard(probe, 0, 1)]
   }
 
   /** Returns the replica's state, counters and links. After `close`, it returns the last state. */

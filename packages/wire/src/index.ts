@@ -33,6 +33,7 @@ export type {
 } from './client/message.js'
 export * from './client/message.js'
 export * from './client/needs.js'
+export * from './client/probe.js'
 export * from './client/revision.js'
 export { OPTION_CODECS, type WireOptions, type WireReadOptions } from './client/wire-options.js'
 export { checkJson, type JsonOf, type JsonShape } from './json.js'

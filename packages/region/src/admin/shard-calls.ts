@@ -1,7 +1,7 @@
 /** The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to it. */
 import type { EventKind } from '@sojourn/core/internal'
-import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
-import { DIGEST_SLICES, type EventPosition, type RecentSession, withRelayedAs } from '@sojourn/wire'
+import type { EventPage, Replica, ReplicaStatus, ShardReport } from '@sojourn/replica'
+import { DIGEST_SLICES, type EventPosition, type Probe, type RecentSession, withRelayedAs } from '@sojourn/wire'
 import { needsRekey } from '../status.js'
 
 /** A shard's number, and the total number of shards. */
@@ -65,6 +65,8 @@ export const SHARD_CALLS = {
   inspect: (replica: Replica, _: ShardIdentity, handle: string, pointers: readonly string[]) =>
     replica.inspect(handle, pointers),
   latest: latestSessions,
+  probe: async (replica: Replica, { shard, shards }: ShardIdentity, probe: Probe): Promise<ShardReport> =>
+    replica.probeShard(probe, shard, shards),
   events: async (
     { runtime: { outbox } }: Replica,
     { shard }: ShardIdentity,

@@ -25,6 +25,8 @@ export interface JsonServer extends Lifetimes {
   readonly hasLists?: boolean
   /** The latest version of the client protocol that the server speaks. Older servers omit it: see json-versions.ts. */
   readonly version?: number
+  /** Set while the server is unready, or cannot meet its default levels. */
+  readonly isImpaired?: true | undefined
 }
 
 /** Every further line of a response. `call` is the index of its call in the request. */

@@ -19,8 +19,22 @@ import {
   type Session,
   SojournError,
   tokensOf,
+  WRITE_POSITION_RULE,
 } from '@sojourn/core/internal'
-import { anything, checkJson, isObject, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
+import {
+  anything,
+  checkJson,
+  isObject,
+  list,
+  maybe,
+  shapeOfRule,
+  strictStruct,
+  struct,
+  text,
+  wholeNumber,
+} from '../json.js'
+import { MAX_REGION_BYTES } from '../region-name.js'
+import { MAX_SHARDS } from '../shard-of.js'
 import { holdsData, isJsonContext, type JsonError, type JsonSession } from './json-calls.js'
 import { fromTwoCopies } from './two-copies.js'
 
@@ -38,6 +52,10 @@ export const CALLS_BODY = strictStruct({
   ageMs: maybe(wholeNumber()),
   /** The version of the client protocol that the calls need: see json-versions.ts. */
   version: maybe(wholeNumber()),
+  /** See probe.ts. It is answered like one more call. */
+  probe: maybe(
+    strictStruct({ region: text(0, MAX_REGION_BYTES), positions: list(shapeOfRule(WRITE_POSITION_RULE), MAX_SHARDS) }),
+  ),
 })
 
 type Fields = { readonly [name: string]: unknown }

@@ -46,6 +46,7 @@ import { MAX_SHARDS } from '../shard-of.js'
 import { CALL_CAPABILITIES, type CallCapabilityName } from './call-capabilities.js'
 import { FORMS, MAX_COUNTERS, object, path } from './field-forms.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
+import { PROBE_VERSION } from './probe.js'
 import { optionsOf } from './wire-options.js'
 
 /** The capabilities that no row of a call declares, with the version that introduced each. */
@@ -66,6 +67,8 @@ const MESSAGE_CAPABILITIES = {
   documents: 12,
   /** A conditional write that waits for other regions reports its commit first (`committed`). */
   commitNotices: 17,
+  /** The server helps the client to choose among servers (`probe`, `probed`, `impaired`). */
+  probes: PROBE_VERSION,
 }
 
 const capabilityVersions = [
@@ -340,6 +343,9 @@ const fromClient = union({
   /** See `DeadIdCall` of @sojourn/core. */
   isDead: [29, { number, id }],
 
+  /** See probe.ts. A connection has one open probe at most, and probes have their own numbers. */
+  probe: [30, { number, region: text(MAX_REGION_BYTES), positions }],
+
   /** A `replace`, as a `DataEdit` of @sojourn/core. */
   edits: [
     28,
@@ -443,6 +449,12 @@ const fromServer = union({
 
   /** Precedes the answer to a quorum write with `unlessAfter`: the journal has it, so later calls may be sent. */
   committed: [22, { number }],
+
+  /** Answers a `probe`. */
+  probed: [23, { number, isImpaired: flag, isLagging: flag, positions: optional(positions) }],
+
+  /** Follows each `pong` while the server is unready, or cannot meet its default levels. */
+  impaired: [24, {}],
 })
 
 export type FromClient = MessageOf<typeof fromClient>
@@ -452,7 +464,7 @@ type ServerMessage<T extends FromServer['type']> = Extract<FromServer, { type: T
 export type Join = ClientMessage<'join'>
 export type GetRequest = ClientMessage<'get'>
 export type EditsRequest = ClientMessage<'edits'>
-export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' }>
+export type ClientRequest = Exclude<FromClient, { type: 'join' | 'ping' | 'settled' | 'leave' | 'dropped' | 'probe' }>
 export type Welcome = ServerMessage<'welcome'>
 export type ShardOwners = Omit<ServerMessage<'shards'>, 'type'>
 export type FoundAnswer = ServerMessage<'found' | 'foundWho'>
@@ -464,7 +476,19 @@ export type ReceiptAnswer = ServerMessage<'receipt'>
 export type FailedAnswer = ServerMessage<'failed'>
 export type Answer = Exclude<
   FromServer,
-  { type: 'welcome' | 'pong' | 'changed' | 'pushed' | 'pushedScalars' | 'drain' | 'shards' | 'committed' }
+  {
+    type:
+      | 'welcome'
+      | 'pong'
+      | 'changed'
+      | 'pushed'
+      | 'pushedScalars'
+      | 'drain'
+      | 'shards'
+      | 'committed'
+      | 'probed'
+      | 'impaired'
+  }
 >
 
 /** Appends a message to a frame. */

@@ -93,6 +93,7 @@ const fromClient = fc.oneof(
   }),
   message('join', { magic: number, min: number, max: number, capabilities: names, client: hex, token: text }),
   message('ping', { number }),
+  message('probe', { number, region: fc.constant('eu'), positions: fc.array(hex) }),
   message('settled', { below: number }),
   message('get', { number, id: text, watch: fc.boolean(), options: fc.constant({}) }),
   message('create', {
@@ -172,6 +173,13 @@ const fromServer = fc.oneof(
     atomic: pointers,
   }),
   message('pong', { number, clock: number }),
+  message('probed', {
+    number,
+    isImpaired: fc.boolean(),
+    isLagging: fc.boolean(),
+    positions: fc.option(fc.array(hex), { nil: undefined }),
+  }),
+  message('impaired', {}),
   message('changed', { keys: fc.array(hex) }),
   message('found', { number, watched: fc.boolean(), ...shown }),
   message('made', { number, id: text, ...shown }),

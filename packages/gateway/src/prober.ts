@@ -1,0 +1,78 @@
+/**
+ * Tells clients what they need to choose their server (`client/server-choice.ts`). A server that is impaired says so
+ * with each pong and each HTTP response. That is only a hint: before a client moves, it sends probes to both servers.
+ */
+import { type Clock, isSojournError, Task } from '@sojourn/core/internal'
+import type { ShardReport } from '@sojourn/replica'
+import type { Probe, ProbeReport } from '@sojourn/wire'
+
+export interface ProbedSessions {
+  /** @internal True if the process is unready, or one of its shards cannot meet the default levels. */
+  isImpaired?(): boolean
+  /** @internal Returns the report of each shard. */
+  probeShards?(probe: Probe, signal: AbortSignal): Promise<readonly ShardReport[]>
+}
+
+/** How long the hint is reused, because a health check costs more than a call. */
+const HINT_MS = 1_000
+/** How long a probe waits for shards, and for writes that are on their way. Under load, some always are. */
+const MAX_WAIT_MS = 1_000
+const POLL_MS = 25
+/** Further probes are answered without asking the shards, so their clients stay where they are, and ask again. */
+const MAX_OPEN_PROBES = 64
+
+export class Prober {
+  readonly #sessions: ProbedSessions
+  readonly #clock: Clock
+  readonly #onError: (error: unknown) => void
+  #hint = { isImpaired: false, until: Number.NEGATIVE_INFINITY }
+  #openCount = 0
+
+  constructor(sessions: ProbedSessions, clock: Clock, onError: (error: unknown) => void) {
+    this.#sessions = sessions
+    this.#clock = clock
+    this.#onError = onError
+  }
+
+  get seemsImpaired(): boolean {
+    return this.#clock.monotonic() < this.#hint.until ? this.#hint.isImpaired : this.#checkImpaired()
+  }
+
+  #checkImpaired(): boolean {
+    this.#hint = { isImpaired: this.#sessions.isImpaired?.() === true, until: this.#clock.monotonic() + HINT_MS }
+    return this.#hint.isImpaired
+  }
+
+  /** Never rejects. */
+  async answer(probe: Probe): Promise<ProbeReport> {
+    const shards = this.#openCount < MAX_OPEN_PROBES ? await this.#reportsInTime(probe) : undefined
+    if (shards === undefined) return { isImpaired: this.seemsImpaired, isLagging: true, positions: undefined }
+    return {
+      isImpaired: this.#checkImpaired() || shards.some(({ meetsLevels }) => !meetsLevels),
+      isLagging: shards.some(({ writes }) => writes !== 'stored'),
+      positions: shards.map(({ position }) => position),
+    }
+  }
+
+  /** Returns the shards' latest reports: none if an owner is too old, and undefined if one does not answer. */
+  async #reportsInTime(probe: Probe): Promise<readonly ShardReport[] | undefined> {
+    const task = new Task(this.#clock)
+    let reports: readonly ShardReport[] | undefined
+    const poll = async () => {
+      for (; !task.isClosed; await task.sleep(POLL_MS)) {
+        reports = (await this.#sessions.probeShards?.(probe, task.signal)) ?? []
+        if (!reports.some(({ writes }) => writes === 'arriving')) return
+      }
+    }
+    this.#openCount++
+    try {
+      await Promise.race([poll(), task.sleep(MAX_WAIT_MS)])
+    } catch (error) {
+      if (isSojournError(error, 'LINK_VERSION')) reports = []
+      this.#onError(error)
+    }
+    this.#openCount--
+    void task.close()
+    return reports
+  }
+}

@@ -1,0 +1,29 @@
+/** The answers to probes when shards are late, too old, or asked too often. */
+import { SojournError } from '@sojourn/core/internal'
+import { expect, it, vi } from 'vitest'
+import { manualClock } from '#support/manual-clock.js'
+import { Prober } from '../../src/prober.js'
+
+const PROBE = { region: 'us', positions: [] }
+/** Keeps a client where it is, whichever of its two servers says so. */
+const UNDECIDED = { isImpaired: false, isLagging: true, positions: undefined }
+
+it('[NET-25] shards that hang get a bounded number of probes, for a bounded time', async () => {
+  const clock = manualClock()
+  const probeShards = vi.fn(() => new Promise<never>(() => {}))
+  const prober = new Prober({ probeShards }, clock, () => {})
+  for (const round of [1, 2]) {
+    const answers = Array.from({ length: 100 }, () => prober.answer(PROBE))
+    clock.pass(1_000)
+    expect(await Promise.all(answers)).toEqual(Array(100).fill(UNDECIDED))
+    expect(probeShards).toHaveBeenCalledTimes(64 * round)
+  }
+})
+
+it.each([
+  ['a shard without an owner delays a return', 'UNAVAILABLE', UNDECIDED],
+  ['an owner that is too old delays no return', 'LINK_VERSION', { isImpaired: false, isLagging: false, positions: [] }],
+] as const)('[NET-25] %s', async (_, code, report) => {
+  const probeShards = () => Promise.reject(new SojournError(code, 'no report'))
+  expect(await new Prober({ probeShards }, manualClock(), () => {}).answer(PROBE)).toEqual(report)
+})

@@ -1,0 +1,27 @@
+/**
+ * A *probe* is the question with which a client compares two servers before it changes from one to the other. Both
+ * protocols carry it. Edge functions bundle this file, so it must not need Node.js.
+ */
+
+/** The version of the client protocol that introduced probes. */
+export const PROBE_VERSION = 18
+
+/** Names the writes that the asked server should have. */
+export interface Probe {
+  /** The region that has reported the positions. */
+  readonly region: string
+  /** From that region's {@link ProbeReport}. Empty to ask for no writes. */
+  readonly positions: readonly string[]
+}
+
+export interface ProbeReport {
+  /** True if the server is unready, or reaches too few regions for its default levels. */
+  readonly isImpaired: boolean
+  /** True if the probe's region is a peer, and the server may lack one of its writes. */
+  readonly isLagging: boolean
+  /**
+   * The write position of each shard's latest commit. Empty if a process of the region is too old to report it, and
+   * undefined if a shard has not answered this time.
+   */
+  readonly positions: readonly string[] | undefined
+}
