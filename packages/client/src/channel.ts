@@ -16,6 +16,8 @@ import {
   GENERATIONS,
   GRANTS,
   generationIndexOf,
+  type Probe,
+  type ProbeReport,
   type PushedRevision,
   readFromServer,
   type ShardOwners,
@@ -23,6 +25,7 @@ import {
   writeFromClient,
 } from '@sojourn/wire'
 import type { ClientSettings } from './options.js'
+import type { ReachedServer } from './server-choice.js'
 
 /** The channel calls `onClose` exactly once, and nothing after it. */
 export interface ChannelHandler {
@@ -41,6 +44,10 @@ export interface ChannelHandler {
   onOwners(channel: Channel, owners: ShardOwners): void
   /** The server is shutting down, and accepts no more requests. */
   onDrain(channel: Channel): void
+  /** The server says that it is unready, or cannot meet its default levels. */
+  onImpaired(channel: Channel): void
+  /** Nothing has arrived for `connection.timeout`, but this process was blocked or frozen for a part of that time. */
+  onOverdue(channel: Channel): void
   /** Returns the number of the oldest pending call, so that the server can forget older answers. */
   oldestPendingNumber(): number
   onClose(channel: Channel, why: string): void
@@ -49,7 +56,7 @@ export interface ChannelHandler {
 /** The space reserved in a frame for a request's fields other than its data. */
 const HEADROOM_BYTES = 8 * 1024
 
-export class Channel {
+export class Channel implements ReachedServer {
   readonly url: string
   /** The id under which the server remembers answers to this client. */
   readonly clientId: string
@@ -62,6 +69,10 @@ export class Channel {
   lastPongAtWall = Number.NEGATIVE_INFINITY
   /** Since when the server has owed a pong without sending one, on the clock for blame. Undefined if it owes none. */
   silentSince: number | undefined
+  /** When the last frame arrived, on the monotonic clock, which also runs while this process is blocked or frozen. */
+  heardAt: number
+  /** The server's latest announcement of the shards' owners. */
+  owners: ShardOwners | undefined
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
@@ -80,6 +91,9 @@ export class Channel {
   readonly #blameClock: Clock
   readonly #stopWatching: () => void
   #lastReceivedAt: number
+  #probeCount = 0
+  /** Ends the open probe. */
+  #finishProbe: ((report?: ProbeReport) => void) | undefined
   #pingCount = 0
   /** When the unanswered pings were sent, oldest first. */
   #pingSentTimes: number[] = []
@@ -96,6 +110,7 @@ export class Channel {
     this.#handler = handler
     this.#blameClock = blameClockOf(clock)
     this.#lastReceivedAt = this.#blameClock.monotonic()
+    this.heardAt = clock.monotonic()
     this.#batch = new FrameBatch({
       // Each HTTP request of an app runs in its own callback. Waiting for all of them lets their calls share a frame.
       // A lone call leaves at once instead, because the next callback may be a slow request handler.
@@ -124,6 +139,44 @@ export class Channel {
   }
 
   readonly can = (capability: ClientCapability): boolean => this.#capabilities.has(capability)
+
+  get region(): string {
+    return this.welcome.region
+  }
+
+  get isWelcomed(): boolean {
+    return this.#welcome !== undefined
+  }
+
+  get isClosed(): boolean {
+    return this.#task.isClosed
+  }
+
+  /** True if nothing has arrived for `connection.timeout`, whichever side is to blame. */
+  get #isOverdue(): boolean {
+    return this.#clock.monotonic() - this.heardAt > this.#settings.silenceMs
+  }
+
+  /** True if the server is to blame for such a silence. */
+  get isSilent(): boolean {
+    return this.#blameClock.monotonic() - this.#lastReceivedAt > this.#settings.silenceMs
+  }
+
+  get takesProbes(): boolean {
+    return this.can('probes')
+  }
+
+  async probe(probe: Probe): Promise<ProbeReport | undefined> {
+    if (this.isClosed) return undefined
+    this.send({ type: 'probe', number: ++this.#probeCount, ...probe })
+    return new Promise((resolve) => {
+      const timer = this.#blameClock.after(this.#settings.silenceMs, () => resolve(undefined))
+      this.#finishProbe = (report) => {
+        timer.cancel()
+        resolve(report)
+      }
+    })
+  }
 
   /** True if the server remembers the calls of an earlier channel, and can replay its answers. */
   canResume({ clientId, welcome }: Channel): boolean {
@@ -170,6 +223,7 @@ export class Channel {
   #handleFrame(frame: Uint8Array): void {
     if (this.#task.isClosed) return
     this.#lastReceivedAt = this.#blameClock.monotonic()
+    this.heardAt = this.#clock.monotonic()
     try {
       for (const message of readFromServer(frame, this.#settings.limits.maxFrameBytes)) {
         if (this.#task.isClosed) return
@@ -189,8 +243,19 @@ export class Channel {
     else if (message.type === 'pushed') this.#handler.onPush(this, message)
     else if (message.type === 'committed') this.#handler.onCommitted(this, message.number)
     else if (message.type === 'drain') this.#handler.onDrain(this)
-    else if (message.type === 'shards') this.#handler.onOwners(this, message)
+    else if (message.type === 'shards') this.#handleOwners(message)
+    else if (message.type === 'impaired') this.#handler.onImpaired(this)
+    else if (message.type === 'probed') this.#handleReport(message.number, message)
     else if (message.type !== 'pushedScalars') this.#handler.onAnswer(this, message)
+  }
+
+  #handleOwners(owners: ShardOwners): void {
+    this.owners = owners
+    this.#handler.onOwners(this, owners)
+  }
+
+  #handleReport(number: number, report: ProbeReport): void {
+    if (number === this.#probeCount) this.#finishProbe?.(report)
   }
 
   #handleInvalidation(keys: readonly SessionKey[]): void {
@@ -240,14 +305,14 @@ export class Channel {
   /** Sends pings, and closes the connection to a server that is silent for too long. */
   #startHeartbeat(): void {
     const { heartbeatMs, silenceMs } = this.#settings
-    const isSilent = () => this.#blameClock.monotonic() - this.#lastReceivedAt > silenceMs
     this.#task.every(heartbeatMs, () => {
       if (this.#isResting) this.#lastReceivedAt = this.#blameClock.monotonic()
       else if (this.#welcome) this.#ping()
       // Check again after pending I/O, in case frames arrived while this process was busy.
-      if (isSilent())
+      if (this.#isOverdue)
         this.#clock.soon(() => {
-          if (isSilent()) this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
+          if (this.isSilent) this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
+          else if (this.#isOverdue) this.#handler.onOverdue(this)
         })
     })
   }
@@ -262,6 +327,7 @@ export class Channel {
     if (this.#task.isClosed) return
     this.#task.close()
     this.#stopWatching()
+    this.#finishProbe?.()
     this.#generations?.close()
     this.#generations = undefined
     this.#handler.onClose(this, why)

@@ -62,6 +62,7 @@ export const openProcessClient = (
   return clientOf({
     ...settings,
     ...ofRegion,
+    isBetweenProcesses: true,
     timeoutText: "the shard's process did not answer in time. Check its load, or raise `processes.timeout`",
     // A process has an address of its own, and the router decides whether to wait for it.
     outageAfterMs: 0,

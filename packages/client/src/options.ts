@@ -109,7 +109,7 @@ export const CLIENT_OPTIONS = {
   FetchOptions: FETCH_OPTIONS,
   NearCacheOptions: NEAR_CACHE,
   ClientOptions: {
-    ...addressOptions(ADDRESS_RULE, '`ws://` or `wss://`', 'The client fails over, and returns to a nearer one'),
+    ...addressOptions(ADDRESS_RULE, '`ws://` or `wss://`'),
     token: TOKEN,
     timeout: TIMEOUT,
     connectTimeout: option(
@@ -157,6 +157,8 @@ export const CLIENT_OPTIONS = {
 
 /** The validated options with their defaults, and with durations in milliseconds. */
 export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
+  /** True between the processes of a region, where the roster shows whether a process is back or gone. */
+  readonly isBetweenProcesses?: boolean
   /** Between the processes of one machine: opens the server's generation file. */
   readonly openGenerations?: (() => GenerationFile | undefined) | undefined
   /** The shortest time between two pings while no call is open. Without it, each heartbeat sends one. */

@@ -1,13 +1,19 @@
 /**
- * A route keeps a client connected to the nearest reachable server, with one current *channel* (a connection). It dials
- * the addresses in order, backs off if all fail, fails over on a loss, and periodically tries a nearer server again.
+ * A route keeps a client connected to its best server, with one current *channel* (a connection). It dials the addresses
+ * in the order of `server-choice.ts`, backs off if all fail, and moves when a survey finds a better server.
+ *
+ * Silence does not show whether the server has died, or only the connection, as after a freeze of this process or a
+ * timeout of a NAT. Only that server knows the outcome of the pending writes, so it gets a *spare* channel, for which
+ * nothing waits. The first channel that answers is used.
  */
 import { blameClockOf, type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
+import { ServerChoice } from './server-choice.js'
 
-export interface RouteHandler extends Omit<ChannelHandler, 'onWelcome' | 'onFirstPong' | 'onDrain' | 'onClose'> {
+export interface RouteHandler
+  extends Omit<ChannelHandler, 'onWelcome' | 'onFirstPong' | 'onDrain' | 'onImpaired' | 'onOverdue' | 'onClose'> {
   /** Calls use this channel from now on. */
   onOpen(channel: Channel): void
   /** The channel has closed, so its pending calls will get no answer on it. */
@@ -24,7 +30,15 @@ const MIN_DELAY_MS = 50
 /** A random delay is at least this share of its maximum. Jitter keeps clients from reconnecting all at once. */
 const MIN_JITTER_SHARE = 0.5
 
+/** The shortest pause between two attempts that new calls bring forward. */
+const HURRIED_DELAY_MS = 250
+
+const REPLACED_REASON = 'the client uses another connection'
+const IMPAIRED_REASON = 'UNAVAILABLE: the server is unready, or cannot meet its default levels'
 const NO_REASON_GIVEN = 'the connection ended'
+
+/** Matches the reasons with which a channel and its WebSocket give up on a server. */
+const DIAL_TIMEOUT = /LINK_TIMEOUT|timed out/
 
 /** Refusals that a retry would not change. */
 const FINAL_CODES: readonly ErrorCode[] = ['TOKEN_REFUSED', 'LINK_VERSION']
@@ -37,17 +51,29 @@ export interface Outage {
   readonly isFinal: boolean
 }
 
+/** A channel that is being dialed. */
+interface DialAttempt {
+  readonly onWelcome: (channel: Channel) => void
+  onFailure: () => void
+}
+
 export class Route {
   /** The id under which servers remember answers to this client. */
   readonly clientId: string
+  readonly choice: ServerChoice<string>
   readonly #settings: ClientSettings
   readonly #handler: RouteHandler
   #current: Channel | undefined
   /** Previous channels that still wait for answers. */
   readonly #drainingChannels = new Set<Channel>()
-  /** The channel that is being dialed. */
-  #dialing: Channel | undefined
-  /** Schedules the next search for a server. */
+  readonly #dialing = new Map<Channel, DialAttempt>()
+  /** Set during a survey: the channels that it has opened. */
+  #surveyed: Channel[] | undefined
+  /** Set between two rounds of attempts: when the last one ended (monotonic). */
+  #pausedAt: number | undefined
+  /** When the backoff allows the next round (monotonic). */
+  #nextRoundAt: number | undefined
+  /** Schedules the next search for a server, or the next survey. */
   readonly #task: Task
   readonly #backoff: Backoff
   /** Why each address has failed, since the client was last connected. */
@@ -62,6 +88,7 @@ export class Route {
   constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
     this.#handler = handler
+    this.choice = new ServerChoice(settings.urls, settings.clock)
     this.#task = new Task(settings.clock)
     const { random, maxReconnectDelayMs: maxMs } = settings
     this.clientId = Buffer.from(random.bytes(16)).toString('hex')
@@ -80,7 +107,7 @@ export class Route {
 
   /** True while a lost server is being redialed without delay, so that it may still answer its calls. */
   get isRedialing(): boolean {
-    const isBackingOff = this.#dialing === undefined && !this.#backoff.isFresh
+    const isBackingOff = this.#dialing.size === 0 && !this.#backoff.isFresh
     return !this.#current && this.#allFailedAt === undefined && !this.#task.isClosed && !isBackingOff
   }
 
@@ -115,35 +142,79 @@ export class Route {
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
+  /** Brings the next attempt forward for a new call, unless all servers have answered, and turned the client away. */
+  hurry(): void {
+    const { clock, isBetweenProcesses } = this.#settings
+    if (this.#pausedAt === undefined || isBetweenProcesses) return
+    const dueAt = this.#pausedAt + HURRIED_DELAY_MS
+    this.#pausedAt = undefined
+    const isTurnedAway = (why: string) => [...FINAL_CODES, 'OVERLOADED'].some((code) => why.startsWith(code))
+    if (dueAt >= this.#nextRoundAt! || [...this.#refusals.values()].every(isTurnedAway)) return
+    this.#task.after(Math.max(0, dueAt - clock.monotonic()), () => this.#dialInOrder(this.choice.order))
+  }
+
   /** Tries these addresses in order. If none can be reached, tries all again after a pause. */
-  #dialInOrder(urls: readonly string[]): void {
-    const [url, ...rest] = urls
+  #dialInOrder([url, ...rest]: readonly string[]): void {
+    this.#pausedAt = undefined
     if (this.#task.isClosed) return
-    if (url === undefined) this.#backOff()
-    else this.#dial(url, () => this.#dialInOrder(rest))
+    if (url === undefined) {
+      this.#backOff()
+      return
+    }
+    const onFailure = () => this.#dialInOrder(rest)
+    const spare = this.#attemptAt(url)
+    if (spare) spare.onFailure = onFailure
+    else this.#dial(url, { onWelcome: (channel) => this.#makeCurrent(channel), onFailure })
+  }
+
+  #attemptAt(url: string): DialAttempt | undefined {
+    return [...this.#dialing].find(([channel]) => channel.url === url)?.[1]
   }
 
   #backOff(): void {
-    const { clock, outageAfterMs, urls } = this.#settings
+    const { clock, outageAfterMs } = this.#settings
     const now = clock.monotonic()
     this.#allFailedAt ??= now
     const untilOutageMs = this.#allFailedAt + outageAfterMs - now
     this.#hasKeptFailing = untilOutageMs <= 0
     this.#handler.onOutage()
-    // Only a failed attempt begins an outage, so one is made at that time.
-    const delayMs = Math.min(this.#backoff.next(), this.#hasKeptFailing ? Infinity : Math.ceil(untilOutageMs))
-    this.#task.after(delayMs, () => this.#dialInOrder(urls))
+    // Only a failed attempt begins an outage, so one is made at that time. A hurried round leaves the plan as it is.
+    const delayMs =
+      this.#nextRoundAt === undefined
+        ? Math.min(this.#backoff.next(), this.#hasKeptFailing ? Infinity : Math.ceil(untilOutageMs))
+        : Math.max(0, this.#nextRoundAt - now)
+    this.#nextRoundAt = now + delayMs
+    this.#pausedAt = now
+    this.#task.after(delayMs, () => {
+      this.#nextRoundAt = undefined
+      this.#dialInOrder(this.choice.order)
+    })
   }
 
-  /** Dials a server, and makes it the current one if it accepts the client. Otherwise, calls `onFailure`. */
-  #dial(url: string, onFailure: () => void): void {
-    let isWelcomed = false
+  /** Dials the server of a quiet channel again. That channel is given up only if it is still quiet afterwards. */
+  #dialSpare(quiet: Channel): void {
+    if (this.#attemptAt(quiet.url)) return
+    const why = 'LINK_CLOSED: the connection has not survived a pause of this process'
+    const { heardAt } = quiet
+    const isStillQuiet = () => quiet.heardAt === heardAt
+    this.#dial(quiet.url, {
+      onWelcome: (spare) => {
+        if (this.#current && !isStillQuiet()) return this.#discard(spare)
+        // This starts a search, which the next line ends.
+        quiet.close(why)
+        this.#makeCurrent(spare)
+      },
+      // Pending I/O comes first, because the spare may have timed out while this process was blocked again.
+      onFailure: () => this.#settings.clock.soon(() => isStillQuiet() && quiet.close(why)),
+    })
+  }
+
+  #dial(url: string, attempt: DialAttempt): void {
     const handler: ChannelHandler = {
       ...this.#handler,
       onWelcome: (channel) => {
-        isWelcomed = true
-        this.#dialing = undefined
-        this.#makeCurrent(channel)
+        attempt.onWelcome(channel)
+        this.#dialing.delete(channel)
       },
       onFirstPong: (channel) => {
         // Resetting the backoff earlier would let clients flood a server that accepts them and then fails.
@@ -151,41 +222,71 @@ export class Route {
       },
       onAnswer: (channel, answer) => {
         this.#handler.onAnswer(channel, answer)
-        if (channel.pendingCalls === 0 && this.#drainingChannels.has(channel))
-          channel.close('the client uses another connection')
+        // A server without shards of its own learns only from a probe that its region misses the quorums.
+        if (answer.type === 'failed' && answer.code === 'QUORUM_UNMET') this.#doubt(channel)
+        if (channel.pendingCalls === 0 && this.#drainingChannels.has(channel)) channel.close(REPLACED_REASON)
       },
       onInvalidation: (channel, keys) => {
         if (channel === this.#current) this.#handler.onInvalidation(channel, keys)
       },
-      onDrain: (channel) => {
-        if (channel !== this.#current) return
-        this.#retire(channel)
-        this.#reportDown(channel, 'LINK_CLOSED: the server is stopping')
-        this.#reconnect([...this.#settings.urls.filter((otherUrl) => otherUrl !== url), url])
+      onImpaired: (channel) => this.#doubt(channel),
+      onOverdue: (channel) => {
+        if (channel === this.#current && !this.#settings.isBetweenProcesses) this.#dialSpare(channel)
       },
+      onDrain: (channel) => this.#onDrain(channel),
       onClose: (channel, why) => {
-        if (isWelcomed) return this.#onChannelClosed(channel, why)
-        this.#dialing = undefined
-        if (this.#task.isClosed) return
+        const wasAwaited = this.#dialing.delete(channel)
+        if (channel.isWelcomed) return this.#onChannelClosed(channel, why)
+        if (!wasAwaited) return
         if (!this.#current) this.#refusals.set(url, why || NO_REASON_GIVEN)
+        if (url !== this.#current?.url) this.choice.record(url, DIAL_TIMEOUT.test(why) ? 'silent' : 'unknown')
         this.#reportLinkChange({ state: 'refused', url, why })
-        onFailure()
+        attempt.onFailure()
       },
     }
-    this.#dialing = new Channel(url, this.clientId, this.#settings, handler)
+    this.#dialing.set(new Channel(url, this.clientId, this.#settings, handler), attempt)
+  }
+
+  /** Ends the search or survey, and closes the channels that it has opened, except those to one address. */
+  #stopSearching(keptUrl?: string): void {
+    const channels = [...this.#dialing.keys(), ...(this.#surveyed ?? [])].filter(({ url }) => url !== keptUrl)
+    this.#task.cancel()
+    this.#surveyed = undefined
+    this.#pausedAt = undefined
+    this.#nextRoundAt = undefined
+    for (const channel of channels) {
+      this.#dialing.delete(channel)
+      this.#discard(channel)
+    }
+  }
+
+  /**
+   * Closes a channel that has carried no call. A server that did not know the client must forget it again. Otherwise, it
+   * would claim on the next channel to remember the client's earlier writes.
+   */
+  #discard(channel: Channel): void {
+    const isStranger = channel.isWelcomed && channel.welcome.resumes === undefined
+    channel.close(isStranger || this.#task.isClosed ? CLIENT_CLOSED_REASON : REPLACED_REASON)
   }
 
   #makeCurrent(channel: Channel): void {
+    const { urls } = this.#settings
     const previous = this.#current
+    if (channel.isClosed) return
+    this.#stopSearching(channel.url)
     this.#current = channel
+    this.choice.use(channel.url)
     this.#refusals.clear()
     this.#allFailedAt = undefined
     if (previous) this.#retire(previous)
     // Waiting calls are sent before `linkChanged`, whose handler may make calls that must come after them.
     this.#handler.onOpen(channel)
-    this.#scheduleFailback()
-    this.#reportLinkChange({ state: 'up', url: channel.url, region: channel.welcome.region })
-    if (previous) this.#reportDown(previous, 'a nearer server is available again')
+    if (channel.owners) this.#handler.onOwners(channel, channel.owners)
+    this.#scheduleSurvey()
+    this.#reportLinkChange({ state: 'up', url: channel.url, region: channel.region })
+    if (previous === undefined) return
+    const isNearer = urls.indexOf(channel.url) < urls.indexOf(previous.url)
+    this.#reportDown(previous, isNearer ? 'a nearer server is available again' : IMPAIRED_REASON)
   }
 
   #dropCurrent(): void {
@@ -213,24 +314,49 @@ export class Route {
     if (this.#current === channel) this.#dropCurrent()
     if (channel.pendingCalls > 0) this.#drainingChannels.add(channel)
     // Close it in a later tick, because this channel may be in the middle of a frame.
-    else this.#settings.clock.soon(() => channel.close('the client uses another connection'))
+    else this.#settings.clock.soon(() => channel.close(REPLACED_REASON))
   }
 
-  #scheduleFailback(): void {
+  #scheduleSurvey(): void {
+    if (!this.choice.needsSurvey) return
+    const { random, failbackMs } = this.#settings
+    this.#task.after(jitteredDelay(failbackMs, random, MIN_JITTER_SHARE), () => this.#survey())
+  }
+
+  #doubt(channel: Channel): void {
+    if (channel === this.#current && !this.#surveyed && this.choice.doubt()) void this.#survey()
+  }
+
+  /** Moves to a better server if there is one. Calls use the current channel meanwhile. */
+  async #survey(): Promise<void> {
+    const own = this.#current!
+    const surveyed: Channel[] = []
     this.#task.cancel()
-    const { urls, random, failbackMs } = this.#settings
-    // The addresses before this index are nearer than the current server.
-    const at = this.#current ? urls.indexOf(this.#current.url) : 0
-    if (at <= 0) return
-    const delayMs = jitteredDelay(failbackMs, random, MIN_JITTER_SHARE)
-    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, at)))
+    this.#surveyed = surveyed
+    const reach = (url: string) =>
+      new Promise<Channel | undefined>((resolve) => {
+        if (this.#surveyed !== surveyed || surveyed.some((channel) => channel.url === url)) return resolve(undefined)
+        const onWelcome = (channel: Channel) => {
+          surveyed.push(channel)
+          resolve(channel)
+        }
+        this.#dial(url, { onWelcome, onFailure: () => resolve(undefined) })
+      })
+    const better = await this.choice.survey(own, reach)
+    if (this.#surveyed !== surveyed) return
+    if (better && !better.isClosed) return this.#makeCurrent(better)
+    this.#stopSearching(own.url)
+    this.#scheduleSurvey()
   }
 
-  #tryFailback(urls: readonly string[]): void {
-    const [url, ...rest] = urls
-    if (this.#task.isClosed || this.#current === undefined || this.#dialing) return
-    if (url === undefined) this.#scheduleFailback()
-    else this.#dial(url, () => this.#tryFailback(rest))
+  #onDrain(channel: Channel): void {
+    if (this.#surveyed?.includes(channel)) this.#discard(channel)
+    if (channel !== this.#current) return
+    this.#retire(channel)
+    this.#stopSearching()
+    this.choice.record(channel.url, 'impaired')
+    this.#reportDown(channel, 'LINK_CLOSED: the server is stopping')
+    this.#reconnect()
   }
 
   #onChannelClosed(channel: Channel, why: string): void {
@@ -238,36 +364,38 @@ export class Route {
     const isCurrent = this.#current === channel
     if (isCurrent) {
       this.#dropCurrent()
-      this.#task.cancel()
+      this.#stopSearching(channel.url)
       this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }
     this.#handler.onChannelLost(channel, why)
     if (isCurrent) this.#reportDown(channel, why)
     if (!isCurrent || this.#task.isClosed) return
-    // Try the same server first, because it remembers the pending calls.
-    this.#reconnect([channel.url, ...this.#settings.urls.filter((otherUrl) => otherUrl !== channel.url)])
+    // Otherwise, the same server comes first, because it remembers the pending calls.
+    if (channel.isSilent && this.#settings.urls.length > 1) {
+      this.choice.record(channel.url, 'silent')
+      this.#dialSpare(channel)
+    }
+    this.#reconnect()
   }
 
   /** Searches for a server at once, or after a delay if the last channels were short-lived. */
-  #reconnect(urls: readonly string[]): void {
-    this.#task.cancel()
-    this.#dialing?.close('the client needs another server at once')
+  #reconnect(): void {
     if (this.#backoff.isFresh) {
       this.#backoff.skip()
-      this.#dialInOrder(urls)
-    } else this.#task.after(this.#backoff.next(), () => this.#dialInOrder(urls))
+      this.#dialInOrder(this.choice.order)
+    } else this.#task.after(this.#backoff.next(), () => this.#dialInOrder(this.choice.order))
   }
 
   /** Stops reconnecting, and closes the connections once their calls are answered. */
   closeWhenDrained(): void {
     void this.#task.close()
-    this.#dialing?.close(CLIENT_CLOSED_REASON)
+    this.#stopSearching()
     if (this.#current) this.#retire(this.#current)
   }
 
   close(): void {
     void this.#task.close()
-    this.#dialing?.close(CLIENT_CLOSED_REASON)
+    this.#stopSearching()
     for (const channel of [...this.#drainingChannels]) channel.close(CLIENT_CLOSED_REASON)
     this.#current?.close(CLIENT_CLOSED_REASON)
   }

@@ -14,12 +14,12 @@ import {
 import type { Clock, Random } from '@sojourn/core/internal'
 import { MAX_TOKEN_BYTES } from '@sojourn/wire/edge'
 
-/** Declares `url` and `urls`. @param failover tells how the client uses several addresses */
-export const addressOptions = (rule: ReturnType<typeof textRule>, schemes: string, failover: string) => ({
+/** Declares `url` and `urls`. */
+export const addressOptions = (rule: ReturnType<typeof textRule>, schemes: string) => ({
   url: optional(rule, `The address of a server's clients port, ${schemes}. Give this or \`urls\``, 'none'),
   urls: optional(
     listRule(rule, { allowed: `an array of addresses, the nearest first: each ${rule.allowed}`, min: 1 }),
-    `Addresses of several servers, the nearest first. ${failover}`,
+    'Addresses of several servers, the nearest first. The client fails over, and returns to a nearer one',
     'none',
   ),
 })

@@ -13,7 +13,7 @@ import type {
   ReplaceOptions,
   Session,
 } from '@sojourn/core/internal'
-import { cacheWeight, deferred, editsAnArray, includesWrite, SojournError } from '@sojourn/core/internal'
+import { cacheWeight, deferred, editsAnArray, includesWrite, isLogout, SojournError } from '@sojourn/core/internal'
 import {
   type ClientRequest,
   callOf,
@@ -164,7 +164,8 @@ export class SocketTransport implements CallTransport {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
     if (call.returns === 'session' || call.returns === 'session?') return this.#write(request as SessionWrite, timing)
-    return this.#call(call, request, timing)
+    const result = this.#call(call, request, timing)
+    return isLogout(call) ? this.#route.choice.trackLogout(result) : result
   }
 
   /** Sends a call whose result is never cached. */
@@ -314,6 +315,7 @@ export class SocketTransport implements CallTransport {
   #admissionError(channel: Channel | undefined, queuedAhead: number): SojournError | undefined {
     if (this.#isClosed) return clientClosedError()
     if (channel === undefined) {
+      this.#route.hurry()
       const { outage } = this.#route
       if (outage && (outage.isFinal || this.#settings.whenUnavailable === 'fail')) return outage.error
     }

@@ -4,7 +4,7 @@
  * instead of applying the writes again.
  *
  * A server that hangs refuses nothing, so every request would wait for it. An address is therefore *silent* after half
- * of the timeout without any response. Reads then go on to the next address, and later requests try it last.
+ * of the timeout without any response. Reads and logouts then go on to the next address, and later requests try it last.
  */
 
 import { isSojournError, SojournError } from '@sojourn/core'
@@ -14,9 +14,9 @@ import { Backoff } from '@sojourn/net/edge'
 import { type JsonAnswer, jsonForVersion, jsonVersionOf, UNREPORTED_VERSION } from '@sojourn/wire/edge'
 import { unansweredError } from '../shared-errors.js'
 import { outageAfterMs, TIMEOUT_TEXT } from '../shared-options.js'
-import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
 import type { OutgoingRequest, ServerAddress } from './server-address.js'
+import { type FetchContext, markSilent, surveyServers } from './survey.js'
 
 /** A call that waits for its answer. */
 export interface PendingCall {
@@ -43,20 +43,8 @@ const MAX_ATTEMPTS_PER_ADDRESS = 3
 /** The pause between rounds. Jitter shortens each pause to no less than `leastShare` of its full length. */
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
-/** How often one batch of reads checks whether a silent address is back. */
-const SILENT_RETRY_MS = 10_000
-
 /** Errors that a retry would not change. */
 const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
-
-/** The state that all requests of a client share. */
-export interface FetchContext {
-  readonly settings: FetchSettings
-  /** The servers' addresses, the nearest first. */
-  readonly addresses: readonly ServerAddress[]
-  /** The number of calls that were sent again. */
-  retryCount: number
-}
 
 /** A request that a server may have received. */
 interface Attempt {
@@ -102,8 +90,9 @@ export class BatchSender {
 
   /** Sends the batch, and resolves when every call has been answered or has failed. */
   async run(): Promise<void> {
-    const { settings, addresses } = this.#context
-    const order = this.#addressOrder()
+    const { settings, addresses, choice } = this.#context
+    if (choice.needsSurvey && this.size > 0) await surveyServers(this.#context, this.#hasOnly(isRead))
+    const { order } = choice
     const backoff = new Backoff({ random: settings.random, ...BACKOFF })
     for (;;) {
       const failures: SojournError[] = []
@@ -119,34 +108,24 @@ export class BatchSender {
     for (const timer of this.#timers) timer.cancel()
   }
 
-  get #onlyReads(): boolean {
-    return [...this.#pending].every(({ call }) => !call.changes)
-  }
-
-  /** Returns the addresses, the silent ones last. Only reads check on those, because they can be repeated elsewhere. */
-  #addressOrder(): ServerAddress[] {
-    const { addresses, settings } = this.#context
-    const now = settings.clock.monotonic()
-    const due = addresses.find(({ silentUntil = Infinity }) => silentUntil <= now && this.#onlyReads)
-    if (due) due.silentUntil = now + SILENT_RETRY_MS
-    const isAvoided = (address: ServerAddress) => address.silentUntil !== undefined && address !== due
-    return [...addresses.filter((address) => !isAvoided(address)), ...addresses.filter(isAvoided)]
+  #hasOnly(isOfKind: (call: CallDeclaration) => boolean): boolean {
+    return [...this.#pending].every(({ call }) => isOfKind(call))
   }
 
   /** Starts the timer that finds an address silent. Without a working alternative, the request keeps waiting. */
   #watchForSilence(address: ServerAddress, sentAt: number): Timer | undefined {
-    const { addresses, settings } = this.#context
+    const { addresses, settings, choice } = this.#context
     if (addresses.length === 1 || this.#sent.some(({ call }) => call.ignoresTimeout)) return undefined
     // A call's own `timeout` for a quorum is added, because a proxy may hold the response back until it is complete.
     const lastDeadline = [...this.#pending].reduce((last, { deadline }) => Math.max(last, deadline), 0)
     const halfMs = settings.timeoutMs / 2
     return settings.clock.after(Math.max(halfMs, lastDeadline - halfMs - sentAt), () => {
       const hasAlternative = addresses.some(
-        (other) => other !== address && (other.silentUntil ?? other.failingSince) === undefined,
+        (other) => other !== address && !choice.isSilent(other) && other.failingSince === undefined,
       )
       if (address.answeredAt >= sentAt) return
-      address.silentUntil = settings.clock.monotonic() + SILENT_RETRY_MS
-      if (hasAlternative && this.#onlyReads) this.#aborter?.abort()
+      markSilent(this.#context, address)
+      if (hasAlternative && this.#hasOnly(isRepeatable)) this.#aborter?.abort()
     })
   }
 
@@ -191,9 +170,15 @@ export class BatchSender {
     this.#isRequestInFlight = true
     this.#aborter = new AbortController()
     const silenceTimer = this.#watchForSilence(address, sentAt)
+    const { choice } = this.#context
+    const currentAtStart = choice.current
     try {
-      for await (const answer of address.post(request, this.#aborter.signal))
+      for await (const answer of address.post(request, this.#aborter.signal)) {
+        // A late answer must not undo a move that another request has made meanwhile.
+        if (choice.current === currentAtStart) choice.use(address)
+        if (answer.error?.code === 'QUORUM_UNMET') choice.doubt()
         this.#handleAnswer(answer, wasSentElsewhere)
+      }
       return this.#pending.size === 0
         ? undefined
         : this.#recordUncertain({ address, server, sentAt, serverVersion }, 'the answer is incomplete')
@@ -309,5 +294,10 @@ export class BatchSender {
     }
   }
 }
+
+const isRead = ({ changes }: CallDeclaration): boolean => !changes
+
+/** True for the calls that are harmless to apply at two servers: reads, `touch`, and most logouts. */
+const isRepeatable = ({ repeat }: CallDeclaration): boolean => repeat === 'freely' || repeat === 'anywhere'
 
 const toHex = (byte: number): string => byte.toString(16).padStart(2, '0')

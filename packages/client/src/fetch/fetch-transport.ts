@@ -4,16 +4,18 @@
  */
 
 import { isSojournError } from '@sojourn/core'
-import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
+import { CALLS, isLogout, optionalDuration, utf8Length } from '@sojourn/core/edge'
 import type { CallDeclaration, Lifetimes, Random, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
+import { ServerChoice } from '../server-choice.js'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
 import type { CallTiming, CallTransport, ClientStatus, DataChange, ReadSession, WriteUpdate } from '../transport.js'
-import { BatchSender, type FetchContext, type PendingCall } from './delivery.js'
+import { BatchSender, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
 import { resultOf } from './results.js'
 import { ServerAddress } from './server-address.js'
+import type { FetchContext } from './survey.js'
 
 const LOCAL_READ = { read: 'local' } as const
 /** The space reserved in a request for everything besides the calls' JSON. */
@@ -49,9 +51,10 @@ export class FetchTransport implements CallTransport {
     const onServer = (server: JsonServer, sentAt: number) => {
       this.#server = server
       this.#clockOffset = server.now - sentAt
+      if (server.isImpaired) this.#context.choice.doubt()
     }
     const addresses = settings.urls.map((url) => new ServerAddress(url, settings, onServer))
-    this.#context = { settings, addresses, retryCount: 0 }
+    this.#context = { settings, addresses, choice: new ServerChoice(addresses, settings.clock), retryCount: 0 }
   }
 
   get lifetimes(): Lifetimes {
@@ -97,7 +100,7 @@ export class FetchTransport implements CallTransport {
     options: object | undefined,
     timing: CallTiming = {},
   ): Promise<unknown> {
-    return new Promise((resolve, reject) => {
+    const answered = new Promise((resolve, reject) => {
       this.#checkCanAccept()
       const jsonCall = callToJson(call, args, options)
       const json = JSON.stringify(jsonCall)
@@ -110,6 +113,7 @@ export class FetchTransport implements CallTransport {
       const resolveResult = (result: unknown) => resolve(resultOf(call, result, args[0], this.now))
       this.#queued.push({ call, json, version, bytes, deadline, resolve: resolveResult, reject })
     })
+    return isLogout(call) ? this.#context.choice.trackLogout(answered) : answered
   }
 
   edit(id: string, { edit, partRead }: DataChange, options: object | undefined, timing?: CallTiming): Promise<unknown> {

@@ -2,8 +2,8 @@
 
 import { isSojournError, SojournError } from '@sojourn/core'
 import type { CallDeclaration } from '@sojourn/core/internal'
-import type { FetchContext } from './delivery.js'
 import { errorOf, itemOf } from './results.js'
+import type { FetchContext } from './survey.js'
 
 /**
  * Yields the entries of a list from the first address that answers.
@@ -11,13 +11,13 @@ import { errorOf, itemOf } from './results.js'
  * @throws UNAVAILABLE; CONNECTION_LOST if the response ends early, because no other server can continue the list
  */
 export async function* listFrom(
-  { settings, addresses }: FetchContext,
+  { settings, choice }: FetchContext,
   { name }: CallDeclaration,
   json: string,
 ): AsyncGenerator<unknown, undefined> {
   const { clock, timeoutMs } = settings
   const failureReasons: string[] = []
-  for (const address of addresses) {
+  for (const address of choice.order) {
     const aborter = new AbortController()
     const answers = address.post({ calls: [json] }, aborter.signal)
     let hasBegun = false

@@ -22,7 +22,7 @@ const ADDRESS_RULE = textRule(
 )
 
 export const FETCH_OPTIONS = {
-  ...addressOptions(ADDRESS_RULE, '`https://` or `http://`', 'Each request tries them in this order'),
+  ...addressOptions(ADDRESS_RULE, '`https://` or `http://`'),
   token: TOKEN,
   timeout: TIMEOUT,
   whenUnavailable: WHEN_UNAVAILABLE,

@@ -4,7 +4,17 @@
  */
 import { isSojournError, SojournError } from '@sojourn/core'
 import { messageOf } from '@sojourn/core/edge'
-import { CALLS_PATH, type JsonAnswer, type JsonError, type JsonServer, UNREPORTED_VERSION } from '@sojourn/wire/edge'
+import {
+  CALLS_PATH,
+  type JsonAnswer,
+  type JsonError,
+  type JsonServer,
+  PROBE_VERSION,
+  type Probe,
+  type ProbeReport,
+  UNREPORTED_VERSION,
+} from '@sojourn/wire/edge'
+import type { ReachedServer } from '../server-choice.js'
 import { jsonLines } from './answer-lines.js'
 import type { FetchSettings } from './options.js'
 import { errorOf } from './results.js'
@@ -18,7 +28,10 @@ export interface OutgoingRequest {
   readonly ageMs?: number | undefined
   /** The version of the client protocol that the calls need, if not every server has it. */
   readonly version?: number | undefined
+  readonly probe?: Probe
 }
+
+type PingOutcome = 'answered' | 'failed' | 'silent'
 
 /** If more server ids than this have answered, the address is a load balancer rather than a server that restarts. */
 const MAX_RESTARTS = 8
@@ -35,16 +48,18 @@ const UNREACHED_STATUSES = [521, 522, 523, 525, 526, 530]
 const CONNECT_FAILURE =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|CONNECT_TIMEOUT|ConnectionRefused|FailedToOpenSocket|Connection refused|dns error|bad port/
 
-export class ServerAddress {
+export class ServerAddress implements ReachedServer {
   readonly url: string
+  /** The region of the last server here. */
+  region = ''
   /** The monotonic time since which every attempt has failed. */
   failingSince: number | undefined
   /** The latest version of the client protocol that the last server here speaks. Infinity until one has answered. */
   version = Number.POSITIVE_INFINITY
   /** When a response last began to arrive (monotonic). */
   answeredAt = Number.NEGATIVE_INFINITY
-  /** Set while the address counts as silent: the monotonic time from which a read may try it first again. */
-  silentUntil: number | undefined
+  /** The monotonic time until which surveys skip the address. */
+  surveyedUntil = Number.NEGATIVE_INFINITY
   readonly #settings: FetchSettings
   readonly #onServer: (server: JsonServer, sentAt: number) => void
   /** The servers that have answered here. */
@@ -53,7 +68,7 @@ export class ServerAddress {
   #isLoadBalanced = false
   #lastServer: string | undefined
 
-  /** @param onServer called with each response's first line, in which the server describes itself */
+  /** @param onServer called with the first line of each response to calls, in which the server describes itself */
   constructor(url: string, settings: FetchSettings, onServer: (server: JsonServer, sentAt: number) => void) {
     this.url = url
     this.#settings = settings
@@ -63,6 +78,38 @@ export class ServerAddress {
   /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
   get server(): string | undefined {
     return this.#isLoadBalanced ? undefined : this.#lastServer
+  }
+
+  get takesProbes(): boolean {
+    return this.version >= PROBE_VERSION
+  }
+
+  /** Sends an empty request, to which a server of any version answers with its region and version. */
+  async ping(): Promise<PingOutcome> {
+    const startedAt = this.#settings.clock.monotonic()
+    const { outcome } = await this.#ask({ calls: [] })
+    this.recordOutcome(startedAt, outcome !== 'answered')
+    return outcome
+  }
+
+  async probe(probe: Probe): Promise<ProbeReport | undefined> {
+    return (await this.#ask({ calls: [], probe, version: PROBE_VERSION })).report
+  }
+
+  /** Sends a request without calls, and waits for half of the timeout. */
+  async #ask(request: OutgoingRequest): Promise<{ outcome: PingOutcome; report?: ProbeReport | undefined }> {
+    const { clock, timeoutMs } = this.#settings
+    const aborter = new AbortController()
+    const timer = clock.after(timeoutMs / 2, () => aborter.abort())
+    try {
+      let report: ProbeReport | undefined
+      for await (const { result } of this.post(request, aborter.signal)) report = (result ?? undefined) as typeof report
+      return { outcome: 'answered', report }
+    } catch {
+      return { outcome: aborter.signal.aborted ? 'silent' : 'failed' }
+    } finally {
+      timer.cancel()
+    }
   }
 
   /** After a pause of a whole timeout, earlier failures no longer count: the server may have been up in between. */
@@ -94,10 +141,10 @@ export class ServerAddress {
       const { value: server } = (await lines.next()) as { value: JsonServer | undefined }
       if (server === undefined) return
       this.answeredAt = this.#settings.clock.monotonic()
-      this.silentUntil = undefined
+      this.region = server.region
       this.#recordServer(server)
       this.version = Math.max(server.version ?? 0, UNREPORTED_VERSION)
-      this.#onServer(server, sentAt)
+      if (request.calls.length > 0) this.#onServer(server, sentAt)
       yield* lines as AsyncGenerator<JsonAnswer, undefined>
     } catch (cause) {
       throw uncertainError(textOf(cause), cause)

@@ -41,6 +41,17 @@ describe('a client of a region with several servers', () => {
     expect(requestsTo(first)).toBeGreaterThan(before)
   })
 
+  it('[NET-17] [NET-25] a client that returns to a nearer server calls the owners that it names', async () => {
+    const { first, second } = await openPair()
+    const far = await opened.serve({ region: { region: 'us' } })
+    first.proxy.cut()
+    const client = await opened.connect({ urls: [first.url, far.url] })
+    first.proxy.heal()
+    await until(() => client.status().url === first.url, 'the return')
+    await client.get('unknown')
+    expect(client.status().direct).toMatchObject([{ url: second.url }])
+  })
+
   it('[NET-17] a client falls back to its main server while an owner is unreachable, and reconnects later', async () => {
     const { first, second } = await openPair()
     second.proxy.cut()

@@ -1,0 +1,60 @@
+/**
+ * Lets a client over `fetch` look for a better server (`server-choice.ts`). It has no background in which to do that,
+ * because an edge runtime may cancel whatever outlasts a response. So a batch of calls starts the survey, and waits
+ * briefly for it.
+ */
+import type { ServerChoice } from '../server-choice.js'
+import type { FetchSettings } from './options.js'
+import type { ServerAddress } from './server-address.js'
+
+/** The share of the timeout for which a batch waits. The survey then goes on without it. */
+const WAIT_SHARE = 0.2
+/** How often a server that answers is asked. One that refuses costs little, so each batch tries it. */
+const ASK_AGAIN_MS = 5_000
+const SILENT_RETRY_MS = 10_000
+
+/** The state that all requests of a client share. */
+export interface FetchContext {
+  readonly settings: FetchSettings
+  /** The servers' addresses, the nearest first. */
+  readonly addresses: readonly ServerAddress[]
+  readonly choice: ServerChoice<ServerAddress>
+  /** The number of calls that were sent again. */
+  retryCount: number
+}
+
+export const markSilent = ({ choice, settings }: FetchContext, address: ServerAddress): void => {
+  choice.record(address, 'silent')
+  address.surveyedUntil = settings.clock.monotonic() + SILENT_RETRY_MS
+}
+
+/**
+ * Changes the current server if another is better. Resolves when the survey is over, or the batch can wait no longer.
+ * @param onlyReads true if the batch has no write. Only such a batch spends its time on a silent address
+ */
+export const surveyServers = (context: FetchContext, onlyReads: boolean): Promise<void> => {
+  const { choice, settings } = context
+  const { clock, timeoutMs } = settings
+  const reach = async (address: ServerAddress) => {
+    const now = clock.monotonic()
+    if (now < address.surveyedUntil || (choice.isSilent(address) && !onlyReads)) return undefined
+    // Set first, so that other batches do not ask it meanwhile.
+    address.surveyedUntil = now + ASK_AGAIN_MS
+    const outcome = await address.ping()
+    if (outcome === 'answered') return address
+    if (outcome === 'silent') markSilent(context, address)
+    else address.surveyedUntil = now
+    return undefined
+  }
+  return new Promise((resolve) => {
+    const timer = clock.after(WAIT_SHARE * timeoutMs, resolve)
+    void choice.survey(choice.current!, reach).then((better) => {
+      if (better) {
+        choice.use(better)
+        better.surveyedUntil = clock.monotonic()
+      }
+      timer.cancel()
+      resolve()
+    })
+  })
+}
