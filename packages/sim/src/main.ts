@@ -34,6 +34,7 @@ const USAGE = `Runs the real replicas in simulated worlds, and judges what they 
   --regions      worlds of linked regions (the default)
   --relinks      short worlds in which a region fails during the handshakes of another one
   --clients      worlds with apps in them, whose clients call servers over the network
+  --failover     worlds in which a client chooses among silent, unready, partitioned and stale servers
   --processes    worlds whose regions have several processes each, on one directory or database
   --moves        such worlds, whose regions get more shards or another location while they serve
   --logins       worlds of users who log in, get new ids, and end their sessions on other devices

@@ -2,6 +2,7 @@
  * The kinds of random worlds (simulated runs) that `npm run sim` and the tests can choose from. Most kinds first draw a
  * *plan*, a complete list of timed calls and faults, from a seed. The unplanned kinds draw each step while they run.
  */
+import { runFailover } from './clients/failover-world.js'
 import { clientPlanOf } from './clients/swarm.js'
 import { runDirectories } from './directories/world.js'
 import { runEvents } from './events/world.js'
@@ -49,6 +50,7 @@ export const UNPLANNED_WORLDS = {
   links: runLinks,
   peers: runPeers,
   returns: runReturns,
+  failover: runFailover,
   directories: runDirectories,
 } as const
 

@@ -1,0 +1,148 @@
+/** The servers of `failover-world.ts`, and an app whose client has their addresses and the default options. */
+import { type Client, connect, type Dial } from '@sojourn/client'
+import type { RegionOptions } from '@sojourn/region'
+import { type ClientListener, listenForClients } from '@sojourn/server'
+import { SimulatedProcess } from '../machine/host.js'
+import { splitWay, waysBetween } from '../machine/network.js'
+import { FIXED_MEMORY } from '../machine/process.js'
+import { MachineClock } from '../machine/time.js'
+import { Deployment, type Running, regionOf } from '../peers/deployment.js'
+import { linkOptions } from '../regions/region.js'
+import { HTTP_PORT, simulatedFetch, simulatedSocketsAndHttp } from './http.js'
+import { CLIENT_PORT } from './listener.js'
+
+export interface ClusterSetting {
+  readonly transport: 'socket' | 'fetch'
+  readonly shards: number
+  /** The part of eu's shards that its second process runs. The app calls the first. */
+  readonly siblingRuns: 'none' | 'some' | 'all'
+  /** The one-way delay from the app to a server outside eu. */
+  readonly farMs: number
+  /** The one-way delay between two regions. */
+  readonly linkMs: number
+}
+
+export interface ClusterOptions {
+  readonly consistency?: RegionOptions['consistency']
+  /** The client's servers, the nearest first. */
+  readonly servers?: readonly string[]
+  /** A server that speaks the client protocol of version 0.6. */
+  readonly oldServer?: string
+  readonly hasPeers?: boolean
+}
+
+export const SERVERS = ['eu-1', 'us-1', 'ap-1'] as const
+const LAST_VERSION_WITHOUT_PROBES = 17
+/** The time for the regions to link, and for processes to divide the shards. */
+const SETTLE_MS = 8_000
+
+export class FailoverCluster extends Deployment {
+  readonly setting: ClusterSetting
+  readonly app: SimulatedProcess
+  client!: Client
+  /** The number of WebSockets that the client has dialed. */
+  dialCount = 0
+  /** The WebSockets up to this number carry nothing. */
+  #droppedThrough = 0
+  #oldServer: string | undefined
+  readonly #listeners = new Map<string, ClientListener>()
+
+  constructor(seed: number, setting: ClusterSetting) {
+    super(`failover ${seed}`)
+    const { time, network } = this
+    this.setting = setting
+    this.distanceMs = setting.linkMs
+    this.app = new SimulatedProcess({ name: 'app', time, network, clock: new MachineClock(time, 0) })
+  }
+
+  async start(options: ClusterOptions = {}): Promise<void> {
+    const { servers = SERVERS, oldServer } = options
+    const { siblingRuns, farMs, transport } = this.setting
+    const { network, app } = this
+    this.#oldServer = oldServer
+    for (const name of new Set([...(siblingRuns === 'none' ? [] : ['eu-2']), ...SERVERS, ...servers])) {
+      await this.#openProcess(name, options)
+      const wire = { ...network.wire(name, name), latencyMs: regionOf(name) === 'eu' ? 1 : farMs }
+      for (const way of waysBetween(['app'], [name])) network.setWire(...splitWay(way), wire)
+    }
+    this.stepMs = 1_000
+    await this.after(SETTLE_MS)
+    for (const name of servers) await this.listen(name)
+    const ports = { clock: app.clock, random: this.random.fork('app') }
+    this.client = await connect(
+      transport === 'socket'
+        ? { urls: servers.map((name) => `wss://${name}:${CLIENT_PORT}`), ports: { ...ports, dial: this.#dial } }
+        : {
+            urls: servers.map((name) => `https://${name}:${HTTP_PORT}`),
+            ports: { ...ports, fetch: simulatedFetch(network, app) },
+          },
+    )
+    await this.client.ready()
+    // Faults begin at any point between two heartbeats.
+    await this.after(this.random.between(100, 2_000))
+  }
+
+  #openProcess(name: string, { consistency = {}, hasPeers = true }: ClusterOptions): Promise<Running> {
+    const { shards, siblingRuns } = this.setting
+    const { secret, peers } = linkOptions(regionOf(name), SERVERS.map(regionOf))
+    const role =
+      name === 'eu-1' && siblingRuns === 'all'
+        ? { processes: { runsShards: false } }
+        : hasPeers && { peers, consistency }
+    return this.open(name, { ...role, secret, location: `directory-${regionOf(name)}`, shards, memory: FIXED_MEMORY })
+  }
+
+  readonly #dial: Dial = (url, handler, { connectTimeoutMs }) => {
+    const number = ++this.dialCount
+    const isAlive = () => number > this.#droppedThrough
+    const received = (frame: Uint8Array) => isAlive() && handler.received(frame)
+    const closed: typeof handler.closed = (...reason) => isAlive() && handler.closed(...reason)
+    const connection = this.network.dial(this.app, url, { ...handler, received, closed }, connectTimeoutMs)
+    return { ...connection, send: (frame) => isAlive() && connection.send(frame) }
+  }
+
+  /** Lets the app's open WebSockets die without a reset, as a NAT does. */
+  dropConnections(): void {
+    this.#droppedThrough = this.dialCount
+  }
+
+  server(name: string): Running {
+    return [...this.running].find((running) => running.name === name)!
+  }
+
+  async listen(name: string): Promise<void> {
+    const { region, host } = this.server(name)
+    const { clock } = host
+    const listener = await listenForClients({
+      replica: region,
+      tokens: { check: () => ({ name: 'app', scope: 'write' }) },
+      listen: { host: name, port: CLIENT_PORT },
+      ...(name === this.#oldServer && { maxVersion: LAST_VERSION_WITHOUT_PROBES }),
+      clock,
+      random: this.random.fork(`${name} at ${this.time.now}`),
+      listenForSockets: simulatedSocketsAndHttp({ clock, ports: { transport: this.network.transport(host) } }),
+    })
+    this.#listeners.set(name, listener)
+  }
+
+  stopListening(name: string): Promise<void> {
+    return this.#listeners.get(name)!.close()
+  }
+
+  /** Partitions eu from other regions, with or without a reset of the links. Returns the function that heals it. */
+  partition(others = ['us-1', 'ap-1']): () => void {
+    const ways = waysBetween(['eu-1', 'eu-2'], others)
+    this.network.cut(ways, this.random.chance(0.5))
+    return () => {
+      for (const way of ways) this.network.unblock(...splitWay(way))
+    }
+  }
+
+  /** Makes a local call, and returns the server that has received it. */
+  async serverInUse(): Promise<string | undefined> {
+    const counts = () => [...this.#listeners.values()].map((listener) => listener.status().totals.requests)
+    const before = counts()
+    await this.client.isLive('0'.repeat(32))
+    return [...this.#listeners.keys()][counts().findIndex((count, index) => count > before[index]!)]
+  }
+}
