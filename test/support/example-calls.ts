@@ -71,6 +71,9 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   shard: 3,
   ifKnown: true,
   readSet: ['/cart'],
+  readAt: `${HANDLE}.1y`,
+  dataHash: HANDLE,
+  isNewId: true,
   unlessAfter: `${HANDLE}.1z`,
 }
 

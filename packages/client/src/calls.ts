@@ -6,7 +6,7 @@
  * - Otherwise, it is sent to another server under a new number, if write-retries.ts allows that.
  * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
-import { blameClockOf, type Clock, isLogout, type Session, SojournError, type Timer } from '@sojourn/core/internal'
+import { blameClockOf, type Clock, isLogout, SojournError, type Timer } from '@sojourn/core/internal'
 import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
@@ -115,7 +115,7 @@ export class Calls {
     return new Promise((resolve, reject) => {
       const number = ++this.#lastNumber
       ;(request as { number: number }).number = number
-      const previous = timing.step === 'next' ? this.#answered : undefined
+      const previous = timing.step === 'next' || timing.step === 'middle' ? this.#answered : undefined
       const call: PendingCall = {
         number,
         position: previous?.position ?? number,
@@ -227,7 +227,7 @@ export class Calls {
     const halfTimeAhead = this.#blameClock.monotonic() + this.#settings.timeoutMs / 2
     if (this.#queues.behind(call).some((next) => isLogout(callOf(next.request)) && next.deadline < halfTimeAhead))
       throw new SojournError('TIMEOUT', 'update: the session kept changing, and a logout could wait no longer')
-    return timing.rerun(error.session as Session)
+    return timing.rerun(error)
   }
 
   /** Sends the waiting calls in their order. Call it when a connection has opened or closed, or shards have moved. */
@@ -389,4 +389,6 @@ export class Calls {
 
 /** True if the answer to a request may call for another one, which later calls must not overtake. */
 const mayContinue = ({ timing }: PendingCall, channel: Channel): boolean =>
-  timing.step === 'first' || (timing.rerun !== undefined && channel.can('conditionalWrites'))
+  timing.step === 'first' ||
+  timing.step === 'middle' ||
+  (timing.rerun !== undefined && channel.can('conditionalWrites'))

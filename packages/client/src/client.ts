@@ -17,6 +17,7 @@ import {
   contextOf,
   type DataArgument,
   editBetween,
+  hashData,
   isHandle,
   isPlainObject,
   mutableCopy,
@@ -36,6 +37,7 @@ import {
 import type {
   AnyData,
   Call,
+  CallContext,
   CallOptions,
   Data,
   IsAssigned,
@@ -45,12 +47,14 @@ import type {
   ReplaceOptions,
   Session,
   SessionKey,
+  SojournError,
   SubjectSession,
   Update,
   UpdateOptions,
 } from '@sojourn/core/internal'
 import { runTracked, type TrackedResult } from './read-set.js'
 import { contentionError } from './shared-errors.js'
+import { withRereads } from './stale-reads.js'
 import type { CallTiming, CallTransport, ClientStatus, ReadSession } from './transport.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
@@ -77,8 +81,10 @@ type DraftFn<T extends object> = Extract<Update<T>, (draft: T) => unknown>
 
 /** One run of a draft function: the state that it was given, and the state that it produced. */
 interface DraftRun {
-  readonly read: ReadSession
+  readonly base: Data
   readonly result: TrackedResult
+  /** Tells the server how to check that the base is still current. */
+  readonly condition: CallContext
 }
 
 /**
@@ -174,26 +180,34 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     // The write id carries the function's last run from one attempt of the region's router to the next.
     const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
     let runs = 0
-    const send = ({ read: { data, written }, result }: DraftRun, step?: 'next'): Promise<Session<T>> => {
-      const writeOptions = withContext(options, { unlessAfter: written, readSet: result.readSet })
-      const timing = { deadline, step, rerun: write, onCommitted }
-      return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, timing)
+    const send = ({ base, result, condition }: DraftRun, step?: 'next'): Promise<Session<T>> => {
+      const writeOptions = withContext(options, condition)
+      const timing = { deadline, step, rerun, onCommitted }
+      return this.#replace<T>(id, base, result.next, result.isAssigned, writeOptions, timing)
     }
-    const write = (read?: ReadSession): Promise<Session<T>> => {
+    // The server has read the session in its refusal from a quorum, unless it names a number of regions that it missed.
+    const rerun = ({ session, need }: SojournError) => write(session as Session, need === undefined)
+    const write = (read?: ReadSession, isCurrent = false): Promise<Session<T>> => {
       if (read === undefined) throw sessionNotFound()
       // Each access may return another copy, and edits are recognized by the identity of objects.
       const { data, written } = read
       const isContended = ++runs > UNTRACKED_RUNS
       // A read set is compared by value. So its base is a copy without identities, whose edits apply to equal objects.
       const base = (isContended ? mutableCopy(data) : data) as Data
-      sharedDraft.run = { read: { data: base, written }, result: (isContended ? runTracked : runDraft)(base, edit) }
+      const dataHash = this.#transport.isConnectionless ? hashData(data as Data) : undefined
+      const result: TrackedResult = (isContended ? runTracked : runDraft)(base, edit)
+      const readAt = isCurrent ? written : undefined
+      sharedDraft.run = { base, result, condition: { unlessAfter: written, readSet: result.readSet, dataHash, readAt } }
       const sent = send(sharedDraft.run, 'next')
       return runs === UNTRACKED_RUNS + 1 ? sent.catch((error) => Promise.reject(contentionError(error, runs))) : sent
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.
     if (sharedDraft.run) return send(sharedDraft.run)
-    return this.#transport.readForUpdate(id, deadline, batch, write) as Promise<Session<T>>
+    const writeOrReread = withRereads(write, options?.write, (readOptions, next) =>
+      this.#transport.reread(id, withContext({ ...readOptions, timeout: options?.timeout }, { batch }), deadline, next),
+    )
+    return this.#transport.readForUpdate(id, deadline, batch, writeOrReread) as Promise<Session<T>>
   }
 
   override async replace<T extends object = D>(

@@ -236,6 +236,11 @@ export class SocketTransport implements CallTransport {
     return this.#read<unknown>(id, { read: 'local', batch }, deadline, write, FIRST_STEP) as Promise<Session<object>>
   }
 
+  reread(id: string, options: ReadOptions, deadline: number, write: WriteUpdate): Promise<Session<object>> {
+    const wireOptions = OPTION_CODECS.get.encode(options)
+    return this.#read<unknown>(id, wireOptions, deadline, write, { step: 'middle' }) as Promise<Session<object>>
+  }
+
   getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {
     return this.#cachedSnapshot(id, options ?? NO_OPTIONS)?.toSession(id, this.now)
   }

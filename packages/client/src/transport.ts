@@ -8,6 +8,7 @@ import type {
   ReadOptions,
   ReplaceOptions,
   Session,
+  SojournError,
 } from '@sojourn/core/internal'
 import type { CacheStatus } from './near-cache.js'
 import type { DirectConnection } from './owners.js'
@@ -47,10 +48,13 @@ export type WriteUpdate = (read?: ReadSession) => Promise<Session<object>>
 export interface CallTiming extends Pick<CallContext, 'onCommitted'> {
   /** See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
-  /** `first`: the read of an update, or an edit without its base. `next`: the request that an answer calls for. */
-  readonly step?: 'first' | 'next' | undefined
+  /**
+   * `first`: the read of an update, or an edit without its base. `next`: the request that an answer calls for.
+   * `middle`: a further read of an update, which is both.
+   */
+  readonly step?: 'first' | 'middle' | 'next' | undefined
   /** For the write of an update: handles SESSION_CHANGED, by running the function on the current session. */
-  readonly rerun?: WriteUpdate | undefined
+  readonly rerun?: ((refusal: SojournError) => Promise<Session<object>>) | undefined
 }
 
 /** A caller's edit of the data that it has read. */
@@ -72,6 +76,8 @@ export interface CallTransport {
   readonly isRouting?: boolean
   /** True if the server recognizes a repeated login or rotation by its next id. */
   readonly recognizesNextIds?: boolean
+  /** True if each request may reach another region, as behind a load balancer. */
+  readonly isConnectionless?: boolean
   /** True while new calls fail at once, because no server can be reached. */
   readonly isUnreachable?: boolean
   /** Since when no server has answered the pings, on the clock for blame. Undefined while one does. */
@@ -91,6 +97,8 @@ export interface CallTransport {
   edit(id: string, change: DataChange, options: ReplaceOptions | undefined, timing?: CallTiming): Promise<unknown>
   /** Reads a session for an update of this batch (see `CallContext`). Calls `write` before any later answer is handled. */
   readForUpdate(id: string, deadline: number, batch: string | undefined, write: WriteUpdate): Promise<Session<object>>
+  /** Reads again for an update, from within its `write`. The update keeps its place in the order. */
+  reread(id: string, options: ReadOptions, deadline: number, write: WriteUpdate): Promise<Session<object>>
   /** Returns a session from the near cache, if there is one. */
   getCached?(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Sends a call that returns a list. */

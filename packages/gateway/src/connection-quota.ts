@@ -2,8 +2,9 @@
  * Admission control for one connection or HTTP request. It checks each call against the token's scope and the limits,
  * and charges the connection's memory to the listener's budgets (see `budgets.ts`).
  */
-import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+
+import type { CallDeclaration, CallOptions } from '@sojourn/core/internal'
+import { isAboveLocal, SojournError } from '@sojourn/core/internal'
 import type { Budget, BudgetKind } from './budgets.js'
 import type { ConnectionHost } from './connection-host.js'
 import { overloadedError, WEIGHTS } from './limits.js'
@@ -171,5 +172,3 @@ const waitsForOtherRegions = (
   if (waits === 'none' || waits === 'any') return waits === 'any'
   return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? defaults[waits])
 }
-
-const isAboveLocal = (level: Level): boolean => level !== 'local' && level !== 1

@@ -136,7 +136,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return this.#runtime.settings.limits
   }
 
-  /** The longest that a call waits for other regions, to repair a corrupt record and then for a quorum. */
+  /** The longest that a call waits for other regions, to fetch its record and then for a write quorum. */
   get answersWithinMs(): number {
     return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.maxDelayMs
   }
@@ -430,7 +430,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
 
   /** Writes pending commits, sends them to the caught-up peers, and closes the links and the store. */
   close(): Promise<void> {
-    this.#closing ??= this.#commits.catchUp.close(() => this.#runtime.close())
+    this.#closing ??= this.#commits.close(() => this.#runtime.close())
     return this.#closing
   }
 

@@ -10,6 +10,13 @@ export { contents, type Regions, type SteppedClock, steppedClock } from '../regi
 
 const WIRE = { latencyMs: 0.5, jitterMs: 0, bytesPerMs: 100_000, loss: 0, duplication: 0 }
 
+interface VirtualWires<N extends string> {
+  /** The one-way delay between two regions. */
+  readonly latencyMs?: (from: N, to: N) => number
+  /** Time stands still until the returned promise resolves. */
+  readonly whenRunning?: () => Promise<void> | undefined
+}
+
 /**
  * Opens regions whose time passes while the test waits, as fast as possible, and stands still while the test computes.
  * Their disks survive {@link Regions.shut}.
@@ -17,6 +24,7 @@ const WIRE = { latencyMs: 0.5, jitterMs: 0, bytesPerMs: 100_000, loss: 0, duplic
 export const openRegions = async <const N extends string>(
   names: readonly N[],
   options: RegionsOptions<N> = {},
+  { latencyMs = () => WIRE.latencyMs, whenRunning }: VirtualWires<N> = {},
 ): Promise<Regions<N>> => {
   const time = new WorldTime()
   const random = new Prng('virtual regions')
@@ -24,7 +32,8 @@ export const openRegions = async <const N extends string>(
   const disks = new Map(
     names.map((name) => [name, new Disk(time, random.fork(name), { writeMs: 0, syncMs: 0, appendMs: 0 })]),
   )
-  for (const from of names) for (const to of names) if (from !== to) network.setWire(from, to, WIRE)
+  for (const from of names)
+    for (const to of names) if (from !== to) network.setWire(from, to, { ...WIRE, latencyMs: latencyMs(from, to) })
   const blocked = new Set<string>()
   const block = (a: N, b: N) => {
     for (const [from, to] of [[a, b] as const, [b, a] as const]) {
@@ -40,7 +49,7 @@ export const openRegions = async <const N extends string>(
 
   let isOver = false
   const passing = (async () => {
-    while (!isOver) await time.advance(1)
+    while (!isOver) await (whenRunning?.() ?? time.advance(1))
   })()
 
   return linkRegions(names, options, {

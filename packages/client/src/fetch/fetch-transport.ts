@@ -5,7 +5,7 @@
 
 import { isSojournError } from '@sojourn/core'
 import { CALLS, isLogout, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { CallDeclaration, Lifetimes, Random, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Lifetimes, Random, ReadOptions, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
 import { ServerChoice } from '../server-choice.js'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
@@ -31,6 +31,7 @@ const MAX_BATCH_BYTES = 1_000_000 - ENVELOPE_BYTES
 const UNUSED_HANDLE = '0'.repeat(32)
 
 export class FetchTransport implements CallTransport {
+  readonly isConnectionless = true
   readonly random: Random
   readonly #settings: FetchSettings
   readonly #context: FetchContext
@@ -122,7 +123,7 @@ export class FetchTransport implements CallTransport {
     const lists = this.#server?.hasLists ? editOptions.lists : undefined
     const written = this.sendCall(CALLS.replace, [id, next], { ...options, ...editOptions, lists, base }, timing)
     return written.catch((error: unknown) => {
-      if (timing?.rerun && isSojournError(error, 'SESSION_CHANGED')) return timing.rerun(error.session as Session)
+      if (timing?.rerun && isSojournError(error, 'SESSION_CHANGED')) return timing.rerun(error)
       throw error
     })
   }
@@ -168,11 +169,14 @@ export class FetchTransport implements CallTransport {
    * all but one would have to run again. Later ticks do not wait, because a runtime may have cancelled this one's request.
    */
   readForUpdate(id: string, deadline: number, _batch: unknown, write: WriteUpdate): Promise<Session<object>> {
-    const readAndWrite = () =>
-      (this.sendCall(CALLS.get, [id], LOCAL_READ, { deadline }) as Promise<ReadSession | undefined>).then(write)
+    const readAndWrite = () => this.reread(id, LOCAL_READ, deadline, write)
     const updated = this.#queuedUpdates.get(id)?.then(write, readAndWrite) ?? readAndWrite()
     if (this.#queued.length > 0) this.#queuedUpdates.set(id, updated)
     return updated
+  }
+
+  reread(id: string, options: ReadOptions, deadline: number, write: WriteUpdate): Promise<Session<object>> {
+    return (this.sendCall(CALLS.get, [id], options, { deadline }) as Promise<ReadSession | undefined>).then(write)
   }
 
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {

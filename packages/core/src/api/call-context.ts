@@ -5,6 +5,7 @@
  * key is a symbol, so the validation of options skips it, and JSON from a client cannot contain it. Copy options with
  * a spread or `Object.assign`, which keep symbols.
  */
+import type { PriorRead } from './quorum.js'
 import type { WriteId } from './write-id.js'
 
 /** The parts of a context that cross the network. The row of each call that uses one declares it (calls.ts). */
@@ -59,12 +60,23 @@ export interface SentContext {
   readonly unlessAfter?: string | undefined
   /** Narrows `unlessAfter`: the write also succeeds if these top-level fields still have their values of `base`. */
   readonly readSet?: readonly string[] | undefined
+  /** Extends `unlessAfter` to other regions: the write also succeeds if the data still has this hash (data-hash.ts). */
+  readonly dataHash?: string | undefined
+  /**
+   * The write position at which the caller has just read the session, at the region's read level. In that region, a
+   * quorum write then needs no read of its own (ADR 114).
+   */
+  readonly readAt?: string | undefined
+  /** For `create`: the chosen id has just been generated, so a quorum write need not look for it in other regions. */
+  readonly isNewId?: boolean | undefined
 }
 
 /** The whole context. The parts that it adds to {@link SentContext} stay in their process. */
 export interface CallContext extends SentContext {
   /** On a server: the client that the call came from. It may be any object, and is only compared by identity. */
   readonly caller?: object | undefined
+  /** In a replica: the quorum read that precedes this write. */
+  readonly priorRead?: PriorRead | undefined
   /**
    * For `replace`: by the JSON pointer of each changed array, the index that each element had in the base. References
    * would tell the same, but they do not survive the network.

@@ -122,10 +122,16 @@ const WRITE = { about: 'one', changes: true, scope: 'write', repeat: 'same serve
 const END = { ...WRITE, returns: 'receipt', repeat: 'anywhere', waits: 'any' } as const
 const LIST = { ...READ, returns: 'list', about: 'many', repeat: 'never' } as const
 
+const HEX_RULE = textRule('32 lower-case hex digits', (text) => /^[0-9a-f]{32}$/.test(text))
+
 const END_FIELDS = { ...QUORUM_OPTIONS, reason: REASON_OPTION, shard: SHARD_FIELD, batch: BATCH_FIELD }
 
 /** `increment` accepts `atomic` and `merge`, as every update does. An older server gives the same result without them. */
 const SINCE_INCREMENT_OPTIONS = omittedBefore(14, 'incrementOptions')
+
+/** An older server never reads before a write, so it needs no hint to skip that. */
+const SINCE_PRIOR_READS = omittedBefore(18, 'priorReads')
+const READ_AT_FIELD = sentContext('position', WRITE_POSITION_RULE, SINCE_PRIOR_READS)
 
 /**
  * The position of a field in its row is its position on the wire. So add a new field at the end of the row, with the
@@ -175,6 +181,7 @@ const ROWS = {
       // An older server purges the record soon after it has expired.
       keptForMs: sentContext('number', wholeNumberRule(0), omittedBefore(16, 'keptCopies')),
       renewsExpired: sentContext('flag', FLAG_RULE, refusedBefore(16, 'syncedCopies', 'copies for `syncWith`')),
+      isNewId: sentContext('flag', FLAG_RULE, SINCE_PRIOR_READS),
     },
   },
 
@@ -252,6 +259,9 @@ const ROWS = {
       lists: protocolField('lists', SINCE_LISTS),
       batch: BATCH_FIELD,
       readSet: sentContext('atomic', pointersRule('/cart'), omittedBefore(17, 'readSets')),
+      readAt: READ_AT_FIELD,
+      // An older server refuses a write that was read in another region, and the function runs again.
+      dataHash: sentContext('hex', HEX_RULE, omittedBefore(18, 'dataHashes')),
     },
   },
 
@@ -283,6 +293,7 @@ const ROWS = {
       idleTimeout: RENEWAL_OPTIONS.idleTimeout,
       writeId: WRITE_ID_FIELD,
       batch: BATCH_FIELD,
+      readAt: READ_AT_FIELD,
     },
   },
 
@@ -319,6 +330,7 @@ const ROWS = {
       ),
       // An older server chooses the new id, which is then lost with its answer.
       nextId: sentContext('id', ID_RULE, omittedBefore(13, 'nextIds')),
+      readAt: READ_AT_FIELD,
     },
   },
 
@@ -422,13 +434,7 @@ const ROWS = {
     optionsType: 'TurnOptions',
     fields: {
       step: sent('step', required(choiceRule(LOCK_STEPS), 'Asks for the lock, renews it, or gives it up')),
-      ticket: sent(
-        'hex',
-        required(
-          textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
-          'The random name of the request',
-        ),
-      ),
+      ticket: sent('hex', required(HEX_RULE, 'The random name of the request')),
       pollMs: sent(
         'number',
         optional(wholeNumberRule(0, MAX_LOCK_POLL_MS), 'Milliseconds that `take` may wait', 'none'),

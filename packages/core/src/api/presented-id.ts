@@ -8,11 +8,16 @@ export interface DeadIdCall {
   isDead(id: string): Promise<boolean>
 }
 
-const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
+/** The options of a read that asks the peers about an unknown id. */
+export const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
 
-/** Only a region of an earlier version fails for an absent peer. A server may also refuse too many waiting calls. */
+/** True if a read has failed because too few regions have answered, or too many calls are waiting for them. */
+export const isUnanswered = (error: unknown): boolean =>
+  isSojournError(error, 'QUORUM_UNMET') || isSojournError(error, 'OVERLOADED')
+
+/** Only a region of an earlier version fails for an absent peer. */
 const ignoreUnanswered = (error: unknown): undefined => {
-  if (!isSojournError(error, 'QUORUM_UNMET') && !isSojournError(error, 'OVERLOADED')) throw error
+  if (!isUnanswered(error)) throw error
 }
 
 /**

@@ -8,6 +8,8 @@ import { formatValue, quotedList } from '../errors/wording.js'
 /** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number
 
+export const isAboveLocal = (level: Level): boolean => level !== 'local' && level !== 1
+
 /** Returns how many of the cluster's `members` (its regions) a level needs. @throws INVALID_OPTION */
 export const regionsNeeded = (level: Level, members: number, option: string): number => {
   if (level === 'local') return 1
@@ -28,6 +30,20 @@ export interface QuorumTally {
   readonly failed: readonly string[]
   /** The number of regions in the cluster. */
   readonly members: number
+}
+
+/** The quorum read that precedes a write. Its outcome is set before the write is decided. */
+export interface PriorRead {
+  missed: MissedRead | undefined
+}
+
+/** A prior read that too few regions have answered. */
+export interface MissedRead {
+  /** The key of the session. */
+  readonly key: string
+  readonly tally: QuorumTally
+  /** The rest of the call's timeout. */
+  readonly remainingMs: number
 }
 
 /** `open`: keep waiting. `met`: enough regions have answered. `unmet`: too few regions are left to answer. */

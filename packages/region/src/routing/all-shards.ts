@@ -6,18 +6,23 @@
  * several steps here, and must keep later calls from getting in between (ADR 42).
  */
 import {
+  ASK_PEERS,
   asUncertain,
   Call,
   checkCall,
   type EndReceipt,
+  isAboveLocal,
   isSojournError,
+  isUnanswered,
   joinRecentEnds,
   notFound,
+  type ReadOptions,
   type RecentEnds,
   type RecentEndsOptions,
   refuseOption,
   type Session,
   type SubjectSession,
+  type WriteOptions,
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
 import type { Shards } from '../shards/shards.js'
@@ -146,10 +151,10 @@ export class AllShards {
 
   /** Looks up the session's subject, and ends its other sessions in every shard. Later calls wait for the lookup. */
   async #endOthers(call: Call): Promise<EndReceipt> {
-    const { options, args, key } = call
+    const { options, key } = call
     checkCall('endOthers', options)
     const toEndSubjectCall = async () => {
-      const session = (await this.dispatch(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
+      const session = await this.#readForWrite(call)
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
         refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
@@ -159,6 +164,25 @@ export class AllShards {
     return mergeReceipts(
       await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
     )
+  }
+
+  /** Reads the session of a call as its shard would for a write. If too few regions answer, the local state decides. */
+  async #readForWrite({ args: [id], key, options }: Call): Promise<Session | undefined> {
+    const local = (await this.dispatch(new Call('get', [id, { read: 'local' }]))) as Session | undefined
+    // The call already has its place in the order, so an ordered read would wait for it for ever.
+    const get = (readOptions: ReadOptions) =>
+      this.#router.routeUnordered(shardOf(key!, this.#shards.count), new Call('get', [id, readOptions])) as Promise<
+        Session | undefined
+      >
+    const { levels } = this.#router
+    const { write = levels.write, timeout } = (options ?? {}) as WriteOptions
+    try {
+      const found = isAboveLocal(levels.read) && isAboveLocal(write) ? await get({ timeout }) : local
+      return found ?? (await get(ASK_PEERS))
+    } catch (error) {
+      if (isUnanswered(error)) return local
+      throw error
+    }
   }
 
   /**

@@ -155,6 +155,10 @@ export class Router {
     for (const order of this.#orderByShard) order.confirm(forwarder)
   }
 
+  get levels(): RegionSettings['levels'] {
+    return this.#settings.levels
+  }
+
   get isForwarding(): boolean {
     return this.#forwarder !== undefined
   }

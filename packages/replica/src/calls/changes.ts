@@ -34,6 +34,7 @@ import {
   dataOfSlots,
   diff,
   FORMATS,
+  hashData,
   incrementEdits,
   isPlainObject,
   keysOf,
@@ -153,13 +154,13 @@ export class Changes {
       return write.edits
     }
     const reorder = (order: KeyOrder, data: Data) => orderAfterWrite(order, data, write.base, write.next)
-    this.#commits.fetchIfCatchingUp(key, options)
+    const writeOptions = this.#commits.fetchForWrite(key, options)
     return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
-        options,
+        writeOptions,
         (record, now, entry) =>
-          (unlessAfter && entry && this.#refuseIfChanged(options, id, key, entry)) ||
+          (unlessAfter && entry && this.#refuseIfChanged(writeOptions, id, key, entry)) ||
           changeSession(record, now, {
             key,
             edit,
@@ -215,8 +216,9 @@ export class Changes {
   /** Refuses a client's update if the session, or else its read set, has changed since the client read it. */
   #refuseIfChanged(options: ReplaceOptions, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.toSession(id, key, entry)
-    const { unlessAfter, readSet } = contextOf(options)
+    const { unlessAfter, readSet, dataHash, priorRead } = contextOf(options)
     if (session.written === unlessAfter || entry.record.kind !== 'live') return undefined
+    if (dataHash !== undefined && dataHash === hashData(session.data as Data)) return undefined
     // A write of an atomic session includes all its fields.
     if (readSet && options.base && !this.dataOptions(options).atomic?.has('')) {
       const base = options.base as Data
@@ -228,7 +230,8 @@ export class Changes {
       refusal: new SojournError(
         'SESSION_CHANGED',
         'the session changed while the update ran. Nothing was saved: read it, and try again',
-        { session },
+        // `need` tells the client that this state is not that of a quorum.
+        { session, ...(priorRead?.missed && { need: priorRead.missed.tally.need }) },
       ),
     }
   }
@@ -240,11 +243,11 @@ export class Changes {
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const request = { key, renewal, author: store.actor }
-    this.#commits.fetchIfCatchingUp(key, options)
+    const writeOptions = this.#commits.fetchForWrite(key, options)
     return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
-        options,
+        writeOptions,
         (record, now) => {
           const decided = touchSession(record, now, request)
           return 'refusal' in decided ? NO_SESSION : decided

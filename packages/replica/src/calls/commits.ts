@@ -1,6 +1,7 @@
 /**
  * The common path of all session calls. A write takes four steps:
  * 1. Read the record. The reading is `held` (it exists), `absent` or `corrupt`; a corrupt one is fetched from peers.
+ *    So is the record of an unknown id, and any record if both consistency levels are above `local`.
  * 2. Check that the id *opens* the session: its secret is valid, and no *cutoff* (a logout of all sessions of its user)
  *    applies.
  * 3. Let the call *decide*: a pure function returns the next record, or a refusal.
@@ -30,6 +31,7 @@ import {
   isVisible,
   LazySession,
   matchSecret,
+  NO_SESSION,
   notFound,
   opensUntil,
   type ResolvedId,
@@ -46,7 +48,9 @@ import { reportReuse } from '../subjects/automatic-ends.js'
 import { CallOrder } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
+import { PriorReads } from './prior-reads.js'
 import { checkSize } from './size-limit.js'
+import { UnknownIds } from './unknown-ids.js'
 
 /** Decides what a call does to a record. `entry` is the store's cached form of that record. */
 export type Decide = (record: SessionRecord | undefined, now: number, entry: Entry | undefined) => DecisionOrRefusal
@@ -58,10 +62,15 @@ export const UNREADABLE: Refusal = {
   ),
 }
 
+/** Interrupts a write whose id the peers must first be asked about. No caller receives it. */
+const UNKNOWN_ID = notFound()
+
 export class Commits {
   readonly order = new CallOrder()
   readonly ids: IdCache
   readonly catchUp: CatchUp
+  readonly unknownIds: UnknownIds
+  readonly #priorReads: PriorReads
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
 
@@ -70,6 +79,8 @@ export class Commits {
     const { limits, ports } = runtime.settings
     this.ids = new IdCache(limits.maxCacheEntries, ports.clock)
     this.catchUp = new CatchUp(runtime)
+    this.unknownIds = new UnknownIds(runtime, this.catchUp)
+    this.#priorReads = new PriorReads(runtime, this.order)
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
@@ -77,6 +88,38 @@ export class Commits {
   fetchIfCatchingUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
     const lookup = this.catchUp.lookUp(key, options?.timeout)
     if (lookup) this.order.blockUntil(key, lookup)
+  }
+
+  /**
+   * Makes the next calls on a session wait until it is as current as a write needs it. Call it before the write takes
+   * its place in the order, and continue with the returned options.
+   * @throws UNAVAILABLE
+   */
+  fetchForWrite<O extends WriteOptions>(key: SessionKey, options: O): O {
+    this.fetchIfCatchingUp(key, options)
+    return this.#priorReads.start(key, options)
+  }
+
+  /** True if a write must ask the peers about its id. After a missed prior read, it does not wait for them again. */
+  #mustAskPeers(id: ResolvedId, reading: RecordRead, options: WriteOptions): boolean {
+    return (
+      reading.state !== 'corrupt' &&
+      !contextOf(options).priorRead?.missed &&
+      this.unknownIds.mayOpenElsewhere(id, reading)
+    )
+  }
+
+  /** Reads the record for a write that needs it before its commit. The peers are asked about an unknown id. */
+  async readForWrite(id: ResolvedId, options: WriteOptions): Promise<Entry | undefined> {
+    const reading = await this.#runtime.store.read(id.key)
+    if (!this.#mustAskPeers(id, reading, options)) return this.#readHealed(id.key, reading)
+    await this.unknownIds.opensAfterAsking(id)
+    return this.#readHealed(id.key)
+  }
+
+  /** Runs `close` after the calls that are fetching their session have continued. */
+  close(close: () => Promise<void>): Promise<void> {
+    return this.#priorReads.close(() => this.catchUp.close(close))
   }
 
   /**
@@ -104,14 +147,29 @@ export class Commits {
       if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
       return (entry && intake.refusedLogouts.refusalOf(id.key, entry.record)) ?? decide(entry?.record, now, entry)
     }
+    const decideIfKnown = (reading: RecordRead): DecisionOrRefusal => {
+      const decided = decideIfOpened(reading)
+      const hasFailed = decided === NO_SESSION || 'refusal' in decided
+      return hasFailed && onDenied && this.#mustAskPeers(id, reading, options) ? UNKNOWN_ID : decided
+    }
     const commit = (mayHeal = true): MaybePromise<CommitResult> => {
+      const transactOptions = { checkSize: this.#checkSize, writeId, bookmark: id }
       let committed: MaybePromise<CommitResult>
+      let isPending = true
       try {
-        committed = store.transact(id.key, decideIfOpened, { checkSize: this.#checkSize, writeId, bookmark: id })
+        committed = store.transact(id.key, decideIfKnown, transactOptions)
         if (!(committed instanceof Promise)) return committed
-        this.order.blockUntilCommitted(id.key, committed)
       } catch (error) {
+        isPending = error === UNKNOWN_ID.refusal
         committed = Promise.reject(error)
+      }
+      if (isPending) {
+        committed = committed.catch(async (error: unknown) => {
+          if (error !== UNKNOWN_ID.refusal) throw error
+          await this.unknownIds.opensAfterAsking(id)
+          return store.transact(id.key, decideIfOpened, transactOptions)
+        })
+        this.order.blockUntilCommitted(id.key, committed)
       }
       return mayHeal ? this.#retryAfterHealing(committed, id.key, () => commit(false)) : committed
     }
@@ -190,6 +248,8 @@ export class Commits {
     const hookedToResult = hook ? withHook(hook, toResult) : toResult
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const timeoutMs = callTimeoutMs(settings, options.timeout)
+    const missed = contextOf(options).priorRead?.missed
+    if (missed) return this.#priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
     if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, contextOf(options).caller)
     const committing = commit()
     return committing instanceof Promise
@@ -215,7 +275,7 @@ export class Commits {
   }
 
   /** Reads a record, and heals it if it is corrupt. @throws STORE_CORRUPT if no peer has it */
-  async readHealed(key: SessionKey, firstRead = this.#runtime.store.read(key)): Promise<Entry | undefined> {
+  async #readHealed(key: SessionKey, firstRead = this.#runtime.store.read(key)): Promise<Entry | undefined> {
     let reading = await firstRead
     if (reading.state === 'corrupt') {
       await this.heal(key)
@@ -241,7 +301,7 @@ export class Commits {
     const reading = this.#runtime.store.readCommitted(resolved.key, 'call', resolved)
     return 'state' in reading && reading.state !== 'corrupt'
       ? this.#sessionIfLive<T>(id, resolved, reading)
-      : this.readHealed(resolved.key, reading).then((entry) => this.#sessionIfLive<T>(id, resolved, entry))
+      : this.#readHealed(resolved.key, reading).then((entry) => this.#sessionIfLive<T>(id, resolved, entry))
   }
 
   #sessionIfLive<T extends object>(

@@ -6,6 +6,7 @@ import type {
   DecisionOrRefusal,
   EndReason,
   LiveRecord,
+  MaybePromise,
   ResolvedId,
   SessionKey,
   WriteOptions,
@@ -20,6 +21,7 @@ import {
   NO_SESSION,
   nextTimestamp,
   notFound,
+  regionsNeeded,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
@@ -92,8 +94,8 @@ export class Ends {
 
   #endInOrder(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
     const { store, settings, clock, reads } = this.#runtime
-    this.#commits.fetchIfCatchingUp(id.key, options)
-    return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
+    const writeOptions = this.#commits.fetchForWrite(id.key, options)
+    return this.#commits.order.runUntilCommitted([id.key], writeOptions, async (orderedOptions) => {
       let reading = await store.readCommitted(id.key)
       if (contextOf(options).hasSuccessor && this.#isLoggedOut(id.key, reading)) throw notFound().refusal
       if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
@@ -106,8 +108,25 @@ export class Ends {
       if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, clock.now()))
         return this.endByKey(id.key, reason, orderedOptions, undefined, this.#unknownEnds)
       await store.confirmStored()
-      return false
+      return this.#confirmRetired(id.key, reading, orderedOptions)
     })
+  }
+
+  /**
+   * For an id that no longer opens its session: waits until the write quorum has the rotation, login or cutoff that has
+   * retired it. Until then, the id still works in other regions.
+   */
+  #confirmRetired(key: SessionKey, { record }: Entry, options: WriteOptions): MaybePromise<boolean> {
+    const { store, settings, subjects } = this.#runtime
+    if (regionsNeeded(options.write ?? settings.write, settings.members, 'write') === 1) return false
+    // A cutoff is a separate record, so the session gets its tombstone now, and not in the background.
+    const cutoff = record.kind === 'live' && subjects.cutoffFor(key, record)
+    if (cutoff) return this.endByKey(key, cutoff.reason, options)
+    return this.#commits.commitAndWait(
+      options,
+      () => store.transact(key, () => NO_SESSION),
+      () => false,
+    )
   }
 
   /**

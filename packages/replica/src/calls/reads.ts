@@ -14,24 +14,21 @@ import {
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
-import { fetchWithCutoffs } from './cutoff-records.js'
+import { fetchFromQuorum } from './cutoff-records.js'
 import { isDeadId } from './dead-ids.js'
 import { type HashedId, hashId } from './id-cache.js'
-import { UnknownIds } from './unknown-ids.js'
 
 const MAX_ENDED_FEEDS = 1_024
 
 export class Reads {
   readonly #runtime: Runtime
   readonly #commits: Commits
-  readonly #unknownIds: UnknownIds
   /** The feeds that cookies have named, and that will bring no further write. */
   readonly #endedFeeds = new Set<FeedId>()
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
     this.#commits = commits
-    this.#unknownIds = new UnknownIds(runtime, commits.catchUp)
   }
 
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
@@ -55,7 +52,7 @@ export class Reads {
   }
 
   isDead(id: string): Promise<boolean> {
-    return isDeadId(this.#runtime, this.#unknownIds, hashId(id))
+    return isDeadId(this.#runtime, this.#commits.unknownIds, hashId(id))
   }
 
   #read<T extends object>(
@@ -65,7 +62,7 @@ export class Reads {
   ): MaybePromise<Session<T> | undefined> {
     const { settings } = this.#runtime
     if (options?.after === UNKNOWN_WRITE)
-      return this.#unknownIds
+      return this.#commits.unknownIds
         .opensAfterAsking(resolved)
         .then((opens) => (opens ? this.#read<T>(id, resolved, undefined) : undefined))
     const level = options?.read ?? settings.read
@@ -76,21 +73,12 @@ export class Reads {
 
   /** Waits until this region has the data of `need` regions, and the write that `after` names. */
   async #fetchFromRegions(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    if (need > 1)
-      await fetchWithCutoffs(this.#runtime.store, key, (recordKey) => this.#readQuorum(recordKey, need, options))
+    if (need > 1) {
+      const timeoutMs = callTimeoutMs(this.#runtime.settings, options?.timeout)
+      const tally = await fetchFromQuorum(this.#runtime, key, need, timeoutMs, contextOf(options).caller)
+      if (verdictOf(tally) !== 'met') throw this.#runtime.fenced ?? quorumUnmet(tally, false)
+    }
     if (options?.after !== undefined) await this.#awaitWrite(key, options.after, options)
-  }
-
-  /** Merges the replicas of a record from `need` regions. @throws QUORUM_UNMET, STORE_FENCED */
-  async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    const { settings, clock, reads, links } = this.#runtime
-    const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
-    let tally!: QuorumTally
-    const isMet = await links.syncTracker.waits.askUntil(deadline, async () => {
-      tally = await reads.askRegions(key, need, Math.max(0, deadline - clock.monotonic()), contextOf(options).caller)
-      return verdictOf(tally) === 'met'
-    })
-    if (!isMet) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
   }
 
   /**

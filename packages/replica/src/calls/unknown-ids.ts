@@ -1,5 +1,5 @@
 /**
- * Asks the peers about an id that a browser has presented, but that opens nothing here (ADR 83).
+ * Asks the peers about an id in a cookie or a write that opens nothing here (ADR 83).
  *
  * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
@@ -9,6 +9,7 @@
  */
 import type { ResolvedId } from '@sojourn/core/internal'
 import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, SojournError } from '@sojourn/core/internal'
+import type { RecordRead } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
 
@@ -17,6 +18,8 @@ const UNKNOWN_FOR_MS = 60_000
 const REPORT_INTERVAL_MS = 600_000
 const FLOOD_TEXT =
   'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
+
+type IdState = 'open' | 'ended' | 'unknown'
 
 const nameOf = ({ key, secret = '' }: ResolvedId): string => key + secret
 
@@ -67,13 +70,21 @@ export class UnknownIds {
     return areAllLinked() && !(await this.opensAfterAsking(id)) && this.#questions.has(nameOf(id)) && areAllLinked()
   }
 
+  /** Returns true if the id opens nothing here, but may do so in another region. */
+  mayOpenElsewhere(id: ResolvedId, reading: RecordRead): boolean {
+    return this.#runtime.settings.peers.size > 0 && this.#stateIn(reading, id) === 'unknown'
+  }
+
+  async #stateOf(id: ResolvedId): Promise<IdState> {
+    return this.#stateIn(await this.#runtime.store.read(id.key), id)
+  }
+
   /**
    * Says what the local store knows of an id. An expired session is `unknown`, because another region may have renewed
    * it. A superseded secret is `ended`, because it never opens again.
    */
-  async #stateOf({ key, secret }: ResolvedId): Promise<'open' | 'ended' | 'unknown'> {
-    const { store, subjects, clock } = this.#runtime
-    const reading = await store.read(key)
+  #stateIn(reading: RecordRead, { key, secret }: ResolvedId): IdState {
+    const { subjects, clock } = this.#runtime
     if (reading.state !== 'held') return 'unknown'
     const { record } = reading
     if (record.kind === 'ended' || subjects.cutoffFor(key, record)) return 'ended'
@@ -110,7 +121,7 @@ export class UnknownIds {
    * Asks all linked peers, and stops at the first that knows the id. It also waits for a link that has just been lost,
    * for as long as it would wait for an answer.
    */
-  async #ask(id: ResolvedId, now: number): Promise<'open' | 'ended' | 'unknown' | 'unanswered'> {
+  async #ask(id: ResolvedId, now: number): Promise<IdState | 'unanswered'> {
     const { links, settings } = this.#runtime
     const answered = new Set<string>()
     const known = deferred()

@@ -135,10 +135,10 @@ export class LoginCalls {
         },
       )
     }
-    if (mayExistElsewhere) this.#commits.fetchIfCatchingUp(key, options)
+    const createOptions = mayExistElsewhere ? this.#commits.fetchForWrite(key, options) : options
     const [subject] = scopes
-    if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(options))
-    return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
+    if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(createOptions))
+    return this.#orderLogin(scopes, key, createOptions, async (orderedOptions) =>
       this.#withinSubjectLimit(subject, { handle: key, firstHandle }, orderedOptions, () =>
         andThen(logins.readCutoffs(scopes, options), (cutoffs) => commitSession(orderedOptions, cutoffs)),
       ),
@@ -164,8 +164,8 @@ export class LoginCalls {
     const resolved = hashId(id)
     const scopes = this.#runtime.logins.cutoffScopesOf(options)
     const onCreated = this.#commits.order.protectNewSession()
-    this.#commits.fetchIfCatchingUp(resolved.key, options)
-    return this.#orderLogin(scopes, resolved.key, options, (orderedOptions) =>
+    const writeOptions = this.#commits.fetchForWrite(resolved.key, options)
+    return this.#orderLogin(scopes, resolved.key, writeOptions, (orderedOptions) =>
       options.rebind
         ? this.#rebind<T>(id, resolved, orderedOptions)
         : this.#elevate<T>(id, resolved, scopes, orderedOptions, onCreated),
@@ -230,7 +230,7 @@ export class LoginCalls {
     const lifetimeMs = lifetimeMsOf(settings, options.maxLifetime)
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout')
     const { clock, random } = settings.ports
-    const entry = await this.#commits.readHealed(key)
+    const entry = await this.#commits.readForWrite(resolved, options)
     const current = entry?.record.kind === 'live' ? entry.record : undefined
     const subject = scopes[0]!
     const cutoffs = await logins.readCutoffs(scopes, options, current)
@@ -267,11 +267,11 @@ export class LoginCalls {
     const resolved = hashId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
-    this.#commits.fetchIfCatchingUp(key, options)
+    const writeOptions = this.#commits.fetchForWrite(key, options)
     // An id in another format, such as that of express-session, has no secret to replace.
     if (secret === undefined) {
       const onCreated = order.protectNewSession()
-      return order.runUntilCommitted([key], options, (orderedOptions) =>
+      return order.runUntilCommitted([key], writeOptions, (orderedOptions) =>
         this.#moveToSuccessor<T>(id, orderedOptions, onCreated),
       )
     }
@@ -283,7 +283,7 @@ export class LoginCalls {
     return order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
-        options,
+        writeOptions,
         (record, now) => {
           const decided = rotateSecret(record, now, request)
           if (decided.isForked) reportReuse(this.#runtime, key)
@@ -304,7 +304,7 @@ export class LoginCalls {
   ): Promise<Session<T>> {
     const { settings, store, actors } = this.#runtime
     const resolved = resolveId(id)
-    await this.#commits.readHealed(resolved.key)
+    await this.#commits.readForWrite(resolved, options)
     const { writeId } = contextOf(options)
     const newId = writeId?.newId ?? settings.newId()
     const successorId = resolveId(newId)

@@ -81,8 +81,8 @@ export class SubjectCalls {
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
     checkHandle(handle)
     const reason = options.reason ?? DEFAULT_END_REASON
-    this.#commits.fetchIfCatchingUp(handle, options)
-    return this.#commits.order.runUntilCommitted([handle], options, (orderedOptions) =>
+    const writeOptions = this.#commits.fetchForWrite(handle, options)
+    return this.#commits.order.runUntilCommitted([handle], writeOptions, (orderedOptions) =>
       this.#withReceipt(orderedOptions, (write, onCommit) =>
         this.#ends.endByKey(handle, reason, write, (commit) => onCommit(commit, commit.decision.wasVisible ? 1 : 0)),
       ),
@@ -91,19 +91,19 @@ export class SubjectCalls {
 
   async endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const { key } = resolveId(id)
-    this.#commits.fetchIfCatchingUp(key, options)
+    const writeOptions = this.#commits.fetchForWrite(key, options)
     // Ordering needs the subject at once. A pending login of this session has a newer one than the stored record.
     const login = [...this.#commits.order.pendingLogins].findLast((pending) => pending.key === key)
     const subject = login?.cutoffScopes[0] ?? subjectOf(readIfSync(this.#runtime.store, key))
     const end = (orderedOptions: EndHandleOptions) => this.#endOthers(id, orderedOptions)
     return subject === undefined
-      ? this.#commits.order.runUntilCommitted([key], options, end)
-      : this.#orderLogout(subject, [key], options, end)
+      ? this.#commits.order.runUntilCommitted([key], writeOptions, end)
+      : this.#orderLogout(subject, [key], writeOptions, end)
   }
 
   async #endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const resolved = resolveId(id)
-    const entry = await this.#commits.readHealed(resolved.key)
+    const entry = await this.#commits.readForWrite(resolved, options)
     const now = this.#runtime.clock.now()
     if (!entry || !isVisible(entry.record, now) || !this.#commits.idOpensSession(resolved, entry, now))
       throw notFound().refusal

@@ -1,0 +1,33 @@
+/**
+ * Keeps an update from failing only because its region was stale.
+ *
+ * An update reads at the level `local`, and the server checks that read when the write arrives. But no write is sent if
+ * the session is missing, or if the function throws. In those cases, the client reads again before it gives up.
+ */
+import { ASK_PEERS, isUnanswered } from '@sojourn/core/edge'
+import type { ReadOptions, Session, WriteOptions } from '@sojourn/core/internal'
+import type { WriteUpdate } from './transport.js'
+
+type Reread = (options: ReadOptions, write: WriteUpdate) => Promise<Session<object>>
+
+/** Wraps `write` for the first read of an update. It is called again only if a further read finds another state. */
+export const withRereads =
+  (write: WriteUpdate, level: WriteOptions['write'], reread: Reread): WriteUpdate =>
+  (first) => {
+    const readAgain = (failure: unknown, [options, ...later]: readonly ReadOptions[]): Promise<Session<object>> => {
+      if (options === undefined) throw failure
+      let hasRead = false
+      return reread(options, (read) => {
+        hasRead = true
+        return read?.written === first?.written ? readAgain(failure, later) : write(read)
+      }).catch((error: unknown) => {
+        throw !hasRead && isUnanswered(error) ? failure : error
+      })
+    }
+    try {
+      return write(first)
+    } catch (failure) {
+      const atDefaultLevel = level === 'local' || level === 1 ? [] : [{}]
+      return readAgain(failure, first ? atDefaultLevel : [...atDefaultLevel, ASK_PEERS])
+    }
+  }

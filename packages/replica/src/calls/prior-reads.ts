@@ -1,0 +1,125 @@
+/**
+ * Reads a session from a quorum before a write changes it (ADR 114).
+ *
+ * A write is decided on the local record. If the previous write's quorum left this region out, that record is stale: an
+ * update would compute from old data, or find no session. So if both the write's level and the region's read level are
+ * above `local`, the write makes a *prior read*, and later calls on its session wait for that.
+ *
+ * If the prior read misses its quorum, the write is stored nevertheless. It succeeds only if the regions return within
+ * its timeout, and turn out to have nothing that it has missed.
+ */
+import type { MaybePromise, MissedRead, PriorRead, QuorumTally, SessionKey, WriteOptions } from '@sojourn/core/internal'
+import {
+  contextOf,
+  deferred,
+  isSojournError,
+  NO_SESSION,
+  parseWritePosition,
+  quorumUnmet,
+  regionsNeeded,
+  startTally,
+  verdictOf,
+  withContext,
+  yieldToLoop,
+} from '@sojourn/core/internal'
+import type { CommitResult } from '@sojourn/store'
+import { callTimeoutMs } from '../options.js'
+import type { Runtime } from '../runtime.js'
+import type { CallOrder } from './call-order.js'
+import { fetchFromQuorum } from './cutoff-records.js'
+
+export class PriorReads {
+  readonly #runtime: Runtime
+  readonly #order: CallOrder
+  /** Ends each pending read early. `limits.maxPendingQuorums` bounds their number. */
+  readonly #cancels = new Set<() => void>()
+
+  constructor(runtime: Runtime, order: CallOrder) {
+    this.#runtime = runtime
+    this.#order = order
+  }
+
+  /** Starts the prior read of a write, if it needs one. Returns the options with which the write must continue. */
+  start<O extends WriteOptions>(key: SessionKey, options: O): O {
+    if (!this.#isNeeded(options)) return options
+    const { settings, clock } = this.#runtime
+    const timeoutMs = callTimeoutMs(settings, options.timeout)
+    const deadline = clock.monotonic() + timeoutMs
+    const priorRead: PriorRead = { missed: undefined }
+    const reading = this.#read(key, timeoutMs, options).then((tally) => {
+      if (verdictOf(tally) !== 'met')
+        priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
+    })
+    this.#order.blockUntil(key, reading)
+    return withContext(options, { priorRead })
+  }
+
+  #isNeeded(options: WriteOptions): boolean {
+    const { settings, store } = this.#runtime
+    if (this.#need === 1 || regionsNeeded(options.write ?? settings.write, settings.members, 'write') === 1)
+      return false
+    const { readAt, isNewId } = contextOf(options)
+    // A read in another region has not updated this one.
+    return !isNewId && (readAt === undefined || parseWritePosition(readAt).feed !== store.actor)
+  }
+
+  /** The number of regions that a read needs. */
+  get #need(): number {
+    const { read, members } = this.#runtime.settings
+    return regionsNeeded(read, members, 'read')
+  }
+
+  /** Never rejects: a read that fails, as with OVERLOADED, counts as answered by this region only. */
+  #read(key: SessionKey, timeoutMs: number, options: WriteOptions): Promise<QuorumTally> {
+    const { settings, reportFault } = this.#runtime
+    const { promise, resolve } = deferred<QuorumTally>()
+    const cancel = () => resolve(startTally(this.#need, settings.members, settings.region))
+    this.#cancels.add(cancel)
+    fetchFromQuorum(this.#runtime, key, this.#need, timeoutMs, contextOf(options).caller).then(resolve, (error) => {
+      if (!isSojournError(error)) reportFault(error)
+      cancel()
+    })
+    return promise.finally(() => this.#cancels.delete(cancel))
+  }
+
+  /**
+   * Commits a write whose prior read has missed its quorum. If `need` regions confirm the write, the read is repeated.
+   * @throws QUORUM_UNMET, also if that read changes the session
+   */
+  async commitAfterMiss<T>(
+    { key, tally, remainingMs }: MissedRead,
+    options: WriteOptions,
+    commit: () => MaybePromise<CommitResult>,
+    toResult: (committed: CommitResult) => T,
+    need: number,
+  ): Promise<T> {
+    let committed!: CommitResult
+    const keepCommit = (made: CommitResult) => {
+      committed = made
+      return toResult(made)
+    }
+    const result = await this.#runtime.writes.run(commit, keepCommit, need, remainingMs, contextOf(options).caller)
+    // A call that has found no session has stored nothing, and a logout holds whatever it has missed.
+    if (committed.decision === NO_SESSION || committed.entry?.record.kind !== 'live') return result
+    // A successor is a copy, and the tombstone of its original would hide a missed write.
+    const isRead = committed.key === key && verdictOf(await this.#read(key, remainingMs, options)) === 'met'
+    if (isRead && (await this.#isLatest(committed))) return result
+    throw quorumUnmet(tally, true, result)
+  }
+
+  /** Returns true if a session is still as a commit has left it. */
+  async #isLatest({ key, sequence }: CommitResult): Promise<boolean> {
+    const { store, subjects, clock } = this.#runtime
+    const reading = await store.read(key)
+    return (
+      reading.state === 'held' && reading.sequence === sequence && subjects.isLive(key, reading.record, clock.now())
+    )
+  }
+
+  /** Ends the pending reads, and runs `close` once their writes have had their turn. */
+  close(close: () => Promise<void>): Promise<void> {
+    if (this.#cancels.size === 0) return close()
+    for (const cancel of this.#cancels) cancel()
+    return yieldToLoop(this.#runtime.clock).then(close)
+  }
+}

@@ -1,0 +1,93 @@
+/** What a write fetches from other regions before it is decided, and what happens if they do not answer. */
+import { describe, expect, it } from 'vitest'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+
+const ALL = { consistency: { read: 'all', write: 'all' } } as const
+const LOCAL_READ = { read: 'local' } as const
+const UNMET = { code: 'QUORUM_UNMET', mayHaveApplied: true }
+
+describe('[QUO-11] a write whose read misses its quorum', () => {
+  it.each(['cut', 'stall'] as const)('is stored, and fails after one timeout (%s)', async (fault) => {
+    await using regions = await openRegions(['eu', 'us'], ALL)
+    const { eu } = regions
+    const { id } = await eu.create({ n: 0 })
+    await regions[fault]('eu', 'us')
+    const startedAt = eu.now()
+    const error = await eu.increment(id, '/n', 1, { timeout: '100ms' }).catch((reason) => reason)
+    expect(eu.now() - startedAt).toBeCloseTo(100, -1)
+    expect(error).toMatchObject(UNMET)
+    expect([error.session.data, (await eu.get(id, LOCAL_READ))!.data]).toEqual([{ n: 1 }, { n: 1 }])
+  })
+
+  it.each([
+    ['succeeds when the regions return, if it has missed nothing', 0, 'done'],
+    ['fails even when the regions return, if it has missed a write', 5, 'QUORUM_UNMET'],
+  ])('%s', async (_, n, outcome) => {
+    await using regions = await openRegions(['eu', 'us'], ALL)
+    const { eu, us } = regions
+    const { id } = await eu.create({ n: 0 })
+    await regions.cutAll()
+    await us.update(id, { n }, { write: 'local', touch: false })
+    const writing = eu.increment(id, '/n', 1, { timeout: '1m' }).then(
+      () => 'done',
+      ({ code }) => code,
+    )
+    expect((await eu.get(id, LOCAL_READ))!.data).toEqual({ n: 1 })
+    regions.healAll()
+    expect(await writing).toBe(outcome)
+  })
+
+  it('fails even if it changes nothing in its stale region', async () => {
+    await using regions = await openRegions(['eu', 'us'], ALL)
+    const { id } = await regions.eu.create({ n: 0 })
+    await regions.cutAll()
+    await expect(regions.eu.update(id, { n: 0 }, { touch: false, timeout: '50ms' })).rejects.toMatchObject(UNMET)
+  })
+
+  it('is stored if its replica closes during the read', async () => {
+    await using regions = await openRegions(['eu', 'us'], ALL)
+    const { id } = await regions.eu.create({})
+    regions.stall('eu', 'us')
+    const ending = regions.eu.end(id, { timeout: '1m' }).catch((error) => error)
+    await regions.reopen('eu')
+    expect(await ending).toMatchObject(UNMET)
+    expect(await regions.eu.get(id, LOCAL_READ)).toBeUndefined()
+  })
+})
+
+it.each(['local', 'all'] as const)(
+  '[NET-16] calls keep their order while a write at %s fetches its session',
+  async (level) => {
+    await using regions = await openRegions(
+      ['eu', 'us'],
+      { consistency: { read: level, write: level } },
+      { latencyMs: () => 10 },
+    )
+    const { us } = regions
+    const { id } = await regions.eu.create({}, { write: 'local' })
+    const calls = [us.update(id, { n: 1 }), us.increment(id, '/n', 1, { write: 'local' }), us.get(id, LOCAL_READ)]
+    expect((await Promise.all(calls)).map((session) => session?.data.n)).toEqual([1, 2, 2])
+  },
+)
+
+it.each(['rotate', 'elevate', 'endSubject'] as const)(
+  '[QUO-13] the end of an id that a local %s has retired waits for its quorum',
+  async (call) => {
+    await using regions = await openRegions(['eu', 'us'])
+    const { eu, us } = regions
+    const { id } = await eu.create({}, { subject: 'ada', write: 'all' })
+    await regions.cutAll()
+    const retire = {
+      rotate: () => eu.rotate(id),
+      elevate: () => eu.elevate(id, { subject: 'ada' }),
+      endSubject: () => eu.endSubject('ada'),
+    }
+    await Promise.all([
+      retire[call](),
+      expect(eu.end(id, { write: 'all', timeout: '50ms' })).rejects.toMatchObject(UNMET),
+    ])
+    regions.healAll()
+    expect(await eu.end(id, { write: 'all', timeout: '1m' })).toBe(false)
+    expect([await us.get(id), await eu.count()]).toEqual([undefined, call === 'endSubject' ? 0 : 1])
+  },
+)
