@@ -130,7 +130,7 @@ export {
   getPresentedSession,
   getSession,
   type ResilientSessions,
+  renewLocally,
   replaceSession,
-  touchSession,
   writesAllFields,
 } from './store/store-calls.js'

@@ -33,10 +33,10 @@ import {
   NO_DATA,
   RecentIds,
   type ResilientSessions,
+  renewLocally,
   reportDrop,
   type Snapshot,
   Sources,
-  touchSession,
   userIdOf,
   warnOfDefaultLifetime,
   withOutageStatus,
@@ -198,7 +198,7 @@ export class SojournStore extends session.Store {
    */
   #renewAtRequestStart(found: StoredSession | undefined): void {
     // A failure is ignored here, because the renewal at the end of the request will report it.
-    if (found && !isRenewed(found)) void callAsPromise(() => touchSession(this.#sessions, found.id, {})).catch(noop)
+    if (found && !isRenewed(found)) void callAsPromise(() => renewLocally(this.#sessions, found.id)).catch(noop)
   }
 
   /**
@@ -411,7 +411,7 @@ export class SojournStore extends session.Store {
     if (live === undefined) return
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
     const renew = (storedCookie: unknown) =>
-      andThen(touchSession(this.#sessions, live.id, { idleTimeout }), (renewed) =>
+      andThen(renewLocally(this.#sessions, live.id, idleTimeout), (renewed) =>
         this.#restoreIdleTimeout(renewed, storedCookie),
       )
     // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
@@ -433,7 +433,7 @@ export class SojournStore extends session.Store {
     if (!isPlainObject(stored) || stored.originalMaxAge === cookie.originalMaxAge) return
     const idleTimeout = idleTimeoutFor(this.#settings, stored)
     if (idleTimeout !== undefined && idleTimeout > 0)
-      return andThen(touchSession(this.#sessions, found!.id, { idleTimeout }), noop)
+      return andThen(renewLocally(this.#sessions, found!.id, idleTimeout), noop)
   }
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {

@@ -26,7 +26,6 @@ export interface Tracker {
 export class TrackedRequest implements SaverContext {
   readonly owner: Tracker
   readonly settings: StoreSettings
-  readonly sessions: OpenSessions
   readonly queue: SaveQueue
   readonly saver: Saver
   /** The id that the request shows. A login changes it before the saver has stored it. */
@@ -44,11 +43,14 @@ export class TrackedRequest implements SaverContext {
   constructor(owner: Tracker, sid: string, base = NO_DATA, stored?: Session) {
     this.owner = owner
     this.settings = owner.settings
-    this.sessions = owner.settings.source.get
-    this.queue = new SaveQueue(this.sessions)
+    this.queue = new SaveQueue(owner.settings.source.get)
     this.saver = new Saver(this, stored ? { name: 'live', stored } : VISITOR)
     this.saver.startFrom(base)
     this.sid = sid
+  }
+
+  get sessions(): OpenSessions {
+    return this.queue.sessions
   }
 
   /** express-session builds a new `cookie` object for each request, which must not count as an assignment. */

@@ -13,7 +13,7 @@ import {
   withContext,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
-import { type DeviceLogin, endDevice } from '../store/device-logout.js'
+import { type DeviceLogin, endLogin } from '../store/device-logout.js'
 import { endSession, ignoring } from '../store/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
@@ -85,8 +85,7 @@ export class Adoption {
    * @param login the session as a request has read it. The logout then follows it through a step-up
    */
   async end(sid: string, sessions: SessionApi, login?: DeviceLogin): Promise<void> {
-    const wasLive = await endSession(sessions, sid, 'logout')
-    if (!wasLive && login) await endDevice(sessions, login)
+    await (login ? endLogin(sessions, sid, login) : endSession(sessions, sid, 'logout'))
     if (!this.from) return
     try {
       await sessions.create({}, { id: sid, write: 'local' })

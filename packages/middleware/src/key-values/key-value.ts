@@ -115,7 +115,7 @@ export class KeyValue {
   async use(onMiss: OnMiss): Promise<KeyContent> {
     const session = await this.#read(onMiss)
     const data = session?.data
-    if (data && !data.isTimed) await this.#key.sessions.touch(session.id)
+    if (data && !data.isTimed) await this.#key.sessions.touch(session.id, { write: 'local' })
     const text = decodeValue(data, this.#key.now)
     return { text, fields: (text !== null && data!.fields) || undefined }
   }

@@ -1,5 +1,5 @@
 /**
- * A save or logout at the consistency level that its handler has chosen, as in `session.save({ write: 'all' })`.
+ * A save or logout at a consistency level: the store's default, or a handler's, as in `session.save({ write: 'all' })`.
  *
  * One save can take several writes: a login changes the id, and then the data. If the first write's QUORUM_UNMET ended
  * the save, the error would promise that a write is stored, of which half is missing. So the error is kept until the

@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util'
 import { isSojournError, isUnknownEndRefusal, type MaybePromise, type WriteOptions } from '@sojourn/core/internal'
-import { endDevice } from '../store/device-logout.js'
+import { endLogin } from '../store/device-logout.js'
 import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
 import { saveAtQuorum } from './quorum-save.js'
@@ -55,7 +55,7 @@ export class SaveQueue implements SaveOrder {
     this.#sessions = sessions
   }
 
-  /** The store for the step that is running. During {@link atQuorum}, its writes have the handler's level. */
+  /** The store for the step that is running. {@link asOneWrite} replaces it for a while. */
   get sessions(): OpenSessions {
     return this.#sessions
   }
@@ -77,13 +77,19 @@ export class SaveQueue implements SaveOrder {
 
   /** Like {@link run}, at the level that the handler has chosen. The step must call {@link endAll} before it writes. */
   async atQuorum(quorum: WriteOptions, step: () => Promise<void>): Promise<void> {
-    await this.run(() => {
-      const usual = this.#sessions
-      return saveAtQuorum(usual, quorum, (sessions) => {
-        this.#sessions = sessions
-        return step().finally(() => {
-          this.#sessions = usual
-        })
+    await this.run(() => this.asOneWrite(step, quorum))
+  }
+
+  /**
+   * Within a running step, makes several writes that must all be stored, even if the first misses its quorum.
+   * @throws QUORUM_UNMET after the last one
+   */
+  asOneWrite(writes: () => Promise<void>, quorum: WriteOptions = {}): Promise<void> {
+    const usual = this.#sessions
+    return saveAtQuorum(usual, quorum, (sessions) => {
+      this.#sessions = sessions
+      return writes().finally(() => {
+        this.#sessions = usual
       })
     })
   }
@@ -114,9 +120,9 @@ export class SaveQueue implements SaveOrder {
     if (found === undefined) return
     const sessions = await this.#sessions()
     if (onLoggedOut) return endForSuccessor(sessions, found.id)
-    const wasLive = await endSession(sessions, found.id, reason)
-    // If the id opened nothing, a concurrent step-up may have replaced it, so a user's logout follows the session to its
+    // If the id opens nothing, a concurrent step-up may have replaced it, so a user's logout follows the session to its
     // new id. A visitor's does not: their session may have become somebody's login since.
-    if (!wasLive && reason === 'logout' && stored?.subject !== undefined) await endDevice(sessions, stored)
+    if (reason === 'logout' && stored?.subject !== undefined) await endLogin(sessions, found.id, stored)
+    else await endSession(sessions, found.id, reason)
   }
 }

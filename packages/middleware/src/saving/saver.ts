@@ -30,6 +30,7 @@ import {
   getSession,
   type OpenSessions,
   type ResilientSessions,
+  renewLocally,
   retryIfResponseLost,
   touchSession,
 } from '../store/store-calls.js'
@@ -167,13 +168,24 @@ export class Saver {
     if (isRenewed && !mustConfirm) return
     // To confirm only, a region can read its cache, which is always current. A client's cache may be stale.
     const confirmOrTouch = (sessions: ResilientSessions) =>
-      isRenewed && sessions.getNow
-        ? sessions.getNow<Data>(stored.id, LOCAL_READ)
-        : touchSession(sessions, stored.id, { idleTimeout: this.#idleTimeoutMs(sessions) })
+      isRenewed && sessions.getNow ? sessions.getNow<Data>(stored.id, LOCAL_READ) : this.#touch(sessions, stored)
     return andThen(andThen(this.#context.sessions(), confirmOrTouch), (renewed) => {
       if (!isRenewed) this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
+  }
+
+  /** A new idle timeout is an ordinary write, and any other renewal is local. */
+  #touch(sessions: ResilientSessions, stored: Session): MaybePromise<Session | undefined> {
+    const idleTimeout = this.#idleTimeoutMs(sessions)
+    return idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
+      ? renewLocally(sessions, stored.id, idleTimeout)
+      : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout }))
+  }
+
+  /** Adds to new options that the request has read its session, so that a quorum write does not read it again. */
+  #addReadAt<O extends object>(options: O): O {
+    return addContext(options, { readAt: this.live?.written })
   }
 
   /** Renews the session even if that is not due. Like any write, this waits until its quorum has the whole session. */
@@ -181,7 +193,11 @@ export class Saver {
     const { live } = this
     if (live === undefined) return
     const sessions = await this.#context.sessions()
-    const stored = await touchSession(sessions, live.id, { idleTimeout: this.#idleTimeoutMs(sessions) })
+    const stored = await touchSession(
+      sessions,
+      live.id,
+      this.#addReadAt({ idleTimeout: this.#idleTimeoutMs(sessions) }),
+    )
     this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
   }
 
@@ -218,17 +234,18 @@ export class Saver {
     const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
     if (hasNoSession && id === undefined && isEmpty(next.data)) return
     this.hasWritten = true
+    const { queue } = this.#context
     switch (write) {
       case 'change':
         return this.#change(this.live!.id, next)
       case 'create':
         return this.#create(next, id)
       case 'elevate':
-        return this.#elevate(this.live!, next)
+        return queue.asOneWrite(() => this.#elevate(this.live!, next))
       case 'copy':
-        return this.#copy(next, id, change === 'step-up')
+        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up'))
       case 'log out':
-        return this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate))
+        return queue.asOneWrite(() => this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate)))
       case 'drop':
         return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
       case 'drop late':
@@ -256,9 +273,10 @@ export class Saver {
 
   /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. */
   #change(id: string, next: Snapshot): MaybePromise<void> {
-    const changed = andThen(this.#context.sessions(), (sessions) =>
-      changeTracked(sessions, this.#tracked, id, next, this.#replaceOptions(sessions), this.#context.rebuiltPointer),
-    )
+    const changed = andThen(this.#context.sessions(), (sessions) => {
+      const options = this.#addReadAt(this.#replaceOptions(sessions))
+      return changeTracked(sessions, this.#tracked, id, next, options, this.#context.rebuiltPointer)
+    })
     return andThen(changed, (isWritten) => {
       if (!isWritten) this.#onEnded(id, next)
     })
@@ -283,6 +301,7 @@ export class Saver {
     const sessions = types.isPromise(opening) ? await opening : opening
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
     const options = { idleTimeout, atomic, ...login, id }
+    if (id !== undefined) addContext(options, { isNewId: true })
     // A successor with the same user names its device, so that it counts once toward the limit, and logouts find it.
     if (login && predecessor?.subject === login.subject)
       addContext(options, { firstHandle: deviceHandleOf(predecessor) })
@@ -339,7 +358,7 @@ export class Saver {
     const nextId = ids.forElevation(id)
     const options = withContext(
       { ...this.#loginOptionsFor(next)!, idleTimeout: this.#idleTimeoutMs(sessions) },
-      { nextId },
+      { nextId, readAt: this.live?.written },
     )
     const elevated = await retryIfResponseLost(() => sessions.elevate<Data>(id, options)).catch(async (error) => {
       if (nextId && isSojournError(error) && error.mayHaveApplied) ids.inDoubt = { id, nextId }

@@ -1,6 +1,12 @@
 /** Logs a device out when a concurrent step-up has given its session another id. */
-import { deviceHandleOf, type Session, type SessionHandles } from '@sojourn/core/internal'
-import { type ResilientSessions, retryIfResponseLost } from './store-calls.js'
+import {
+  deviceHandleOf,
+  isSojournError,
+  type Session,
+  type SessionHandles,
+  type WriteOptions,
+} from '@sojourn/core/internal'
+import { endSession, type ResilientSessions, retryIfResponseLost } from './store-calls.js'
 
 /** The facts about a user's session by which {@link endDevice} finds it again after a step-up. */
 export type DeviceLogin = SessionHandles & Pick<Session, 'subject'>
@@ -8,13 +14,26 @@ export type DeviceLogin = SessionHandles & Pick<Session, 'subject'>
 /** How often a logout lists the user's sessions. Each further time needs another step-up that overtakes it. */
 const MAX_DEVICE_LOOKUPS = 4
 
+/** Even at `local`, `endHandle` waits for the linked regions until its timeout. */
+const WITHOUT_WAITING: WriteOptions = { write: 'local', timeout: 1 }
+
+/** Ends a user's session, and follows it if its id opens nothing. */
+export const endLogin = async (sessions: ResilientSessions, id: string, login: DeviceLogin): Promise<void> => {
+  const wasLive = await endSession(sessions, id, 'logout').catch(async (error: unknown) => {
+    // This error promises that the logout is stored, but does not say if the id has opened the session.
+    if (isSojournError(error, 'QUORUM_UNMET')) await endDevice(sessions, login, WITHOUT_WAITING)
+    throw error
+  })
+  if (!wasLive) await endDevice(sessions, login)
+}
+
 /**
  * Completes a logout whose id no longer opens the session that its request has read. A step-up has then given that
  * session a new secret, or has copied it, or the session has simply ended.
  */
-export const endDevice = async (sessions: ResilientSessions, login: DeviceLogin): Promise<void> => {
+const endDevice = async (sessions: ResilientSessions, login: DeviceLogin, options?: WriteOptions): Promise<void> => {
   const endIfLive = async ({ handle }: SessionHandles) =>
-    (await retryIfResponseLost(() => sessions.endHandle(handle, { reason: 'logout' }))).ended > 0
+    (await retryIfResponseLost(() => sessions.endHandle(handle, { ...options, reason: 'logout' }))).ended > 0
   if (await endIfLive(login)) return
   for (let lookup = 0; lookup < MAX_DEVICE_LOOKUPS; lookup++) {
     const successors: SessionHandles[] = []

@@ -75,6 +75,13 @@ export const touchSession = (
 ): MaybePromise<Session | undefined> =>
   sessions.touchNow ? sessions.touchNow<Data>(id, options) : sessions.touch<Data>(id, options)
 
+/** Renews a session without the app having asked. It waits for no other region, so reading works in a partition. */
+export const renewLocally = (
+  sessions: ResilientSessions,
+  id: string,
+  idleTimeout?: number,
+): MaybePromise<Session | undefined> => touchSession(sessions, id, { idleTimeout, write: 'local' })
+
 /** Returns a handler for `catch` that turns an error with this code into undefined. */
 export const ignoring =
   (code: ErrorCode) =>

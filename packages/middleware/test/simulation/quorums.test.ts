@@ -1,9 +1,10 @@
 /** A handler chooses the quorum of `save`, `destroy` and `reload`. The adapter contract repeats this in each framework. */
 import type { AnyData, SessionApi } from '@sojourn/core'
+import { SojournStore } from 'sojourn/express'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { createSojournSessionStorage } from 'sojourn/react-router'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { openRegions } from '#support/simulation/virtual-regions.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
 
 type Handler = (session: AppSession) => unknown
 
@@ -164,4 +165,58 @@ it("[WEB-55] React Router's storage takes a quorum", async () => {
   session.set('paid', true)
   await expect(commitSession(session, { write: 'all' })).rejects.toMatchObject(UNMET)
   await expect(destroySession(session, { write: 'all' })).rejects.toMatchObject(UNMET)
+})
+
+describe('in a partition, with a default write quorum', () => {
+  /** Opens regions that are partitioned, with a session whose renewal is due. */
+  const partitioned = async () => {
+    const clock = steppedClock()
+    const consistency = { write: 'all', timeout: '50ms' } as const
+    const regions = await openRegions(['eu', 'us'], { consistency, ports: { clock } })
+    const found = await regions.eu.create({ user: 'ada' }, { subject: 'ada', idleTimeout: '1h' })
+    await regions.cutAll()
+    clock.advance(600_000)
+    return Object.assign(regions, { found })
+  }
+
+  it.each<[string, Handler, number]>([
+    ['only reads', () => {}, 200],
+    ['chooses the timeout that its session has', (session) => session.remember('1h'), 200],
+    ['chooses another timeout', (session) => session.remember('2h'), 503],
+  ])(
+    '[QUO-14] a request that %s renews the session, and only a new timeout needs the quorum',
+    async (_, handler, status) => {
+      await using regions = await partitioned()
+      const { eu, found } = regions
+      expect((await request(eu, found.id, handler)).response.status).toBe(status)
+      expect((await eu.get(found.id))!.expiresAt).toBeGreaterThan(found.expiresAt)
+    },
+  )
+
+  it('[QUO-14] SojournStore renews a session', async () => {
+    await using regions = await partitioned()
+    const { eu, found } = regions
+    const store = new SojournStore({ sessions: eu })
+    await store.touch(found.id, (await store.get(found.id))!)
+    expect((await eu.get(found.id))!.lastUsedAt).toBeGreaterThan(found.lastUsedAt)
+  })
+
+  it('[WEB-55] the removal of the user keeps the remaining data', async () => {
+    await using regions = await partitioned()
+    const { eu, found } = regions
+    const { response, id } = await request(eu, found.id, (session) =>
+      Object.assign(session, { user: undefined, theme: 'dark' }),
+    )
+    expect([response.status, (await eu.get(id))?.data, await eu.count()]).toEqual([503, { theme: 'dark' }, 1])
+  })
+
+  it('[WEB-55] a logout follows its session through a concurrent step-up', async () => {
+    await using regions = await partitioned()
+    const { eu, found } = regions
+    const { response } = await request(eu, found.id, async (session) => {
+      await eu.elevate(found.id, { subject: 'ada', write: 'local' })
+      await session.destroy()
+    })
+    expect([response.status, await eu.count()]).toEqual([503, 0])
+  })
 })

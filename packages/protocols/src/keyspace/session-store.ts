@@ -7,6 +7,7 @@
  * 3. The request saves its copy. This write is late.
  */
 import {
+  addContext,
   andThen,
   type Data,
   type Duration,
@@ -151,7 +152,8 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   #renew({ session }: SessionEntry, ttlMs: number): MaybePromise<boolean> {
-    const touched = this.#keyspace.sessions.touchNow(session.id, { idleTimeout: this.#toIdleTimeout(ttlMs) })
+    const options = addContext({ idleTimeout: this.#toIdleTimeout(ttlMs) }, { readAt: session.written })
+    const touched = this.#keyspace.sessions.touchNow(session.id, options)
     return andThen(touched, (renewed) => renewed !== undefined && this.#recordWrite(renewed))
   }
 
@@ -211,7 +213,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   #replace(
-    { id, data }: KeySession,
+    { id, data, written }: KeySession,
     next: StoredKey,
     { kind, ttlMs }: KeyWrite,
     base: Data | undefined,
@@ -223,11 +225,12 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
       // With the connection's read as the base, only the fields that the client has changed are written.
       const fields = next.fields && data.fields && base
       const mergeBase = fields ? { ...data, fields } : data
-      return sessions.replaceNow(id, next, {
+      const options = {
         touch,
         idleTimeout,
         base: next.flags === undefined ? mergeBase : baseCouplingFlags(mergeBase, next),
-      })
+      }
+      return sessions.replaceNow(id, next, addContext(options, { readAt: written }))
     }
     const swap = (draft: StoredKey) => {
       if (!sameValue(draft, data)) throw OUTDATED
