@@ -5,14 +5,14 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
-import type { AnyData } from '@sojourn/core'
+import { type AnyData, SojournError } from '@sojourn/core'
 import express, { type RequestHandler } from 'express'
 import { SignJWT } from 'jose'
 import type { MiddlewareOptions } from 'sojourn'
 import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { PAGES, snippetsOfPage } from '#support/pages/snippets.js'
@@ -169,9 +169,16 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await (await send('POST /pay')).json()).toEqual({ paid: true })
   },
 
-  'docs/guide/quorums.md, In a handler': async ({ send, data }) => {
+  'docs/guide/quorums.md, In a handler': async ({ send, data, sessions }) => {
     await send('POST /pay')
     expect(await data()).toEqual({ paid: true })
+    const create = sessions.create.bind(sessions)
+    vi.spyOn(sessions, 'create').mockImplementationOnce(async (...args) => {
+      throw new SojournError('QUORUM_UNMET', 'too few regions answered', { session: await create(...args) })
+    })
+    const partitioned = new Browser()
+    expect((await send('POST /pay', undefined, {}, partitioned)).status).toBe(202)
+    expect(await data(partitioned)).toEqual({ paid: true })
   },
 
   'docs/reference/logins.md, Devices': async ({ send, store }) => {
