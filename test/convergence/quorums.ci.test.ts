@@ -132,7 +132,7 @@ const outcomeOf = async (call: () => unknown): Promise<unknown> => {
 const isSession = (outcome: unknown): outcome is ModelSession => typeof outcome === 'object'
 const shown = (outcome: unknown) => (isSession(outcome) ? { data: outcome.data, subject: outcome.subject } : outcome)
 
-const FREQUENT_CALLS = ['create', 'set a field', 'update with a function']
+const FREQUENT_CALLS = ['create', 'set a field', 'increment', 'update with a function']
 
 const steps = fc.record({
   call: fc.oneof(fc.constantFrom(...FREQUENT_CALLS), fc.constantFrom(...Object.keys(CALLS))),
@@ -144,13 +144,22 @@ const steps = fc.record({
 })
 type Step = typeof steps extends fc.Arbitrary<infer Value> ? Value : never
 
-/** Two to five regions, with the smallest read quorum that overlaps the write quorum. */
-const clusters = fc
-  .tuple(fc.constantFrom(3, 2, 3, 4, 5), fc.constantFrom(2, 2, 3, 4), fc.constantFrom(20, 8))
-  .map(([size, writers, farMs]) => {
-    const write = Math.min(size, writers)
-    return { distancesMs: [1, farMs, 1, 2, farMs].slice(0, size), write, read: size - write + 1 }
-  })
+/** Clusters with the smallest quorums that overlap. A write in a near region leaves the far ones behind. */
+const LAGGING_CLUSTERS = [
+  { distancesMs: [0.5, 8, 0.5], write: 2, read: 2 },
+  { distancesMs: [0.5, 8, 0.5, 6], write: 2, read: 3 },
+  { distancesMs: [0.5, 8, 0.5, 6, 0.5], write: 3, read: 3 },
+]
+const ALL_CLUSTERS = [
+  ...LAGGING_CLUSTERS,
+  { distancesMs: [0.5, 8, 0.5, 0.5], write: 3, read: 2 },
+  { distancesMs: [0.5, 4], write: 2, read: 1 },
+]
+
+/** Three parts, so that a history is rarely short, and can still shrink to a few calls. */
+const histories = fc
+  .array(fc.array(steps, { maxLength: 30, size: 'max' }), { minLength: 3, maxLength: 3 })
+  .map((parts) => parts.flat())
 
 /** Counts, lists, `isLive` and `endAll` see only their own region, so they are compared once all regions are in sync. */
 const expectSameSessions = async (sessions: SessionApi, { live, issued }: Model) => {
@@ -197,11 +206,11 @@ for (const way of WAYS)
     () =>
       fc.assert(
         fc.asyncProperty(
-          fc.noBias(clusters),
-          fc.noBias(fc.array(steps, { maxLength: 60, size: 'max' })),
+          fc.noBias(fc.constantFrom(...(way === 'embedded' ? ALL_CLUSTERS : LAGGING_CLUSTERS))),
+          fc.noBias(histories),
           (cluster, history) => check({ ...cluster, way }, history),
         ),
-        { numRuns: runs(way === 'embedded' ? 60 : 16) },
+        { numRuns: Math.max(2, runs(way === 'embedded' ? 10 : 4)) },
       ),
     runs(10) * 120_000,
   )

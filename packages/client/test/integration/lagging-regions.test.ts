@@ -100,7 +100,8 @@ describe('behind one address for all regions', () => {
   it('[QUO-12] a login keeps its data', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, way: 'balancer' })
     const sessions = cluster.apps[0]!
-    const { id } = await assign(sessions, (await sessions.create({ cart: ['tea'] })).id, { user: 'ada' })
+    const visitor = await sessions.create({ cart: ['tea'] }, { write: 'all' })
+    const { id } = await assign(sessions, visitor.id, { user: 'ada' })
     expect((await sessions.get(id, { read: 'all' }))?.data).toEqual({ cart: ['tea'], user: 'ada' })
   })
 
