@@ -16,7 +16,7 @@ const HELP = `Checks that regions converge, with random cases. docs/guide/conver
 
   --seed N      repeat the cases of this seed (default: a new one)
   --runs N      the histories on real regions (${DEFAULT_RUNS}). The cases of the other properties grow in proportion
-  --only GROUP  one group: merge, delivery, automerge, simulated or real
+  --only GROUP  one group: merge, delivery, automerge, quorums, simulated or real
   --bug NAME    put a seeded bug of ${BUGS} into the product, to see a property fail
 `
 
@@ -26,6 +26,7 @@ const GROUPS = [
   { name: 'merge', title: 'The merge laws', files: ofCore('record-join') },
   { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
   { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
+  { name: 'quorums', title: 'Quorums', files: ['test/convergence/quorums.ci.test.ts'] },
   { name: 'simulated', title: 'Simulated clusters', files: ['test/convergence/simulated-clusters.ci.test.ts'] },
   {
     name: 'real',
