@@ -3,9 +3,13 @@
  * the process for seconds. An `Allowance` is a budget of bytes, from which the traversal pays for each field.
  */
 import { SojournError } from '../errors/errors.js'
+import { formatValue } from '../errors/wording.js'
+import type { Pointer } from './pointer.js'
 
 /** The minimum overhead of a field in a record. */
 export const FIELD_BYTES = 5
+/** The minimum size of an array's item in JSON: a digit and a comma. */
+export const ITEM_BYTES = 2
 /**
  * Leaves a margin, because the estimate may exceed the encoded size. Data that is only slightly too large is refused
  * later, with an error that names its largest fields.
@@ -28,16 +32,21 @@ export class Allowance {
     this.#limitBytes = MARGIN_FACTOR * maxBytes
   }
 
-  /** @throws SESSION_TOO_LARGE */
-  spend(bytes: number): void {
+  /**
+   * @param path the field that takes these bytes. The error names it if it is too large by itself
+   * @throws SESSION_TOO_LARGE
+   */
+  spend(bytes: number, path?: Pointer): void {
     this.#spentBytes += bytes
     if (this.#spentBytes <= this.#limitBytes) return
     this.#limitBytes = MARGIN_FACTOR * Math.max(this.#maxBytes, this.#measureBaseBytes())
     if (this.#spentBytes <= this.#limitBytes) return
+    const isCause = path !== undefined && bytes > this.#maxBytes
+    const remedy = isCause ? `Keep large values such as ${formatValue(path)} elsewhere` : 'Keep large values elsewhere'
     throw new SojournError(
       'SESSION_TOO_LARGE',
-      `the data has more than ${this.#limitBytes} bytes, and limits.maxSessionBytes is ${this.#maxBytes}. Keep large values elsewhere`,
-      { limit: this.#maxBytes },
+      `the data has more than ${this.#limitBytes} bytes, and limits.maxSessionBytes is ${this.#maxBytes}. ${remedy}`,
+      { limit: this.#maxBytes, ...(isCause && { path }) },
     )
   }
 }

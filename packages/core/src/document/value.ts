@@ -5,7 +5,7 @@
 import { SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
-import { type Allowance, FIELD_BYTES } from './allowance.js'
+import { type Allowance, FIELD_BYTES, ITEM_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import { type KeyOrder, SORTED } from './order/key-order.js'
 import { isPlainJson } from './plain-json.js'
@@ -169,7 +169,7 @@ export const lengthFault = (key: string, maxKeyBytes: number): string | undefine
 
 /** Converts a whole value to a scalar. @throws INVALID_DATA */
 export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowance?: Allowance): Scalar => {
-  allowance?.spend(lengthOf(value))
+  allowance?.spend(lengthOf(value), path)
   if (isBytes(value)) {
     const tagged = new Uint8Array(value.length + 1)
     tagged[0] = TAG_BYTES
@@ -184,9 +184,11 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
 /** Like {@link toScalar}, for a value that is already validated. */
 export const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
 
-/** A lower bound on the encoded size: a UTF-16 code unit or an array item takes at least one byte. */
-const lengthOf = (value: unknown): number =>
-  typeof value === 'string' || Array.isArray(value) || isBytes(value) ? value.length : 0
+/** A lower bound on the encoded size: a UTF-16 code unit takes at least one byte. */
+const lengthOf = (value: unknown): number => {
+  if (Array.isArray(value)) return ITEM_BYTES * value.length
+  return typeof value === 'string' || isBytes(value) ? value.length : 0
+}
 
 /** Encodes tagged JSON. The tag is ASCII, so it takes a single byte. */
 const encodeTaggedJson = (tag: number, json: unknown): Uint8Array =>
@@ -401,7 +403,8 @@ export const sameInOrder = (a: unknown, b: unknown, depth = 0): boolean => {
 /** The approximate minimum size of data in a record. Values that are nested too deeply count as 0. */
 export const estimateBytes = (value: unknown, depth = 0): number => {
   if (depth > MAX_STORED_DEPTH) return 0
-  if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + 1 + estimateBytes(item, depth + 1), 0)
+  if (Array.isArray(value))
+    return value.reduce((sum: number, item) => sum + ITEM_BYTES + estimateBytes(item, depth + 1), 0)
   if (!isPlainObject(value)) return lengthOf(value)
   return Object.keys(value).reduce(
     (sum, key) => sum + FIELD_BYTES + key.length + estimateBytes(value[key], depth + 1),

@@ -139,7 +139,9 @@ const copyItems = (
     const item = array[index]
     // Equal items are told apart by their originals.
     const isInPlace = isObject(item) && previous?.sources.get(previousItems[index] as object) === item
-    const copy = previousItems[isInPlace ? index : index + shift]
+    const previousIndex = isInPlace ? index : index + shift
+    // V8 would look up a negative index as a string, which is slow.
+    const copy = previousIndex < 0 ? undefined : previousItems[previousIndex]
     const isKept = isInPlace || (isObject(item) && previous?.sources.get(copy as object) === item)
     items.push(isKept && isUnchanged(copy, item) ? copy : (toPlain(item, onCopy, index, ancestors) ?? null))
   }

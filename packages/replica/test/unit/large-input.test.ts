@@ -19,6 +19,17 @@ it.each([
   expect(touched).toBeLessThan(10)
 })
 
+it('an array with more items than a session has bytes is rejected before it is encoded, and the error names it', () => {
+  expect(() => editsFor({ cart: Array(1_001).fill(0) }, OPTIONS)).toThrow(
+    expect.objectContaining({ code: 'SESSION_TOO_LARGE', path: '/cart' }),
+  )
+  expect(editsFor({ cart: Array(990).fill(0) }, OPTIONS)).toHaveLength(1)
+})
+
+it('an array that merges have made far too long can still be shortened', () => {
+  expect(diff({ cart: Array(5_000).fill(0) }, { cart: Array(4_999).fill(0) }, OPTIONS)).toHaveLength(1)
+})
+
 /** An object that reports when its fields are read. */
 const trap = (touch: () => void): object =>
   new Proxy(

@@ -55,8 +55,10 @@ const fits = (value: unknown, order: KeyOrder, current = NO_ITEMS): boolean => {
   if (Array.isArray(value)) {
     // After an insertion or removal, an item is at its old distance from the end.
     const shift = order.common ? current.length - value.length : 0
-    for (let at = 0; at < value.length; at++)
-      if (value[at] !== current[at] && value[at] !== current[at + shift] && !fits(value[at], order.at(at))) return false
+    for (let at = 0; at < value.length; at++) {
+      const isKnown = value[at] === current[at] || (at + shift >= 0 && value[at] === current[at + shift])
+      if (!isKnown && !fits(value[at], order.at(at))) return false
+    }
     return true
   }
   if (!isPlainObject(value)) return true
