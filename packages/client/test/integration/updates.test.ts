@@ -110,6 +110,12 @@ describe.each(['ws', 'http'])('over %s', (protocol) => {
   })
 })
 
+it('[UPGRADE-1] an update of an ended session says so, also at a server that cannot ask its peers', async () => {
+  const { id, replica, client, double } = await open('ws', { maxVersion: 2 })
+  await replica.end(id)
+  await expect(client.update<Counted>(id, double)).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+})
+
 it('[NET-18] endAll does not overtake an update that runs again', async () => {
   const { id, client, double } = await open('ws')
   expect(await Promise.all([client.update<Counted>(id, double), client.endAll()])).toMatchObject([
