@@ -104,8 +104,16 @@ export class Tokens implements TokenBook {
     this.#entries = entries
   }
 
+  /**
+   * Also accepts a token with the final line break of the file that it was read from. The exact text comes first,
+   * because an entry may be the hash of such a whole file.
+   */
   check(presented: string): Bearer | undefined {
-    const digest = digestOf(presented)
+    return this.#find(presented) ?? (presented.endsWith('\n') ? this.#find(presented.trimEnd()) : undefined)
+  }
+
+  #find(token: string): Bearer | undefined {
+    const digest = digestOf(token)
     let found: Bearer | undefined
     // Compare with every entry, so that the timing does not reveal which one matched.
     for (const { name, scope, digest: expected } of this.#entries)

@@ -1,8 +1,10 @@
 /** Authentication of clients by token, and the scopes that tokens grant. */
 
+import { hash } from 'node:crypto'
 import { type Client, connect } from '@sojourn/client'
 import type { SojournError } from '@sojourn/core/internal'
 import { readView } from '@sojourn/core/internal'
+import { parseTokens, Tokens } from '@sojourn/gateway'
 import type { Bearer, TokenBook } from '@sojourn/server'
 import { encodeData } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -32,6 +34,23 @@ describe('client tokens', () => {
       ).toMatchObject({ code: 'TOKEN_REFUSED' })
     await (await opened.connect({ url: served.url, token: 'good' })).create({})
     expect(served.listener.status().totals).toMatchObject({ accepted: 1, refused: { TOKEN_REFUSED: 3 } })
+  })
+
+  const TOKEN = 'a-token-of-the-shop'
+
+  it.each(['ws', 'http'])('[TOKEN-1] a token may end with the line break of its file, over %s', async (scheme) => {
+    const served = await opened.serve({ tokens: new Tokens(parseTokens(`shop:write:${TOKEN}`)) })
+    const countWith = async (token: string) =>
+      opened.add(await connect({ url: served.url.replace('ws', scheme), token })).count()
+    for (const ending of ['\n', '\r\n']) expect(await countWith(TOKEN + ending)).toBe(0)
+    for (const token of [`${TOKEN}s\n`, '\n'])
+      expect(await codeOf(countWith(token))).toMatchObject({ code: 'TOKEN_REFUSED' })
+  })
+
+  it('[TOKEN-1] a token matches a hash that includes its line break', async () => {
+    const token = `${TOKEN}\n`
+    const served = await opened.serve({ tokens: new Tokens(parseTokens(`shop:write:sha256:${hash('sha256', token)}`)) })
+    expect(await (await opened.connect({ url: served.url, token })).count()).toBe(0)
   })
 
   const CALLS: readonly (readonly [
