@@ -1,6 +1,7 @@
-/** Opens plain TCP or TLS connections, for databases whose protocol Sojourn implements without a driver. */
+/** Opens plain TCP or TLS connections to databases. */
 import { connect, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectSecurely } from 'node:tls'
+import { sharedLookup } from './name-lookup.js'
 
 /**
  * Dials a server. The socket accepts writes at once, and does not keep the process alive.
@@ -9,4 +10,7 @@ import { type ConnectionOptions, connect as connectSecurely } from 'node:tls'
 export const dialStream = (
   address: { readonly host: string; readonly port: number },
   tls?: ConnectionOptions,
-): Socket => (tls ? connectSecurely({ ...address, ...tls }) : connect(address)).setNoDelay().setKeepAlive(true).unref()
+): Socket => {
+  const options = { ...address, lookup: sharedLookup }
+  return (tls ? connectSecurely({ ...options, ...tls }) : connect(options)).setNoDelay().setKeepAlive(true).unref()
+}

@@ -2,13 +2,13 @@
  * An HTTP client that posts to one URL over keep-alive connections, for webhooks. Unless allowed, it refuses hosts with
  * private addresses, which protects against server-side request forgery.
  */
-import { lookup } from 'node:dns/promises'
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
 import https from 'node:https'
 import type { LookupFunction } from 'node:net'
 import type { Clock } from '@sojourn/core/internal'
 import { readBody } from './http.js'
 import { loadHttp } from './http-module.js'
+import { lookUpAddresses } from './name-lookup.js'
 import { publicAddresses, type Resolver } from './public-address.js'
 
 export interface EndpointOptions {
@@ -35,7 +35,7 @@ const IDLE_MS = 4_000
  * @throws INVALID_OPTION for a private address; the system's error if the name is unknown
  */
 export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<HttpEndpoint> => {
-  const { clock, timeoutMs, allowPrivate, tls, resolve = (host) => lookup(host, { all: true }) } = options
+  const { clock, timeoutMs, allowPrivate, tls, resolve = lookUpAddresses } = options
   const addressesOf: Resolver = allowPrivate ? resolve : (host) => publicAddresses(host, resolve)
   // A URL has brackets around an IPv6 address.
   await addressesOf(url.hostname.replace(/^\[(.*)\]$/, '$1'))

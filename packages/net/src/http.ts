@@ -8,6 +8,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { SojournError } from '@sojourn/core/internal'
 import { loadHttp } from './http-module.js'
+import { sharedLookup } from './name-lookup.js'
 import type { TlsOptions } from './tls.js'
 
 /** The longest line of a streamed response. */
@@ -49,6 +50,7 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
     headers: { ...(body !== undefined && { 'content-type': 'application/json' }), ...headers },
     timeout: timeoutMs,
     agent: false,
+    lookup: sharedLookup,
   }
   return new Promise((resolve, reject) => {
     const outgoing = isSecure

@@ -4,8 +4,8 @@
  */
 
 import { createSocket } from 'node:dgram'
-import { lookup } from 'node:dns/promises'
 import { networkInterfaces } from 'node:os'
+import { lookUpAddresses } from './name-lookup.js'
 
 /** Connecting a UDP socket only consults the routing table, and sends nothing. */
 const sourceOf = (address: string, family: number, port: number): Promise<string | undefined> => {
@@ -22,7 +22,7 @@ const sourceOf = (address: string, family: number, port: number): Promise<string
  * @example await sourceAddress('db.example.net', 5432) // '10.0.2.7'
  */
 export const sourceAddress = async (host: string, port: number): Promise<string | undefined> => {
-  for (const { address, family } of await lookup(host, { all: true }).catch(() => [])) {
+  for (const { address, family } of await lookUpAddresses(host).catch(() => [])) {
     const source = await sourceOf(address, family, port)
     if (source !== undefined) return source
   }

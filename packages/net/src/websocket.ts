@@ -14,6 +14,7 @@ import {
 } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
 import { verifiedCertificate } from './certificate.js'
+import { sharedLookup } from './name-lookup.js'
 import type { TlsOptions } from './tls.js'
 import { errorText, faultOf, frameFault } from './websocket-faults.js'
 import { loadWs } from './websocket-library.js'
@@ -270,6 +271,8 @@ export const dialWebSocket = (
   const { protocol, maxFrameBytes, connectTimeoutMs, closeTimeoutMs, isGuarded, isBackground, tls = {} } = options
   const { ca, ...otherTlsOptions } = tls
   const socket = new (loadWs().WebSocket)(url, protocol, {
+    // ws passes this on to the socket, although its types omit it.
+    ...{ lookup: sharedLookup },
     ...otherTlsOptions,
     ...(ca !== undefined && { ca: Array.isArray(ca) ? [...ca] : (ca as string | Buffer) }),
     perMessageDeflate: false,

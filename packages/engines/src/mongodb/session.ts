@@ -3,6 +3,7 @@
  * driver errors become STORE_FAILED, marked as transient if a retry can succeed.
  */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
+import { sharedLookup } from '@sojourn/net'
 import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
 import { locationError } from '../shared/address.js'
 import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
@@ -55,6 +56,7 @@ export class MongoSession implements DatabaseSession {
         ...{ retryWrites: false, retryReads: false },
         ...{ connectTimeoutMS: connectTimeoutMs, socketTimeoutMS: timeoutMs },
         serverSelectionTimeoutMS: this.#attemptMs,
+        lookup: sharedLookup,
         ...{ maxPoolSize: MAX_CONNECTIONS, promoteBuffers: true, readConcernLevel: 'local' },
       })
       this.#database = this.#client.db(location.database, {

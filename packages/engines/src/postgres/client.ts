@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
+import { useSharedLookup } from '@sojourn/net'
 import type { Client, ClientConfig } from 'pg'
 import type { DatabaseHost } from '../shared/address.js'
 import { throwMissingDriver } from '../shared/failure.js'
@@ -35,6 +36,8 @@ export const connectClient = async (
   const errors: Error[] = []
   for (const ssl of transportsOf(location, server.host)) {
     const client = new driver.Client({ ...clientConfigOf(location, ssl, timeoutMs), ...server }) as PostgresClient
+    const isUnixSocket = server.host.startsWith('/')
+    if (!isUnixSocket) useSharedLookup(client.connection.stream)
     // Without an error listener, a lost connection would crash the process.
     client.on('error', () => {})
     if (location.channelBinding === 'require') requireChannelBinding(client)

@@ -7,10 +7,11 @@ import type { Redis } from 'ioredis'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { codeOf, NETWORK_ERROR, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { DatabaseSession, DriverOptions } from '../shared/reconnecting-connection.js'
+import { Connector } from './connector.js'
 import { parseMemoryInfo } from './info.js'
 import type { RedisLocation } from './location.js'
 import type { Script } from './scripts.js'
-import { ignoreSubscriptionErrors, sentinelFault, sentinelOptions } from './sentinel.js'
+import { ignoreSubscriptionErrors, sentinelFault, sentinelLookupFault, sentinelOptions } from './sentinel.js'
 
 export type RedisDriver = typeof Redis
 
@@ -93,6 +94,7 @@ export class RedisConnection implements DatabaseSession {
       family: 0,
       // The engine reconnects and retries by itself, because it must know about every attempt.
       ...{ lazyConnect: true, retryStrategy: null, enableOfflineQueue: false, enableReadyCheck: false },
+      ...(!location.sentinel && { Connector }),
       ...(location.sentinel && {
         ...sentinelOptions(location, [host], limits.connectTimeoutMs),
         // Leave the primary as soon as the sentinel announces another, because it accepts writes for some more seconds.
@@ -108,7 +110,11 @@ export class RedisConnection implements DatabaseSession {
   /** @throws STORE_FAILED if the server is unreachable or unsuitable, such as a replica outside a cluster */
   static async open(host: DatabaseHost, options: ConnectionOptions): Promise<RedisConnection> {
     const connection = new RedisConnection(host, options)
-    const timer = blameClockOf(options.clock).after(options.limits.connectTimeoutMs, () => connection.abort())
+    const clock = blameClockOf(options.clock)
+    const { connectTimeoutMs } = options.limits
+    const lookupFault = options.location.sentinel && (await sentinelLookupFault(host, clock, connectTimeoutMs))
+    if (lookupFault) throw storeError(connection.#name, lookupFault, true)
+    const timer = clock.after(connectTimeoutMs, () => connection.abort())
     try {
       await connection.#connectAndCheck()
       return connection

@@ -1,5 +1,8 @@
 /** Has the driver ask Redis Sentinel for the primary. */
+import type { Clock } from '@sojourn/core/internal'
+import { lookUpAddresses } from '@sojourn/net'
 import type { DatabaseHost } from '../shared/address.js'
+import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
 import type { RedisLocation } from './location.js'
 
 /** Returns the options of ioredis with which it asks each of these sentinels once, and connects to their primary. */
@@ -18,6 +21,22 @@ export const sentinelOptions = (
   updateSentinels: false,
 })
 
+const noAnswer = (cause: string): string => `the sentinel does not answer (${cause})`
+
+/**
+ * Returns the reason if a sentinel's name does not resolve. Check that before the driver dials: it starts a DNS lookup
+ * for each attempt, and those would pile up while the name server is down.
+ */
+export const sentinelLookupFault = (
+  { host }: DatabaseHost,
+  clock: Clock,
+  timeoutMs: number,
+): Promise<string | undefined> =>
+  withTimeout(clock, timeoutMs, lookUpAddresses(host)).then(
+    (result) => (result === TIMED_OUT ? noAnswer('the lookup of its name timed out') : undefined),
+    (error: Error) => noAnswer(error.message),
+  )
+
 /** The start of the driver's error if no sentinel has named a primary. */
 const NO_PRIMARY = /^All sentinels are unreachable and retry is disabled\.(?: Last error: (.*))?/s
 
@@ -31,7 +50,7 @@ export const sentinelFault = (message: string): { reason: string; isTransient: b
     return { reason: 'the sentinel refuses the login. Check ?sentinelUser= and ?sentinelPassword=', isTransient: false }
   if (/unknown command/i.test(cause))
     return { reason: 'the server is no sentinel. List the sentinels, or remove ?sentinel=', isTransient: false }
-  return { reason: `the sentinel does not answer (${cause})`, isTransient: true }
+  return { reason: noAnswer(cause), isTransient: true }
 }
 
 /** The private part of an ioredis client that has its subscriptions to sentinels. */

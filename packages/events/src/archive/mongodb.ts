@@ -1,5 +1,6 @@
 /** Stores the archive in MongoDB. docs/reference/events.md describes the collections. */
 import { SojournError } from '@sojourn/core/internal'
+import { sharedLookup } from '@sojourn/net'
 import type * as Mongo from 'mongodb'
 import type { Destination } from '../sinks/destination.js'
 import { loadMongo } from '../sinks/drivers.js'
@@ -44,6 +45,7 @@ const connect = async (url: string, destination: Destination): Promise<Mongo.Db>
       readPreference: 'primary',
       ignoreUndefined: true,
       serverSelectionTimeoutMS: CONNECT_TIMEOUT_MS,
+      lookup: sharedLookup,
     })
   } catch (error) {
     throw new SojournError('INVALID_OPTION', (error as Error).message.replace(/mongodb\S*:\/\/.*/s, 'the URL'))
