@@ -5,8 +5,11 @@
 #   docker compose --profile observability up -d          and Prometheus at localhost:9090, Grafana at localhost:3300
 #   docker compose exec -T server-eu sojourn status --token-file /run/secrets/admin_token
 #
-# docs/guide/cluster.md partitions a region, and heals it. docker-compose 1.29 works, too.
-# Everything is published on this machine only, and nothing uses TLS. docs/reference/operations.md explains TLS between machines.
+# Each server publishes its client port and its admin port, which has the console. Docker picks free numbers for them, so
+# that several clusters can run side by side. `cat deploy/compose-ports.env >> .env` gives them fixed ones.
+#
+# docs/guide/cluster.md partitions a region, connects your own app, and changes a token. docker-compose 1.29 works, too.
+# Everything is published on this machine only, and nothing uses TLS. docs/guide/servers.md sets up TLS between machines.
 
 x-after-secrets: &after-secrets
   secrets: { condition: service_completed_successfully }
@@ -91,6 +94,7 @@ services:
       SOJOURN_PEERS: us=ws://server-us:7400,ap=ws://server-ap:7400
       SOJOURN_ADMIN_PEERS: us=http://server-us:7402,ap=http://server-ap:7402
     volumes: ["eu-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
+    ports: ["127.0.0.1:${CLIENTS_EU_PORT-}:7401", "127.0.0.1:${ADMIN_EU_PORT-}:7402"]
     networks: [eu, between]
 
   server-us:
@@ -101,6 +105,7 @@ services:
       SOJOURN_PEERS: eu=ws://server-eu:7400,ap=ws://server-ap:7400
       SOJOURN_ADMIN_PEERS: eu=http://server-eu:7402,ap=http://server-ap:7402
     volumes: ["us-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
+    ports: ["127.0.0.1:${CLIENTS_US_PORT-}:7401", "127.0.0.1:${ADMIN_US_PORT-}:7402"]
     networks: [us, between]
 
   server-ap:
@@ -111,6 +116,7 @@ services:
       SOJOURN_PEERS: eu=ws://server-eu:7400,us=ws://server-us:7400
       SOJOURN_ADMIN_PEERS: eu=http://server-eu:7402,us=http://server-us:7402
     volumes: ["ap-data:/var/lib/sojourn", "server-secrets:/run/secrets:ro"]
+    ports: ["127.0.0.1:${CLIENTS_AP_PORT-}:7401", "127.0.0.1:${ADMIN_AP_PORT-}:7402"]
     networks: [ap, between]
 
   # Each shop asks the server of its region, and, while that one is away, the next.

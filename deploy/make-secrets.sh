@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes the secrets of a cluster as files in ./secrets, which git ignores: `sh deploy/make-secrets.sh [directory]`.
-# What is there is kept; to change one, delete its file, and tokens.txt where it is a token.
+# It keeps existing files. To change a secret, delete its file. For a token, also delete tokens.txt, which has its hash.
 set -eu
 directory=${1:-secrets}
 umask 077
@@ -30,5 +30,7 @@ EOF
 
 # Containers read these as users of their own. The directory is for its owner alone, so nobody else on this machine can.
 chmod 700 .
-chmod 444 link_secret cookie_secret shop_token admin_token metrics_token grafana_password database_password location tokens.txt
+chmod 444 link_secret cookie_secret shop_token admin_token metrics_token grafana_password database_password location
+# Its owner may add the tokens of further apps.
+chmod 644 tokens.txt
 echo "$directory: $(ls | tr '\n' ' ')"

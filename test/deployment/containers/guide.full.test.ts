@@ -1,39 +1,76 @@
 /** Follows docs/guide/cluster.md on a real engine, with each installed command of Compose. */
-import { cp, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { has, output } from '#support/processes/program.js'
 import { buildImages, eventually, SERVER_IMAGE, SHOP_IMAGE, whyNoCluster } from '#support/services/cluster.js'
-import { ROOT } from '#support/sources.js'
+import { ROOT, readSource } from '#support/sources.js'
 
 const without = await whyNoCluster()
 if (without !== undefined) process.stderr.write(`SKIPPED: the guide to the cluster, because ${without}\n`)
 
-const TIMEOUT_MS = 600_000
+const TIMEOUT_MS = 1_200_000
 /** The last release whose cluster needed make-secrets.sh before its start. */
 const RELEASE_0_5 = '7756aa81'
 const END_OF_STEP = '--- exit code'
 
-const steps = snippetsOfPage('docs/guide/cluster.md')
+const PAGE = 'docs/guide/cluster.md'
+/** The ports that the page uses on this machine. */
+const HOST_PORT = /\b(300[0-3]|75[1-4][12])\b/g
+
+const snippets = snippetsOfPage(PAGE)
+const consoleUrl = readSource(PAGE).text.match(/http:\S+\/console\//)![0]
+const steps = snippets
   .flatMap(({ code }) => code.split(/^\$ /m).slice(1))
   .map((step) => step.trim().split('\n'))
   .map(([command, ...lines]) => ({ command: command!, printed: lines.join('\n') }))
+// Before the page's last command stops the cluster, check its prose about the console and about tokens.
+steps.splice(
+  -1,
+  0,
+  { command: `curl -sf ${consoleUrl}`, printed: 'Sojourn console' },
+  { command: 'curl -si localhost:7512/status', printed: '401 Unauthorized' },
+  { command: 'curl -si -X POST localhost:7541/calls', printed: '401 Unauthorized' },
+  { command: 'echo blog:read:a-token-of-the-blog >> secrets/tokens.txt && docker compose up -d', printed: '' },
+  {
+    command: "until curl -sf localhost:7512/status -H 'Authorization: Bearer a-token-of-the-blog'; do sleep 2; done",
+    printed: '',
+  },
+)
 
-/** Copies the files that Compose needs besides the images. `shell` runs commands of the page there, on free ports. */
+/**
+ * Copies the files that Compose needs besides the images, and puts the page's app beside them. `shell` runs commands of
+ * the page there, on free ports.
+ */
 const createClone = async (compose: string) => {
-  const cwd = await mkdtemp(join(tmpdir(), 'sojourn-guide-'))
+  const parent = await emptyDirectory()
+  // Compose names the project after its folder.
+  const cwd = await mkdtemp(join(parent, 'sojourn-guide-'))
   for (const name of ['docker-compose.yml', 'deploy']) await cp(join(ROOT, name), join(cwd, name), { recursive: true })
-  const ports = [await freePort(), await freePort(), await freePort()].map(String)
-  const env = { SERVER_IMAGE, SHOP_IMAGE, SHOP_EU_PORT: ports[0], SHOP_US_PORT: ports[1], SHOP_AP_PORT: ports[2] }
+  await mkdir(join(parent, 'shop'))
+  const files = {
+    'deploy/compose-ports.env': readSource('deploy/compose-ports.env').text,
+    '../shop/client.mjs': snippets.find(({ language }) => language === 'js')!.code,
+  }
+  const ports: Record<string, string> = {}
+  for (const port of readSource(PAGE).text.match(HOST_PORT)!) ports[port] ??= String(await freePort())
+  const onFreePorts = (text: string) => text.replace(HOST_PORT, (port) => ports[port]!)
+  for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), onFreePorts(text))
+  const env = {
+    SERVER_IMAGE,
+    SHOP_IMAGE,
+    SHOP_EU_PORT: ports[3001],
+    SHOP_US_PORT: ports[3002],
+    SHOP_AP_PORT: ports[3003],
+  }
   const shell = (script: string) => {
-    const local = script.replaceAll('docker compose', compose).replace(/:300(\d)/g, (_, n) => `:${ports[n - 1]}`)
+    const local = onFreePorts(script.replaceAll('docker compose', compose))
     // A loop of the page must not outlive a failed test.
     return output('timeout', [String(TIMEOUT_MS / 1_000), 'sh', '-c', local], { cwd, env })
   }
-  onTestFinished(() => shell('docker compose down -v -t 2').then(() => rm(cwd, { recursive: true })), TIMEOUT_MS)
+  onTestFinished(() => shell('docker compose down -v -t 2').then(() => rm(parent, { recursive: true })), TIMEOUT_MS)
   return { cwd, shell }
 }
 
@@ -47,14 +84,17 @@ describe.skipIf(without !== undefined)('[CLUSTER-7] the guide to the cluster', {
     it.runIf(isInstalled)('each command prints what the page shows, in a clone without secrets', async () => {
       const { cwd, shell } = await createClone(compose)
       const script = steps.map(({ command }) => `${command}\necho "${END_OF_STEP} $?"`).join('\n')
+      // If a loop of the page does not end, transcript.txt shows why.
       const results = [
-        ...(await shell(`exec 2>&1\n${script}`)).matchAll(new RegExp(`(.*?)${END_OF_STEP} (\\d+)`, 'gs')),
+        ...(await shell(`{\n${script}\n} 2>&1 | tee transcript.txt`)).matchAll(
+          new RegExp(`(.*?)${END_OF_STEP} (\\d+)`, 'gs'),
+        ),
       ]
       expect(results).toHaveLength(steps.length)
       for (const [index, { command, printed }] of steps.entries()) {
         const [, text, code] = results[index]!
         for (const part of printed.split('…')) expect(text, command).toContain(part)
-        expect(code, `${command}\n${text}`).toBe(printed.includes('QUORUM_UNMET') ? '5' : '0')
+        expect(code, `${command}\n${text}`).toBe('0')
       }
       const { uid, mode } = await stat(join(cwd, 'secrets'))
       expect([uid, mode & 0o777]).toEqual([process.getuid!(), 0o700])

@@ -20,6 +20,7 @@ interface Service {
 const compose = parse(readSource('docker-compose.yml').text, { merge: true })
 const scaled = parse(readSource('docker-compose.scale.yml').text, { merge: true })
 const services = compose.services as { readonly [name: string]: Service }
+const fourthServer: Service = parse(readSource('deploy/compose-fourth-region.yml').text).services['server-sa']
 const REGIONS = ['eu', 'us', 'ap']
 
 let secrets: string
@@ -81,11 +82,22 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
         `${region}-data:/var/lib/sojourn`,
         'server-secrets:/run/secrets:ro',
       ])
-      expect(services[`server-${region}`]!.ports).toBeUndefined()
     }
     for (const { ports = [] } of Object.values(services))
       for (const port of ports) expect(port).toMatch(/^127\.0\.0\.1:/)
     for (const name of ['balancer', 'prometheus', 'grafana']) expect(services[name]!.profiles).toHaveLength(1)
+  })
+
+  it('[CLUSTER-7] each server publishes two ports on localhost, whose numbers are free ones unless .env sets them', () => {
+    const servers = [...REGIONS.map((region) => services[`server-${region}`]!), fourthServer]
+    const variables = readSource('deploy/compose-ports.env').text.match(/^\w+(?==)/gm)!
+    expect(servers.flatMap(({ ports }) => ports)).toEqual(
+      variables.map((name) => `127.0.0.1:\${${name}-}:${name.startsWith('CLIENTS') ? 7401 : 7402}`),
+    )
+  })
+
+  it("the fourth region's server has the settings that the other three share", () => {
+    expect(fourthServer).toMatchObject({ ...compose['x-server'], environment: compose['x-server-environment'] })
   })
 
   it('docker-compose.yml uses the private, untracked secret files that make-secrets.sh writes', async () => {

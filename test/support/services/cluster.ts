@@ -13,6 +13,9 @@ export type Region = (typeof REGIONS)[number]
 export const SERVER_IMAGE = 'sojourn-test'
 export const SHOP_IMAGE = 'sojourn-shop-test'
 const WAIT_MS = 90_000
+const PORT_VARIABLES = REGIONS.flatMap((region) =>
+  ['SHOP', 'CLIENTS', 'ADMIN'].map((kind) => `${kind}_${region.toUpperCase()}_PORT`),
+)
 
 /** The reason why the cluster cannot run here, if there is one. */
 export const whyNoCluster = async (): Promise<string | undefined> => {
@@ -138,14 +141,12 @@ export class Cluster implements AsyncDisposable {
       SERVER_IMAGE: image,
       SHOP_IMAGE,
       // Empty values select free ports.
-      SHOP_EU_PORT: '',
-      SHOP_US_PORT: '',
-      SHOP_AP_PORT: '',
+      ...Object.fromEntries(PORT_VARIABLES.map((name) => [name, ''])),
     }
   }
 
   #arguments(...args: readonly string[]): string[] {
-    const files = ['docker-compose.yml', 'test/deployment/containers/publish.yml'].flatMap((file) => [
+    const files = ['docker-compose.yml', 'test/deployment/containers/pausable.yml'].flatMap((file) => [
       '-f',
       join(ROOT, file),
     ])
