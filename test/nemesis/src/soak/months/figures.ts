@@ -30,6 +30,11 @@ export interface Figure {
 }
 
 const TOMBSTONE_BYTES = { directory: 400, postgres: 1_000, redis: 600 }
+/**
+ * Storage varies by this much without growing. The journal holds 130 kB on a day with visitors and 20 kB or more on
+ * another, and LevelDB keeps a few outdated tables. In a short run, that is more than all tombstones take.
+ */
+const STORAGE_SWING_BYTES = MB / 4
 
 export const FIGURES: readonly Figure[] = [
   { name: 'tombstones', title: 'tombstones', unit: 1, noise: 0, bound: (count) => count },
@@ -45,8 +50,8 @@ export const FIGURES: readonly Figure[] = [
     name: 'storedBytes',
     title: 'storage, MB',
     unit: MB,
-    noise: MB / 4,
-    bound: (count, first) => first.storedBytes + TOMBSTONE_BYTES[first.kind] * count,
+    noise: STORAGE_SWING_BYTES,
+    bound: (count, first) => first.storedBytes + STORAGE_SWING_BYTES + TOMBSTONE_BYTES[first.kind] * count,
   },
   { name: 'idleBytesPerSecond', title: 'idle reads, kB/s', unit: KB, noise: KB, bound: () => 5 * KB },
   {
