@@ -14,12 +14,20 @@ const REGION_LINE = "region: 'eu',"
 const PROCESSES_LINE = 'processes: { host: HOST },'
 const LOGIN_LINE = 'req.session.user = req.body.user'
 const EVENTS_ROUTE = "app.get('/events', (_req, res) => res.type('text/event-stream').write(':\\n\\n'))\n"
+const ADDRESS_ROUTES = `
+app.post('/address/:choice', ({ session, params }, res) => {
+  session.address = params.choice
+  if (params.choice === 'first') session.hasFirstRun = true
+  res.end()
+})
+app.get('/address', ({ session: { address, hasFirstRun } }, res) => res.json({ address, hasFirstRun }))
+`
 const TIMEOUT_MS = 30_000
 const HEALTH_EVERY_MS = 250
 
 /**
  * Copies the app into an empty directory, adds the probe, and returns the file. The variable `PROCESSES` can add
- * to the option of that name, a login can store `tokens`, and `/events` is an endless stream.
+ * to the option of that name, a login can store `tokens`, `/events` is an endless stream, and `/address` holds a field.
  * @param hasOptions lets the variable `OPTIONS` replace the name of the region with options of `openRegion`
  */
 export const installApp = (directory: string, hasOptions: boolean): string => {
@@ -35,7 +43,10 @@ export const installApp = (directory: string, hasOptions: boolean): string => {
     LOGIN_LINE,
     `if (req.body.tokens) req.session.tokens = req.body.tokens\n${LOGIN_LINE}`,
   )
-  writeFileSync(file, `${withTokens}${EVENTS_ROUTE}import { probe } from ${probe}\nprobe(server, sessions)\n`)
+  writeFileSync(
+    file,
+    `${withTokens}${EVENTS_ROUTE}${ADDRESS_ROUTES}import { probe } from ${probe}\nprobe(server, sessions)\n`,
+  )
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   return file
 }
@@ -121,6 +132,20 @@ export class Instance extends Child {
       })
         .on('error', reject)
         .end(body && JSON.stringify(body))
+    })
+  }
+
+  /**
+   * Posts on a new connection, so that successive calls reach a busy app in order.
+   * @returns the status, or undefined if the request has failed or was cancelled
+   */
+  click(path: string, cookie: string, cancelAfterMs = TIMEOUT_MS): Promise<number | undefined> {
+    const target = { host: '127.0.0.1', port: this.#addresses!.port, path, agent: false }
+    return new Promise((resolve) => {
+      request({ ...target, method: 'POST', headers: { cookie }, signal: AbortSignal.timeout(cancelAfterMs) })
+        .on('response', (response) => resolve(response.resume().statusCode))
+        .on('error', () => resolve(undefined))
+        .end()
     })
   }
 

@@ -26,6 +26,8 @@ export interface Day {
   readonly usesDirectory?: boolean
   /** Requests a second, if not the usual rate. */
   readonly rate?: number
+  /** True if some users of Sojourn's apps cancel slow requests. */
+  readonly hasCancelledClicks?: boolean
   /** Further variables for the processes. */
   readonly env?: NodeJS.ProcessEnv
   /** Runs after the logins, and before requests count. */
@@ -126,6 +128,7 @@ export const DAYS: { readonly [name: string]: Day } = {
   overload: {
     what: 'Both instances get twice the requests that they can handle',
     rate: 10,
+    hasCancelledClicks: true,
     env: { NODE_OPTIONS: `--import ${new URL('./slow-handlers.js', import.meta.url)}` },
     play: inEachApp(({ backends }) => {
       const toggle = () => backends.map(({ instance }) => instance.signal('SIGHUP'))

@@ -11,6 +11,7 @@ import { startDatabase } from '../database.js'
 import { inSeconds } from '../numbers.js'
 import { pause } from '../pause.js'
 import { flag, type Scenario } from '../scenario.js'
+import { CancelledClicks } from './cancelled-clicks.js'
 import { Customers } from './customers.js'
 import { DATABASE_KINDS, type DayDatabase } from './database.js'
 import { DAYS, SETUPS, type Setup } from './days.js'
@@ -26,7 +27,8 @@ ${Object.entries(DAYS)
   .join('\n')}
 
 Each day takes about a minute, most of it waiting.
-A run fails if Sojourn loses a change or undoes a logout without a word, or does not recover.`
+A run fails if Sojourn loses a change or undoes a logout without a word, or does not recover.
+On the day of overload, it also fails if a cancelled request overwrites a later one.`
 
 const flags = {
   server: flag.oneOf(`${Object.keys(DATABASE_KINDS).join(', ')} (postgres)`, Object.keys(DATABASE_KINDS)),
@@ -60,6 +62,13 @@ const summarize = (requests: readonly EndedRequest[], healedAt: number): string[
 /** Matches a fault that an app has printed, or a server has logged. */
 const FAULT_LINE = /SOJOURN_FAULT|"level":"(warn|error)".*"code":/
 
+/** Returns false if a cancelled click has overwritten a later one, or if none has run, which would prove nothing. */
+const judgeClicks = async (store: string, clicks: CancelledClicks): Promise<boolean> => {
+  const { judged, overwritten } = await clicks.audit()
+  console.error(`${store}: ${overwritten} of ${judged} cancelled clicks overwrote a later one`)
+  return judged > 0 && overwritten === 0
+}
+
 /**
  * Prints a row for each app. Returns false if Sojourn has broken a promise.
  * @param stores the apps by the name of their store. The rival is the last
@@ -74,12 +83,17 @@ const playDay = async (name: string, database: DayDatabase, stores: ReadonlyMap<
     await crowds[index]!.logIn()
     await app.add().then(() => app.ready())
   }
+  const impatient = [...stores]
+    .filter(([store]) => day.hasCancelledClicks && store !== database.kind.rival)
+    .map(([store, app]) => ({ store, clicks: new CancelledClicks(app) }))
+  for (const { clicks } of impatient) await clicks.logIn()
   await day.prepare?.({ database, apps })
   await pause(SETTLE_MS)
   for (const app of apps) app.unhealthy.clear()
   const printedBefore = apps.map(({ printed }) => printed.length)
   const end = new AbortController()
   const shopping = Promise.all(crowds.map((crowd) => crowd.shop(day.rate ?? RATE, end.signal)))
+  const clicking = Promise.all(impatient.map(({ clicks }) => clicks.play(end.signal)))
   let healedAt: number
   try {
     await pause(SLOW_REQUEST_MS)
@@ -88,7 +102,7 @@ const playDay = async (name: string, database: DayDatabase, stores: ReadonlyMap<
     await pause(AFTERMATH_MS)
   } finally {
     end.abort()
-    await shopping
+    await Promise.all([shopping, clicking])
   }
   const requests = await shopping
   const audits = await Promise.all(crowds.map((crowd) => crowd.audit()))
@@ -102,6 +116,7 @@ const playDay = async (name: string, database: DayDatabase, stores: ReadonlyMap<
     console.log(`| ${[...cells, isRival ? '' : faults.length, loadavg()[0]!.toFixed(1)].join(' | ')} |`)
     return isRival || (unreadable === 0 && (lost + undone === 0 || faults.some((line) => line.includes('has lost'))))
   })
+  for (const { store, clicks } of impatient) verdicts.push(await judgeClicks(store, clicks))
   return verdicts.every(Boolean)
 }
 
