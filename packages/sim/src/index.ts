@@ -23,6 +23,7 @@ export { RegionWorld } from './regions/world.js'
 export { runPlan } from './run.js'
 export { runScenario, ScenarioError } from './scenario.js'
 export type { CallTarget } from './world/calls.js'
+export { mustRemain } from './world/expectations.js'
 export type {
   FaultWindow,
   FinalState,

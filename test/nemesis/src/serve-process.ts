@@ -10,6 +10,7 @@ export interface LogLine {
   readonly level?: string
   readonly msg?: string
   readonly code?: string
+  readonly why?: string
   readonly listeners?: { readonly [name in 'links' | 'clients' | 'admin']?: Address }
 }
 

@@ -11,7 +11,7 @@ import type { History, Recorded } from '../../nemesis/src/processes/contenders.j
 import { Porcupine } from '../../nemesis/src/processes/porcupine.js'
 import type { Kind, Outcome } from '../../nemesis/src/processes/timed-calls.js'
 
-const isChecked = EVERYTHING && (await hasService('porcupine'))
+const isChecked = await hasService('porcupine')
 
 let directory: string
 beforeEach(async () => {
@@ -132,17 +132,18 @@ describe.runIf(isChecked)('real processes', () => {
     expect(code, stdout).toBe(0)
   })
 
-  it.each([
-    ['mark-after-the-answer', /BROKEN: not linearizable: get = /],
-    ['write-over-an-unseen-change', /BROKEN: not linearizable: update/],
-  ])('[NEM-5] the calls of real processes are not linearizable with the seeded bug %s', async (bug, verdict) => {
-    const attempt = () => nemesis('--rounds', '0', '--bug', bug)
-    let result = await attempt()
-    // The bug needs a race on one of the sessions that Porcupine checks, which is rarer on a busy machine.
-    for (let more = 4; more > 0 && !verdict.test(result.stdout); more--) result = await attempt()
-    expect(result.stdout).toMatch(verdict)
-    expect(result.code).toBe(1)
-  })
+  if (EVERYTHING)
+    it.each([
+      ['mark-after-the-answer', /BROKEN: not linearizable: get = /],
+      ['write-over-an-unseen-change', /BROKEN: not linearizable: update/],
+    ])('[NEM-5] the calls of real processes are not linearizable with the seeded bug %s', async (bug, verdict) => {
+      const attempt = () => nemesis('--rounds', '0', '--bug', bug)
+      let result = await attempt()
+      // The bug needs a race on one of the sessions that Porcupine checks, which is rarer on a busy machine.
+      for (let more = 4; more > 0 && !verdict.test(result.stdout); more--) result = await attempt()
+      expect(result.stdout).toMatch(verdict)
+      expect(result.code).toBe(1)
+    })
 })
 
 describe('without Go', () => {

@@ -54,7 +54,9 @@ export const PARTS: { readonly [name: string]: Part } = {
   processes: {
     about: 'the command, servers, examples, pages and deployment files',
     needs: ['redis', 'deploy-tools', 'porcupine'],
-    commands: [`${VITEST} test/processes test/deployment/files --exclude '**/processes/frameworks/**'`],
+    commands: [
+      `${VITEST} test/processes test/deployment/files --exclude '**/processes/frameworks/**' --exclude '**/nemesis-bugs.*'`,
+    ],
   },
   frameworks: {
     about: 'frameworks in their oldest and newest versions, and their examples',
@@ -90,10 +92,12 @@ export const PARTS: { readonly [name: string]: Part } = {
     needs: ['faketime', 'postgres', 'porcupine'],
     commands: [
       `${NEMESIS} servers --seed $SOJOURN_SEED --minutes 2`,
+      `${VITEST} test/processes/scripts/nemesis-bugs`,
       `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --shards 4`,
       `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --shards 4 --clients`,
       `${NEMESIS} processes --seed $SOJOURN_SEED --rounds 10 --server postgres`,
       `${NEMESIS} moves --seed $SOJOURN_SEED --sessions 50000 --kills 20 --outages 8 --untimed`,
+      `${NEMESIS} days overload`,
       `${NEMESIS} links --seed $SOJOURN_SEED --sessions 300 --seconds 4`,
       `${NEMESIS} links --seed $SOJOURN_SEED --sessions 300 --seconds 4 --server postgres --only restart,join`,
     ],

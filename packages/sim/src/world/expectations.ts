@@ -54,7 +54,7 @@ const isRecovered = ({ replicatedBefore, recoveredAt }: Loss, { returnedAt }: Op
 const knownCopiesOf = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
 
 /** Returns true if a write must be present at the end of the run, because at least one of its copies survived. */
-export const mustRemain = (history: History, op: Operation): boolean => {
+export const mustRemain = (history: Pick<History, 'losses'>, op: Operation): boolean => {
   if (!isApplied(op)) return false
   const lossyRegions = regionsThatLost(history.losses, op, Number.POSITIVE_INFINITY)
   return knownCopiesOf(op) === 1 ? !lossyRegions.has(op.region) : lossyRegions.size < knownCopiesOf(op)

@@ -84,13 +84,13 @@ export class Crowd {
   }
 
   /** Makes calls until the signal aborts. Resolves when every call has ended. */
-  async work(plan: UserPlan, random: Prng, signal: AbortSignal): Promise<void> {
-    const users = await this.#gather(plan)
+  async work(users: readonly User[], plan: UserPlan, random: Prng, signal: AbortSignal): Promise<void> {
     const meanMs = (users.length * 1_000 * plan.burst) / this.#options.rate
     await Promise.all(users.map((user) => this.#live(user, plan, random.fork(user.name), meanMs, signal)))
   }
 
-  async #gather(plan: UserPlan): Promise<User[]> {
+  /** Connects the users of a round. Call it before the first fault, which could keep them from connecting. */
+  async gather(plan: UserPlan): Promise<User[]> {
     const users: User[] = []
     for (const region of REGIONS)
       for (let index = 1; index <= plan.settled; index++) {

@@ -35,6 +35,8 @@ export interface Tally {
 const OF_PROCESSES: ReadonlySet<FaultKind> = new Set(['stop', 'kill', 'terminate', 'empty', 'restore'])
 
 export class Faults {
+  /** The windows of this round's faults of the kind `cut`. */
+  readonly cuts: FaultWindow[] = []
   readonly #host: FaultsHost
   readonly #tally: Tally
   readonly #healing = newSignal()
@@ -93,6 +95,7 @@ export class Faults {
       until: Number.POSITIVE_INFINITY,
     }
     faultWindows.push(faultWindow)
+    if (step.fault === 'cut') this.cuts.push(faultWindow)
     const done = this.#apply(step, region)
       .catch((error: unknown) => this.#host.failed(error))
       .finally(() => {

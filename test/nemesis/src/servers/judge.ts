@@ -1,6 +1,14 @@
 /** Checks the history of a round with the simulator's checkers. */
 
-import { boundsOf, CHECKERS, type FinalState, type History, type Operation, type Violation } from '@sojourn/sim'
+import {
+  boundsOf,
+  CHECKERS,
+  type FaultWindow,
+  type FinalState,
+  type History,
+  type Operation,
+  type Violation,
+} from '@sojourn/sim'
 import { REGIONS } from '../wires.js'
 import { MAX_LIFETIME_MS, PURGE_GRACE_MS } from './schedule.js'
 
@@ -34,11 +42,12 @@ export type Round = Pick<
   | 'clocksStepped'
 > & {
   readonly settledStates: readonly FinalState[] | undefined
+  readonly cuts: readonly FaultWindow[]
   /** Regions with a full disk. */
   readonly filled: ReadonlySet<string>
 }
 
-export const judge = ({ filled, ...round }: Round): Violation[] => {
+export const judge = ({ cuts, filled, ...round }: Round): Violation[] => {
   const history: History = {
     ...round,
     changes: [],
@@ -49,7 +58,27 @@ export const judge = ({ filled, ...round }: Round): Violation[] => {
     purgeGraceMs: PURGE_GRACE_MS,
     maxLifetimeMs: MAX_LIFETIME_MS,
   }
-  return [...CHECKERS.flatMap((check) => [...check(history)]), ...strangeErrors(round.operations, filled)]
+  return [
+    ...impossibleQuorums(round.operations, cuts),
+    ...CHECKERS.flatMap((check) => [...check(history)]),
+    ...strangeErrors(round.operations, filled),
+  ]
+}
+
+/** Calls that always need an answer of a peer for their quorum. Others may change nothing, and then need none. */
+const ASKING_PEERS: ReadonlySet<string> = new Set(['create', 'add', 'increment', 'get'])
+
+/** Reports calls that met a quorum although their region was cut off from all others from their start to their end. */
+const impossibleQuorums = function* (operations: readonly Operation[], cuts: Round['cuts']): Iterable<Violation> {
+  for (const { kind, level, need, outcome, region, invokedAt, returnedAt } of operations) {
+    if (outcome !== 'ok' || need < 2 || !ASKING_PEERS.has(kind)) continue
+    const cutWays = cuts.flatMap(({ from, until, ways }) => (from < invokedAt && returnedAt! < until ? ways : []))
+    if (REGIONS.every((peer) => peer === region || cutWays.includes(`${region}>${peer}`)))
+      yield {
+        rule: 'QUO-1',
+        what: `${kind} at ${level} succeeded at ${invokedAt.toFixed(0)} ms, while ${region} was cut off`,
+      }
+  }
 }
 
 /** Reports errors that no fault explains. */

@@ -17,10 +17,11 @@ export const showProgress = ({ ms, round, phase, operations, active }: Progress,
   )
 
 /** The command that repeats a round. */
-export const commandOf = ({ seed, ms, rate, faults, bug }: RunOptions, round: number): string =>
+export const commandOf = ({ seed, ms, rate, faults, fixed, bug }: RunOptions, round: number): string =>
   [
     `npm run nemesis -- --seed ${seed} --round ${round} --minutes ${Math.ceil(ms / 60_000)} --rate ${rate}`,
     faults.length < FAULTS.length ? ` --only ${faults.join(',')}` : '',
+    fixed ? ' --fixed' : '',
     bug ? ` --bug ${bug}` : '',
   ].join('')
 

@@ -10,7 +10,9 @@ import { newSignal, pause } from '../pause.js'
 import { REGIONS, Wires } from '../wires.js'
 import { Archive, common } from './archive.js'
 import { Crowd } from './crowd.js'
+import { Evidence, MAX_ROUNDS_FOR_EVIDENCE } from './evidence.js'
 import { Faults, type Tally } from './faults.js'
+import { fixedPlanOf } from './fixed-schedule.js'
 import { judge } from './judge.js'
 import { watchMachine } from './machine.js'
 import { Region } from './region.js'
@@ -28,6 +30,8 @@ export interface RunOptions {
   readonly ms: number
   /** Repeats only this round. */
   readonly round: number | undefined
+  /** Plays the fixed schedule in every round. */
+  readonly fixed: boolean
   /** Calls per second. */
   readonly rate: number
   readonly faults: readonly FaultKind[]
@@ -64,12 +68,17 @@ export interface Failure {
   readonly violations: readonly Violation[]
 }
 
+export const roundOf = ({ fixed, seed, faults }: RunOptions, round: number): RoundPlan =>
+  (fixed ? fixedPlanOf : planOf)(seed, round, faults)
+
 export class Run {
   readonly home: string
+  readonly evidence = new Evidence()
   readonly #options: RunOptions
   readonly #log: WriteStream
   readonly #start = performance.now()
   readonly #losses: Loss[] = []
+  #lossesBeforeRound = 0
   readonly #faultWindows: FaultWindow[] = []
   #complaints: string[] = []
   readonly #archive = new Archive()
@@ -106,7 +115,7 @@ export class Run {
     atExit(() => this.#cleanUp())
     mkdirSync(join(this.home, 'logs'))
     this.#log = createWriteStream(join(this.home, 'logs', 'run.log'))
-    this.#plan = this.#planOf(options.round ?? 1)
+    this.#plan = roundOf(options, options.round ?? 1)
     const faketime = findFaketime()
     if (!faketime) this.missing.set('clock', 'libfaketime is not installed (Debian: apt-get install faketime)')
     this.#regions = REGIONS.map(
@@ -115,6 +124,7 @@ export class Run {
           wires: () => this.#wires!,
           settings: (region) => this.#plan.settings[region],
           bugEnv: env,
+          emptied: () => this.#roundLosses.flatMap(({ region, cause }) => (cause === 'empty' ? region : [])),
           opened: (region) => {
             this.totals.starts++
             void this.#watch.opened(region)
@@ -131,8 +141,8 @@ export class Run {
   /** Milliseconds since the start of the run. */
   readonly #now = (): number => performance.now() - this.#start
 
-  #planOf(round: number): RoundPlan {
-    return planOf(this.#options.seed, round, this.#options.faults)
+  get #roundLosses(): Loss[] {
+    return this.#losses.slice(this.#lossesBeforeRound)
   }
 
   #region(name: string): Region {
@@ -158,12 +168,16 @@ export class Run {
     }
   }
 
-  /** Plays rounds until the time is over, the signal aborts, or a round violates a rule, which is then returned. */
+  /**
+   * Plays rounds until the time is over and there is enough evidence, the signal aborts, or a round violates a rule,
+   * which is then returned.
+   */
   async play(signal: AbortSignal): Promise<Failure | undefined> {
     await this.#open(signal)
     for (let index = 0; !signal.aborted; index++) {
-      this.#plan = this.#planOf(this.#options.round ?? index + 1)
-      if (index > 0 && this.#now() + this.#plan.ms + SETTLING_MS > this.#options.ms) return undefined
+      this.#plan = roundOf(this.#options, this.#options.round ?? index + 1)
+      const isTimeOver = this.#now() + this.#plan.ms + SETTLING_MS > this.#options.ms
+      if (isTimeOver && (this.evidence.isEnough || index >= MAX_ROUNDS_FOR_EVIDENCE)) return undefined
       const violations = await this.#playRound(signal)
       this.totals.ms = this.#now()
       if (violations.length > 0) return { plan: this.#plan, violations }
@@ -193,7 +207,6 @@ export class Run {
     const crowd = this.#crowd!
     const random = new Prng(`round ${plan.seed} ${plan.round}`)
     this.#beginRound(plan, crowd)
-    const lossesBefore = this.#losses.length
     const faults = new Faults(
       {
         now: this.#now,
@@ -209,11 +222,12 @@ export class Run {
       this.totals,
     )
     this.#faults = faults
+    const users = await crowd.gather(plan.users)
     this.#phase = 'going wrong'
     const ending = newSignal()
     const onSignal = () => ending.abort()
     signal.addEventListener('abort', onSignal)
-    const working = crowd.work(plan.users, random.fork('users'), ending.signal)
+    const working = crowd.work(users, plan.users, random.fork('users'), ending.signal)
     void faults.play(plan.steps)
     await pause(plan.ms, signal)
 
@@ -233,7 +247,7 @@ export class Run {
       now: this.#now,
       complain: (what) => this.#complain(what),
     })
-    const violations = this.#judge(settled, faults, lossesBefore)
+    const violations = this.#judge(settled, faults)
     this.#endRound(settled, crowd)
     return violations
   }
@@ -242,11 +256,12 @@ export class Run {
     this.#report(`=== round ${plan.round} of seed ${plan.seed}: ${plan.faults.join(' ')}`)
     for (const step of plan.steps) this.#report(`    ${showStep(step)}`)
     crowd.begin()
+    this.#lossesBeforeRound = this.#losses.length
     this.#watch.samples = []
     this.#complaints = []
   }
 
-  #judge(settled: Settled, faults: Faults, lossesBefore: number): Violation[] {
+  #judge(settled: Settled, faults: Faults): Violation[] {
     const { users } = this.#crowd!
     this.#report(
       settled.unsettled ? `=== no agreement: ${settled.unsettled}` : `=== agreed after ${settled.ms.toFixed(0)} ms`,
@@ -254,7 +269,7 @@ export class Run {
     const violations = judge({
       operations: users.operations,
       sessions: users.sessions,
-      losses: this.#losses.slice(lossesBefore),
+      losses: this.#roundLosses,
       faultWindows: this.#faultWindows,
       incarnations: this.#watch.incarnations,
       samples: this.#watch.samples,
@@ -262,6 +277,7 @@ export class Run {
       disagreement: settled.unsettled,
       settledStates: settled.states,
       clocksStepped: faults.clocksStepped,
+      cuts: faults.cuts,
       filled: new Set(this.#plan.faults.includes('fill') ? [smallRegionOf(this.#options.seed)] : []),
     })
     for (const { region, wall, archived } of settled.states ?? [])
@@ -272,6 +288,7 @@ export class Run {
 
   #endRound(settled: Settled, crowd: Crowd): void {
     const { operations, sessions } = crowd.users
+    this.evidence.add({ operations, losses: this.#roundLosses })
     this.totals.rounds++
     this.totals.sessions += sessions.length
     this.totals.repeated = crowd.repeated

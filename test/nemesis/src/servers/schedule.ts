@@ -195,7 +195,7 @@ const drawWays = (random: Prng, region: RegionName): string[] => {
   }
 }
 
-const bothWays = (ways: readonly string[]): string[] => [
+export const bothWays = (ways: readonly string[]): string[] => [
   ...new Set(ways.flatMap((way) => [way, way.split('>').reverse().join('>')])),
 ]
 
