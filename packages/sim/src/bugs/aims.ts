@@ -110,6 +110,11 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
     { ...isolate(plan, 'ap'), at: 11_900 },
     ...times(5, (at) => callStep(15_000 + 1_000 * at, 'ap', 'add')),
   ],
+  // All apps update one field at the same moments. In many plans, two of them use the same region.
+  'write-like-an-old-client': ({ clients }) =>
+    Object.keys(clients!.apps).flatMap((app, index) =>
+      times(5, (at) => callStep(3_000 + 1_000 * at + index, '', 'set', { app, field: 'f0' })),
+    ),
   'believe-the-second-server': ({ clients }) => {
     const app = 'app-1'
     const [first, ...others] = clients!.apps[app]!.regions

@@ -25,10 +25,15 @@ export const checkProcesses: Checker = function* (history) {
 /** Checks that no update is lost within a region, whether a process or a client has made it [PROC-1]. */
 export const checkUpdates: Checker = function* (history) {
   if (history.openings === undefined && history.clients === undefined) return
-  // Before version 17 of the client protocol, a write has neither an id nor a condition.
-  const olderSteps = new Set(history.clients?.servedCalls.flatMap(({ writeId, n }) => (writeId ? [] : n)))
-  for (const session of history.sessions) yield* findLostUpdates(history, session, olderSteps)
+  for (const session of history.sessions) yield* findLostUpdates(history, session)
 }
+
+/** The first version of the client protocol in which the write of an update has a condition. */
+const CONDITIONS_SINCE = 17
+
+/** Decided by the plan, and not by the request, so that a client which omits the condition by mistake is found. */
+const predatesConditions = ({ clients }: History, { app, region }: Operation): boolean =>
+  app !== undefined && [app, region].some((name) => (clients?.maxVersions[name] ?? CONDITIONS_SINCE) < CONDITIONS_SINCE)
 
 /** Reports writes that a shard accepted from its former owner after another process had opened it. */
 const findWritesOfFormerOwners = function* (openings: readonly ShardOpening[]) {
@@ -53,10 +58,10 @@ interface Answer {
 }
 
 /** Reports two updates in one region that both replaced the same value: the later one did not see the earlier one. */
-const findLostUpdates = function* (history: History, session: ObservedSession, skippedSteps: ReadonlySet<unknown>) {
+const findLostUpdates = function* (history: History, session: ObservedSession) {
   const updateByReadValue = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
-    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined || skippedSteps.has(op.n)) continue
+    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined || predatesConditions(history, op)) continue
     const readKey = `${op.region} ${op.field} ${op.found}`
     const other = updateByReadValue.get(readKey)
     updateByReadValue.set(readKey, op)

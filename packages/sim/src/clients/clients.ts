@@ -233,6 +233,10 @@ export class Clients {
       leftovers: this.#leftovers,
       protocolErrors: this.#protocolErrors,
       hasOldProtocol: this.#plan.speaksOld,
+      maxVersions: Object.fromEntries([
+        ...Object.entries(this.#plan.apps).map(([app, { options }]) => [app, options.connection?.maxVersion]),
+        ...Object.entries(this.#plan.doors).map(([region, { maxVersion }]) => [region, maxVersion]),
+      ]),
       withFullReplyCache: Object.entries(this.#plan.doors).flatMap(([region, { limits }]) =>
         REPLY_CACHE_LIMITS.every((name) => limits[name] === undefined) ? region : [],
       ),

@@ -26,10 +26,12 @@ export class SimulatedProcess implements Endpoint {
   readonly clock: Clock
   /** Add the length of a pause to this if it has found the event loop idle. Otherwise, the pause looks like a block. */
   idleMs = 0
+  /** The pauses that have ended, on the monotonic clock. */
+  readonly pauses: { readonly from: number; readonly until: number }[] = []
   readonly #hostMachine: HostMachine
   #isAlive = true
   #hasPower = true
-  #isPaused = false
+  #pausedAt: number | undefined
   /** Events that arrived during a pause. */
   #backlog: (() => void)[] = []
 
@@ -57,12 +59,12 @@ export class SimulatedProcess implements Endpoint {
   }
 
   get isPaused(): boolean {
-    return this.#isPaused
+    return this.#pausedAt !== undefined
   }
 
   deliver(event: () => void): void {
     if (!this.#isAlive) return
-    if (this.#isPaused) this.#backlog.push(event)
+    if (this.isPaused) this.#backlog.push(event)
     else
       try {
         event()
@@ -73,11 +75,12 @@ export class SimulatedProcess implements Endpoint {
 
   /** Suspends the process while time goes on, as SIGSTOP does. */
   pause(): void {
-    this.#isPaused = true
+    this.#pausedAt ??= this.clock.monotonic()
   }
 
   resume(): void {
-    this.#isPaused = false
+    if (this.#pausedAt !== undefined) this.pauses.push({ from: this.#pausedAt, until: this.clock.monotonic() })
+    this.#pausedAt = undefined
     const backlog = this.#backlog
     this.#backlog = []
     // Each event runs in its own tick, as in a real event loop.

@@ -33,7 +33,7 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
     this.world = world
   }
 
-  /** The codes of `fault` events that injected faults can explain. Any other code is reported as a bug. */
+  /** The codes of `fault` events that injected faults can explain at any time. */
   protected abstract readonly expectedFaultCodes: ReadonlySet<string>
   /** Creates the process for the given start number. */
   protected abstract createProcess(incarnation: number): P
@@ -52,6 +52,11 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
   /** Returns the number of the next start. Each start of a program is called an incarnation. */
   protected nextIncarnation(): number {
     return this.#incarnation + 1
+  }
+
+  /** Returns true if injected faults explain a `fault` event. Any other one is reported as a bug. */
+  protected isExpectedFault(code: string, _message: string): boolean {
+    return this.expectedFaultCodes.has(code)
   }
 
   /** True if injected faults can currently explain a failure to open. */
@@ -125,7 +130,7 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
         opened.on('fault', ({ code, message }) => {
           if (!process.isAlive()) return
           this.report(`fault ${code}: ${message}`)
-          if (!this.expectedFaultCodes.has(code)) this.#reportError(`${code}: ${message}`)
+          if (!this.isExpectedFault(code, message)) this.#reportError(`${code}: ${message}`)
         })
         this.onOpened(opened, process)
       },

@@ -3,10 +3,14 @@
  * seeded bug is a deliberate edit of the product.
  */
 
-import type { OperationStep, Plan, Step } from '../world/plan.js'
-import type { ProcessFaultKind, SitePlan } from './plan.js'
+import type { OperationStep, Plan } from '../world/plan.js'
+import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
-export const AIMED_AT_LEASES: readonly string[] = ['take-over-right-after-a-failover', 'keep-a-lost-shard']
+export const AIMED_AT_LEASES: readonly string[] = [
+  'take-over-right-after-a-failover',
+  'keep-a-lost-shard',
+  'yield-after-two-pauses',
+]
 
 const PROCESSES = [0, 1, 2]
 const LEASE_MS = 3_000
@@ -15,7 +19,7 @@ const CUT_AT = 5_000
 /**
  * Returns a plan in which the other processes cannot reach the owner of the shard. Meanwhile, one process changes a
  * session, and all read it. Either the owner relies on its lease while the database fails over to a standby that lags,
- * or it is paused, and wakes up before the last calls.
+ * or it is paused, and wakes up before the last calls. For `yield-after-two-pauses`, a process only pauses twice.
  */
 export const aimedAtLeases = (bug: string, plan: Plan): Plan => {
   const hasFailover = bug === 'take-over-right-after-a-failover'
@@ -28,9 +32,21 @@ export const aimedAtLeases = (bug: string, plan: Plan): Plan => {
     ...{ do: kind, at, n: at, client: `user of process ${process}`, region, slot: 0, process },
     ...{ read: 'local', write: 'local', ...(kind === 'increment' && { by: 1 }) },
   })
-  const faultStep = (fault: ProcessFaultKind, ms: number): Step => ({
+  const faultStep = (fault: ProcessFaultKind, ms: number): ProcessFaultStep => ({
     ...{ do: 'process-fault', at: CUT_AT, fault, region, process: undefined, ms, reset: true },
   })
+  const faults =
+    bug === 'yield-after-two-pauses'
+      ? [CUT_AT + LEASE_MS, CUT_AT + 3 * LEASE_MS].map((at) => ({
+          ...faultStep('process-pause', LEASE_MS),
+          at,
+          process: 0,
+        }))
+      : [
+          faultStep(hasFailover ? 'process-cut' : 'process-pause', 2 * LEASE_MS),
+          faultStep('process-apart', 2 * LEASE_MS),
+          ...(hasFailover ? [faultStep('storage-failover', 100)] : []),
+        ]
   const times = Array.from({ length: 12 }, (_, round) => CUT_AT + 1_200 + (hasFailover ? 100 : 650) * round)
   return {
     ...plan,
@@ -40,15 +56,13 @@ export const aimedAtLeases = (bug: string, plan: Plan): Plan => {
     processes: { sites: { [region]: site }, shards: 1, leaseMs: LEASE_MS, nearMs: 0.1, expires: false },
     steps: [
       { ...callStep('create', CUT_AT - 2_000, 0), idleMs: 10 * LEASE_MS },
-      faultStep(hasFailover ? 'process-cut' : 'process-pause', 2 * LEASE_MS),
-      faultStep('process-apart', 2 * LEASE_MS),
-      ...(hasFailover ? [faultStep('storage-failover', 100)] : []),
+      ...faults,
       // Only one process writes, because a write that waits at the former owner would hold up its reads.
       ...times.flatMap((at) => [
         callStep('increment', at, plan.seed % PROCESSES.length),
         ...PROCESSES.map((process) => callStep('get', at + 50 + process, process)),
       ]),
     ],
-    endsAt: CUT_AT + 3 * LEASE_MS,
+    endsAt: faults.at(-1)!.at + 3 * LEASE_MS,
   }
 }

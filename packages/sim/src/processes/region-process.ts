@@ -22,6 +22,15 @@ const LOOPBACK = '//127.0.0.1:'
 const READY_POLL_MS = 50
 const SERVER_READINESS = { peerWaitMs: 5_000, awaitsAllIfRestored: true, isRemoved: () => false }
 const SILENCING_FAULTS: readonly ProcessFaultKind[] = ['process-pause', 'process-apart']
+/** A process measures its stalls with a timer, so a pause of this length may count as a second. */
+const MIN_STALL_MS = 750
+const STALL_WINDOW_MS = 60_000
+
+/** Returns true if a process has stalled three times within a minute. Only then may it report that [RANK-2]. */
+const hasKeptStalling = ({ pauses }: SimulatedProcess): boolean => {
+  const stalls = pauses.filter(({ from, until }) => until - from >= MIN_STALL_MS)
+  return stalls.slice(2).some((third, first) => third.until - stalls[first]!.until <= STALL_WINDOW_MS)
+}
 
 /** The region to which the process belongs. */
 export interface ProcessHost {
@@ -52,7 +61,6 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
   isUnreachable = false
   /** True if the next start gets a key service that never answers. */
   hasHangingKeys = false
-  #pauseCount = 0
   readonly #host: ProcessHost
 
   constructor(number: number, role: Role, machine: HostMachine, world: World, host: ProcessHost) {
@@ -78,11 +86,9 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expectedFaultCodes.add('SINK_FAILED')
   }
 
-  override pause(): boolean {
-    const isPaused = super.pause()
-    // A process that keeps stalling reports that [RANK-2].
-    if (isPaused && ++this.#pauseCount > 1) this.expectedFaultCodes.add('OVERLOADED')
-    return isPaused
+  protected override isExpectedFault(code: string, message: string): boolean {
+    if (code === 'OVERLOADED') return message.includes('keeps blocking its thread') && hasKeptStalling(this.running!)
+    return super.isExpectedFault(code, message)
   }
 
   /** Closes the process, and starts it again. @param whileDown runs in between */

@@ -225,6 +225,8 @@ export interface ClientHistory {
   readonly protocolErrors: readonly string[]
   /** True if a client or server uses an older protocol version. */
   readonly hasOldProtocol: boolean
+  /** The highest version of the client protocol, for each app and region that the plan limits. */
+  readonly maxVersions: { readonly [appOrRegion: string]: number | undefined }
   /** Regions whose reply cache is large enough to keep every answer for as long as a call lasts. */
   readonly withFullReplyCache: readonly string[]
 }
