@@ -147,9 +147,12 @@ describe('failures behind SojournStore', () => {
       errors.push(await new Promise((resolve) => req.session.save(resolve)))
       res.json({})
     }
-    const { url } = await serve(regions.eu, { '/login': login, '/twice': twice }, { counters: ['/views'] })
+    const { url } = await serve(regions.eu, { '/twice': twice }, { counters: ['/views'] })
+    // The login goes to the other region, whose writes have no short timeout to miss.
+    const us = await serve(regions.us, { '/login': login }, { counters: ['/views'] })
     const browser = new Browser()
-    const { id } = await browser.json('GET', `${url}/login`)
+    const { id } = await browser.json('GET', `${us.url}/login`)
+    await regions.settled()
     await regions.cut('eu', 'us')
     await browser.json('GET', `${url}/twice`)
     expect(errors).toHaveLength(2)

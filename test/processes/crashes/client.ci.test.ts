@@ -30,8 +30,10 @@ it('[NET-3] after kill -9 of the server, no write fails, and each counts once', 
   }
   const proxy = opened.add(await openProxy(() => server && { host: '127.0.0.1', port: server.ports.clients! }))
   await start()
-  // A client repeats a write only for half a minute, and a busy machine can take longer to start a server.
-  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() / 100 }
+  // The client's clock stops while the next server starts, which can take long on a busy machine. All other time counts.
+  let stoppedAt: number | undefined
+  let stoppedMs = 0
+  const clock = { ...systemClock, monotonic: () => (stoppedAt ?? systemClock.monotonic()) - stoppedMs }
   const client = await opened.connect({ url: proxy.url, token: TOKEN, whenUnavailable: 'wait', ports: { clock } })
   const { id } = await client.create({ n: 0 })
   let acknowledged = 0
@@ -46,10 +48,13 @@ it('[NET-3] after kill -9 of the server, no write fails, and each counts once', 
   await until(() => acknowledged > 200, 'some increments')
   const victim = server!
   victim.kill('SIGKILL')
+  stoppedAt = systemClock.monotonic()
   await victim.ended
   await start()
+  stoppedMs = systemClock.monotonic() - stoppedAt
+  stoppedAt = undefined
   const before = acknowledged
-  await until(() => acknowledged > before + 200, 'some more, from the next server')
+  await Promise.race([callers, until(() => acknowledged > before + 200, 'some more, from the next server')])
   isOver = true
   await callers
   const { n } = (await client.get(id))!.data

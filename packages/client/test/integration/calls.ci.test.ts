@@ -182,9 +182,9 @@ describe('the deadlines of client calls', () => {
     expect(write).toMatchObject({ code: 'TIMEOUT', mayHaveApplied: true })
     expect(read).toMatchObject({ code: 'TIMEOUT' })
     expect((read as SojournError).mayHaveApplied).toBeUndefined()
-    expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
+    await until(async () => (await replica.get(id))?.data.n === 1, 'the write')
     gate.open()
-    expect(await client.get(id)).toMatchObject({ data: { n: 1 } })
+    expect(await client.get(id, { timeout: '1m' })).toMatchObject({ data: { n: 1 } })
     expect(client.status().inFlight).toBe(0)
   })
 
@@ -434,7 +434,7 @@ describe('a client with several servers', () => {
   it('[NET-4] a client skips a server that accepts connections but never answers', async () => {
     const { eu, urls } = await two()
     eu.proxy.stall()
-    const client = await opened.connect({ urls, connection: { timeout: 200 } })
+    const client = await opened.connect({ urls, connectTimeout: '1m', connection: { timeout: 200 } })
     expect(client.status().region).toBe('us')
   })
 

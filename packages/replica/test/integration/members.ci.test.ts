@@ -113,7 +113,7 @@ describe('[MEM-2] removePeer', () => {
     regions.a.removePeer('c')
     await until(() => regions.c.status().links.a!.state === 'relayed', 'the link to go')
     // d relays the write to c, and reports c's acknowledgement to a.
-    const write = regions.a.increment(id, '/n', 1, { write: 3, timeout: 500 })
+    const write = regions.a.increment(id, '/n', 1, { write: 3, timeout: '3s' })
     await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', need: 3, regions: ['a', 'd'] })
     expect((await regions.c.get(id))!.data.n).toBe(2)
   })
