@@ -1,6 +1,6 @@
 /** A release updates the version in the install commands, the examples and the Kubernetes manifests. */
 import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join, relative, sep } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ROOT } from '#support/sources.js'
 import { filesWithVersion, withVersion } from '../../../tools/release/version-mentions.mjs'
@@ -22,7 +22,7 @@ describe('[RELEASE-1] version numbers at a release', () => {
 
   it('a release updates the image tags of both Kubernetes set-ups', () => {
     const changed = filesWithVersion(ROOT).filter((file) => withVersion(read(file), '99.0.0') !== read(file))
-    expect(changed.map((file) => relative(ROOT, file))).toEqual(
+    expect(changed.map((file) => relative(ROOT, file).replaceAll(sep, '/'))).toEqual(
       expect.arrayContaining(['deploy/kubernetes/statefulset.yaml', 'deploy/kubernetes-database/kustomization.yaml']),
     )
   })

@@ -51,17 +51,19 @@ describe('environment variables', () => {
     expect(settings.secret).toBe(secret)
   })
 
-  it('a data path keeps its quotes if an earlier start created a directory with them', () => {
-    const data = `"${join(directory, 'quoted')}"`
-    const before = process.cwd()
-    process.chdir(directory)
-    try {
-      mkdirSync(data, { recursive: true })
-      expect(settingsOf({ SOJOURN_REGION: 'eu', SOJOURN_DATA: data }).data).toBe(data)
-    } finally {
-      process.chdir(before)
-    }
-  })
+  // Windows allows no quotes in the name of a directory.
+  if (process.platform !== 'win32')
+    it('a data path keeps its quotes if an earlier start created a directory with them', () => {
+      const data = `"${join(directory, 'quoted')}"`
+      const before = process.cwd()
+      process.chdir(directory)
+      try {
+        mkdirSync(data, { recursive: true })
+        expect(settingsOf({ SOJOURN_REGION: 'eu', SOJOURN_DATA: data }).data).toBe(data)
+      } finally {
+        process.chdir(before)
+      }
+    })
 })
 
 describe('config files', () => {
@@ -153,26 +155,31 @@ describe('tokens', () => {
   })
 })
 
-describe.skipIf(process.platform === 'win32')('world-readable key files', () => {
-  const key = `a=${'ab'.repeat(32)}`
-  const read = (path: string) =>
-    loadConfig({ file: undefined, env: { SOJOURN_REGION: 'eu', SOJOURN_ENCRYPTION_KEYS_FILE: path }, flags: new Map() })
+if (process.platform !== 'win32')
+  describe('world-readable key files', () => {
+    const key = `a=${'ab'.repeat(32)}`
+    const read = (path: string) =>
+      loadConfig({
+        file: undefined,
+        env: { SOJOURN_REGION: 'eu', SOJOURN_ENCRYPTION_KEYS_FILE: path },
+        flags: new Map(),
+      })
 
-  it('a world-readable key file is rejected if the process owns it and could run chmod', () => {
-    const path = file(key)
-    chmodSync(path, 0o644)
-    expect(() => read(path)).toThrow(/every user can open it\. Run chmod 600/)
-    chmodSync(path, 0o640)
-    expect(read(path).readKeys()?.active).toBe('a')
-  })
-
-  it.skipIf(process.geteuid?.() !== 0)(
-    'a world-readable key file is accepted if another user owns it, as with a mounted secret',
-    () => {
+    it('a world-readable key file is rejected if the process owns it and could run chmod', () => {
       const path = file(key)
-      chmodSync(path, 0o444)
-      chownSync(path, 12_345, 12_345)
+      chmodSync(path, 0o644)
+      expect(() => read(path)).toThrow(/every user can open it\. Run chmod 600/)
+      chmodSync(path, 0o640)
       expect(read(path).readKeys()?.active).toBe('a')
-    },
-  )
-})
+    })
+
+    it.skipIf(process.geteuid?.() !== 0)(
+      'a world-readable key file is accepted if another user owns it, as with a mounted secret',
+      () => {
+        const path = file(key)
+        chmodSync(path, 0o444)
+        chownSync(path, 12_345, 12_345)
+        expect(read(path).readKeys()?.active).toBe('a')
+      },
+    )
+  })
