@@ -356,9 +356,8 @@ describe('the sessions of a subject', () => {
   })
 
   // Shards have no common order within a millisecond.
-  it.skipIf(isSharded)(
-    "[SUBJ-1] a subject's sessions are listed in login order, even if the logins share a millisecond",
-    async () => {
+  if (!isSharded)
+    it("[SUBJ-1] a subject's sessions are listed in login order, even if the logins share a millisecond", async () => {
       for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
         let calls = 0
         const start = systemClock.now()
@@ -372,8 +371,7 @@ describe('the sessions of a subject', () => {
         }
         expect(await handlesOf(eu, 'ada'), `${callsAMillisecond} calls a millisecond`).toEqual(handles)
       }
-    },
-  )
+    })
 
   it('[API-1] all 600 sessions of a subject are listed, and the caller may stop early', async () => {
     const eu = await open({ subjectKey })

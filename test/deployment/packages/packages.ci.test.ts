@@ -249,24 +249,26 @@ describe('the installed package', () => {
   it("[PACK-4] the README's app runs in strict TypeScript, with nodenext", async () =>
     countsViews(await compile('app.mts', app, { module: 'nodenext' }), 'app.mjs'))
 
-  it.runIf(registry)("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
-    countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'),
-  )
+  if (registry)
+    it("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
+      countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
 
-  it.runIf(registry)("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
-    const options = { module: 'esnext', moduleResolution: 'bundler' }
-    await countsViews(await compile('app.ts', app, options), 'app.mjs')
-  })
+  if (registry)
+    it("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
+      const options = { module: 'esnext', moduleResolution: 'bundler' }
+      await countsViews(await compile('app.ts', app, options), 'app.mjs')
+    })
 
-  it.runIf(registry)(
-    `[PACK-4] the README's app compiles with TypeScript ${OLDEST_TYPESCRIPT}`,
-    async () => {
-      const tsc = join(await installTool('typescript', OLDEST_TYPESCRIPT), 'bin', 'tsc')
-      await compile('app.mts', app, { module: 'nodenext' }, tsc)
-      await compile('app.cts', asCommonTs(app), { module: 'nodenext' }, tsc)
-    },
-    INSTALLING_MS,
-  )
+  if (registry)
+    it(
+      `[PACK-4] the README's app compiles with TypeScript ${OLDEST_TYPESCRIPT}`,
+      async () => {
+        const tsc = join(await installTool('typescript', OLDEST_TYPESCRIPT), 'bin', 'tsc')
+        await compile('app.mts', app, { module: 'nodenext' }, tsc)
+        await compile('app.cts', asCommonTs(app), { module: 'nodenext' }, tsc)
+      },
+      INSTALLING_MS,
+    )
 
   it.each(OTHER_NODES)(
     "[PACK-4] the README's app runs on Node.js %s",

@@ -1,12 +1,14 @@
 /** The newest Hono, which needs a newer Node.js. test/frameworks runs Hono 4. */
-import { buildProject, describeProject, inFullRun, NODE_24 } from '#support/adapters/project.js'
+
+import { buildProject, describeProject, NODE_24 } from '#support/adapters/project.js'
 import { describeRestart, withCloseReport } from '#support/adapters/restart.js'
+import { EVERYTHING } from '#support/runs.js'
 
 await describeProject('Hono 5', 'hono', { hono: '5.0.3', ...NODE_24 }, { endings: {} })
 
-await inFullRun('the example', async () => {
+if (EVERYTHING) {
   describeRestart(
     'hono',
     await buildProject('examples/hono', { hono: '5.0.3', ...NODE_24, pg: '8.23.1' }, withCloseReport('hono')),
   )
-})
+}

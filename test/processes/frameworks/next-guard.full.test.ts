@@ -1,6 +1,6 @@
 /** The guard of docs/reference/frameworks/next.md, in the development server of Next.js with Turbopack. */
 import { expect, it, onTestFinished } from 'vitest'
-import { buildProject, inFullRun, startProject } from '#support/adapters/project.js'
+import { buildProject, startProject } from '#support/adapters/project.js'
 import { snippetsOfPage } from '#support/pages/snippets.js'
 
 const { code: typedGuard } = snippetsOfPage('docs/reference/frameworks/next.md').find(({ code }) =>
@@ -28,25 +28,23 @@ const VERSIONS = {
   '16.5.2': { 'proxy.js': guard.replace(/^export const config.*$/m, '') },
 }
 
-await inFullRun('a guard in Next.js', async () => {
-  for (const [next, files] of Object.entries(VERSIONS)) {
-    const project = await buildProject(
-      'examples/next',
-      { next, react: '19.2.0', 'react-dom': '19.2.0' },
-      { ...FILES, ...files },
-    )
+for (const [next, files] of Object.entries(VERSIONS)) {
+  const project = await buildProject(
+    'examples/next',
+    { next, react: '19.2.0', 'react-dom': '19.2.0' },
+    { ...FILES, ...files },
+  )
 
-    it.skipIf(!project)(
-      `[README-1] the manual's route guard lets only logged-in users through in Next.js ${next}`,
-      async () => {
-        const { url, stop } = await startProject(project!)
-        onTestFinished(stop)
-        const statusOf = async (cookie = '') =>
-          (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
-        expect(await statusOf()).toBe(307)
-        const login = await fetch(`${url}/login`, { method: 'POST' })
-        expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
-      },
-    )
-  }
-})
+  it.skipIf(!project)(
+    `[README-1] the manual's route guard lets only logged-in users through in Next.js ${next}`,
+    async () => {
+      const { url, stop } = await startProject(project!)
+      onTestFinished(stop)
+      const statusOf = async (cookie = '') =>
+        (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
+      expect(await statusOf()).toBe(307)
+      const login = await fetch(`${url}/login`, { method: 'POST' })
+      expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
+    },
+  )
+}

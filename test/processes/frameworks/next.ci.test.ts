@@ -1,6 +1,8 @@
 /** Next.js, in the oldest and the newest major version that `sojourn/next` supports. */
+
 import { describeExample } from '#support/adapters/example.js'
-import { describeProject, inFullRun } from '#support/adapters/project.js'
+import { describeProject } from '#support/adapters/project.js'
+import { EVERYTHING } from '#support/runs.js'
 
 const REACT = { react: '19.2.0', 'react-dom': '19.2.0' }
 const NEWEST = { next: '16.5.2', ...REACT }
@@ -11,7 +13,7 @@ const TRAITS = {
 
 await describeProject('Next.js 16', 'next', NEWEST, TRAITS)
 
-await inFullRun('Next.js 15, and the example', async () => {
+if (EVERYTHING) {
   await describeProject('Next.js 15', 'next', { next: '15.5.0', ...REACT }, TRAITS)
   await describeExample('next', NEWEST, { restarts: true })
-})
+}

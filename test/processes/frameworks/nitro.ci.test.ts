@@ -1,9 +1,11 @@
 /** Nitro, which serves Nuxt, and h3 2 without Node.js objects. test/frameworks runs h3 1. */
+
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import type { Endings } from '#support/adapters/endings.js'
-import { describeProject, inFullRun, NODE_24, type Versions } from '#support/adapters/project.js'
+import { describeProject, NODE_24, type Versions } from '#support/adapters/project.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
+import { EVERYTHING } from '#support/runs.js'
 
 await describeProject('h3 2', 'h3', { h3: '2.1.2', ...NODE_24 }, { endings: { 'thrown-refusal': 'saved' } })
 
@@ -20,8 +22,8 @@ const describeNitro = async (name: string, versions: Versions, directory: string
   })
 }
 
-await inFullRun('Nitro', async () => {
+if (EVERYTHING) {
   await describeNitro('Nitro 3', { nitro: '3.0.261103-rc', rolldown: '1.2.19', ...NODE_24 }, 'serverDir')
   // h3 1 leaves the connection of a failed stream open, until the client cancels it.
   await describeNitro('Nitro 2', { nitropack: '2.14.0', ...NODE_24 }, 'srcDir', { 'failed-stream': 'not possible' })
-})
+}

@@ -1,6 +1,8 @@
 /** SvelteKit, in its oldest version and the newest of each major version. */
+
 import { describeExample } from '#support/adapters/example.js'
-import { describeProject, inFullRun, NODE_24 } from '#support/adapters/project.js'
+import { describeProject, NODE_24 } from '#support/adapters/project.js'
+import { EVERYTHING } from '#support/runs.js'
 
 const OLDEST = {
   '@sveltejs/kit': '2.0.0',
@@ -18,8 +20,8 @@ const endings = { 'thrown-error': 'reported', 'thrown-redirect': 'saved', 'throw
 
 await describeProject('SvelteKit 3', 'sveltekit', NEWEST, { endings })
 
-await inFullRun('SvelteKit 2, and the example', async () => {
+if (EVERYTHING) {
   await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, { files: OLDEST_FILES })
   await describeProject('SvelteKit 2', 'sveltekit', LAST_2, { endings })
   await describeExample('sveltekit', NEWEST, { restarts: true })
-})
+}

@@ -192,9 +192,8 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error|Warning/)
   })
 
-  it.runIf(EVERYTHING)(
-    "[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write",
-    async () => {
+  if (EVERYTHING)
+    it("[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write", async () => {
       const demo = startDemo()
       await demo.said(READY)
       // Many at a time, so that writes reach the other regions later than the browser does.
@@ -211,8 +210,7 @@ describe('the demo', () => {
       expect(headers.getSetCookie().join()).toMatch(
         /^account=[\w.-]+![0-9a-f]{32}\.[0-9a-z]+![0-9a-z]+![\w-]{43}; Path=\/; Max-Age=\d+; Expires=[^;]+; HttpOnly; SameSite=Lax$/,
       )
-    },
-  )
+    })
 
   it('[DEMO-4] the demo accepts account writes from its own pages and from programs, but not from other sites', async () => {
     const demo = startDemo()
@@ -230,9 +228,8 @@ describe('the demo', () => {
     expect((await fetch(`${eu}/account/login?user=ada`, { method: 'POST' })).status).toBe(400)
   })
 
-  it.runIf(EVERYTHING)(
-    '[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set',
-    async () => {
+  if (EVERYTHING)
+    it('[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set', async () => {
       for (const [offset, variable] of [
         [1, 'SOJOURN_DEMO_PORT'],
         [5, 'SOJOURN_DEMO_LINK_PORT'],
@@ -246,12 +243,10 @@ describe('the demo', () => {
         squatter.close()
         await once(squatter, 'close')
       }
-    },
-  )
+    })
 
-  it.runIf(EVERYTHING)(
-    '[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running',
-    async () => {
+  if (EVERYTHING)
+    it('[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running', async () => {
       const first = startDemo()
       await first.said(READY)
       const second = startDemo()
@@ -259,6 +254,5 @@ describe('the demo', () => {
       expect(second.output).toContain('SOJOURN_DEMO_DATA=')
       expect(await new Browser().json('GET', urls()[0])).toEqual({ region: 'eu', user: null })
       expect(await first.interrupt()).toBe(0)
-    },
-  )
+    })
 })

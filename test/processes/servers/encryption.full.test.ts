@@ -120,9 +120,8 @@ describe('[CRYPT-7] a server with a key file', () => {
     await clear.stop()
   })
 
-  test.skipIf(process.platform === 'win32')(
-    '[CRYPT-7] a server refuses a key file that every user can open',
-    async () => {
+  if (process.platform !== 'win32')
+    test('[CRYPT-7] a server refuses a key file that every user can open', async () => {
       const { keysFile, start } = await place()
       for (const mode of [0o644, 0o602, 0o601]) {
         await chmod(keysFile, mode)
@@ -130,8 +129,7 @@ describe('[CRYPT-7] a server with a key file', () => {
       }
       await chmod(keysFile, 0o640)
       await (await start()).stop()
-    },
-  )
+    })
 })
 
 describe('[CRYPT-6] a backup of an encrypted region', () => {

@@ -223,9 +223,8 @@ describe('[SRV-2] signals', () => {
 })
 
 describe('[SRV-3] startup failures', () => {
-  it.runIf(EVERYTHING)(
-    'a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address',
-    async () => {
+  if (EVERYTHING)
+    it('a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
       const data = await directory()
       const args = ['serve', '--region', 'eu', '--admin-port', '0']
       expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
@@ -278,8 +277,7 @@ describe('[SRV-3] startup failures', () => {
         [['--admin-host', 'nowhere.invalid', '--admin-port', '0'], 'admin: cannot listen on nowhere.invalid:0 (E'],
       ] as const)
         expect(await sojourn([...nowhere, ...args])).toMatchObject({ code: 4, stderr: expect.stringContaining(says) })
-    },
-  )
+    })
 
   it('a server that cannot listen on an address suggests a remedy for each kind of error', () => {
     const at = { name: 'links', option: 'links.port', host: '::1', port: 80 }

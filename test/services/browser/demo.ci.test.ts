@@ -78,9 +78,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it.runIf(EVERYTHING)(
-    '[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout',
-    async () => {
+  if (EVERYTHING)
+    it('[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout', async () => {
       const page = await open('#1')
       await runUntil(page, '#1')
       await page.getByRole('slider', { name: 'Europe–America' }).press('End')
@@ -104,12 +103,10 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       expect(await totals(page)).toEqual([4, 0, 4, 1])
       await press(page, 'Start over')
       await page.getByText('Writes appear here').waitFor()
-    },
-  )
+    })
 
-  it.runIf(EVERYTHING)(
-    '[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone',
-    async () => {
+  if (EVERYTHING)
+    it('[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
       const page = await open(': 1 of 3 writes')
       for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
         await runUntil(page, moment)
@@ -130,8 +127,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       ])
       const { y, height } = (await scores.boundingBox())!
       expect(y + height).toBeLessThan(400)
-    },
-  )
+    })
 
   it("[DEMO-7] the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
     const page = await open(': 1 of 3 writes')
@@ -146,9 +142,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await page.getByRole('heading', { name: 'Sign in' }).waitFor()
   })
 
-  it.runIf(EVERYTHING)(
-    '[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames',
-    async () => {
+  if (EVERYTHING)
+    it('[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames', async () => {
       const page = await open('#1', '?seed=7')
       await runUntil(page, '#1')
       await press(page, 'random clicks')
@@ -164,8 +159,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
         `seed 7, ${fingerprint}`,
       ])
       expect(acknowledged).toBeGreaterThan(50)
-    },
-  )
+    })
 
   it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
     const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)

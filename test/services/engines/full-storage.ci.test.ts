@@ -48,14 +48,14 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
   describe.runIf(STORAGES[kind])(`a small storage: ${kind}`, () => {
     const spaceBytes = SPACE_BYTES[kind]
     const start = () => STORAGES[kind]!(spaceBytes)
-    const regionTest = it.runIf(kind === 'redis' || EVERYTHING)
     const newPlace = async () => {
       const storage = await start()
       return { engine: ENGINES[kind], ...storage, remove: async () => storage[Symbol.asyncDispose]() }
     }
     describeEngine(kind, newPlace, FULL_CASE_ONLY, { fills: true })
+    if (kind !== 'redis' && !EVERYTHING) return
 
-    regionTest('[ROOM-1] history gives way to writes, and the absent peer still gets every session', async () => {
+    it('[ROOM-1] history gives way to writes, and the absent peer still gets every session', async () => {
       await using storage = await start()
       const listen = { host: '127.0.0.1', port: await freePort() }
       await using eu = await open({ location: storage.location, listen, peers: { us: null }, events: { sinks: [] } })
@@ -80,31 +80,28 @@ for (const kind of ['directory', 'redis', 'postgres'] as const)
       }
     })
 
-    regionTest(
-      '[ROOM-2] [HEALTH-1] a full region is unhealthy, restarts, logs out, and recovers by expiry',
-      async () => {
-        await using storage = await start()
-        const openAt = (aheadMs: number) =>
-          open({ location: storage.location, ports: { clock: { ...systemClock, now: () => Date.now() + aheadMs } } })
-        await using first = await openAt(0)
-        const kept = await first.create({ user: 'ada' }, { idleTimeout: '1d' })
-        const ended = await first.create({}, { idleTimeout: '1d' })
-        await until(
-          async () => (await forAllUsers(() => first.create(draft()).catch(orIfFull))).every((made) => !made),
-          'a full storage',
-        )
-        await until(() => first.health().isHealthy, 'health, although the storage is full')
-        expect(await first.touch(kept.id, { idleTimeout: '2d' })).toBeDefined()
-        expect(await first.end(ended.id)).toBe(true)
-        await first.close()
+    it('[ROOM-2] [HEALTH-1] a full region is unhealthy, restarts, logs out, and recovers by expiry', async () => {
+      await using storage = await start()
+      const openAt = (aheadMs: number) =>
+        open({ location: storage.location, ports: { clock: { ...systemClock, now: () => Date.now() + aheadMs } } })
+      await using first = await openAt(0)
+      const kept = await first.create({ user: 'ada' }, { idleTimeout: '1d' })
+      const ended = await first.create({}, { idleTimeout: '1d' })
+      await until(
+        async () => (await forAllUsers(() => first.create(draft()).catch(orIfFull))).every((made) => !made),
+        'a full storage',
+      )
+      await until(() => first.health().isHealthy, 'health, although the storage is full')
+      expect(await first.touch(kept.id, { idleTimeout: '2d' })).toBeDefined()
+      expect(await first.end(ended.id)).toBe(true)
+      await first.close()
 
-        await using second = await openAt(3 * HOUR)
-        for (let bytes = 0; bytes < spaceBytes / 4; bytes += USERS * DRAFT_BYTES)
-          await forAllUsers(() => until(() => second.create(draft()).catch(orIfFull), 'space'))
-        await until(() => second.health().isHealthy, 'health')
-        expect([(await second.get(kept.id))?.data, await second.get(ended.id)]).toEqual([{ user: 'ada' }, undefined])
-      },
-    )
+      await using second = await openAt(3 * HOUR)
+      for (let bytes = 0; bytes < spaceBytes / 4; bytes += USERS * DRAFT_BYTES)
+        await forAllUsers(() => until(() => second.create(draft()).catch(orIfFull), 'space'))
+      await until(() => second.health().isHealthy, 'health')
+      expect([(await second.get(kept.id))?.data, await second.get(ended.id)]).toEqual([{ user: 'ada' }, undefined])
+    })
   })
 
 describe.runIf(STORAGES.redis)('a Redis that other data has filled', () => {

@@ -1,14 +1,10 @@
 /** The engine contract suites, run against real Ignite nodes. */
+
 import { igniteEngine } from '@sojourn/engines/ignite'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { describe } from 'vitest'
-import {
-  behindProxy,
-  describeContracts,
-  forgetting,
-  hasSlowServer,
-  useServer,
-} from '#support/services/engine-contract.js'
+import { behindProxy, describeContracts, forgetting, useServer } from '#support/services/engine-contract.js'
+import { hasService } from '#support/services/services.js'
 
 const refusedAt = (url: string): RefusedLocation[] =>
   (
@@ -19,7 +15,7 @@ const refusedAt = (url: string): RefusedLocation[] =>
     ] as const
   ).map(([location, says]) => ({ location, says, code: 'STORE_FAILED', hides: ['the-password'] }))
 
-describe.runIf(await hasSlowServer('ignite'))('[STORE-1] Ignite', () => {
+describe.runIf(await hasService('ignite'))('[STORE-1] Ignite', () => {
   describe('on one node, in an existing cache', () => {
     const node = useServer('ignite', '1')
     describeContracts(
@@ -30,6 +26,7 @@ describe.runIf(await hasSlowServer('ignite'))('[STORE-1] Ignite', () => {
         forget: forgetting(node()),
         refused: refusedAt(node().url),
       }),
+      ['failOver'],
     )
   })
 
@@ -39,6 +36,7 @@ describe.runIf(await hasSlowServer('ignite'))('[STORE-1] Ignite', () => {
       igniteEngine,
       () => nodes().url,
       async () => ({ failOver: async () => void (await nodes().run('crash')) }),
+      ['network', 'forget', 'refused'],
     )
   })
 })

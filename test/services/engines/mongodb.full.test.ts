@@ -8,7 +8,6 @@ import {
   describeContracts,
   forgetting,
   freshIn,
-  hasSlowServer,
   oneShardOf,
   useServer,
 } from '#support/services/engine-contract.js'
@@ -33,6 +32,7 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
         forget: forgetting(server()),
         refused: refusedAt(server().url),
       }),
+      ['failOver'],
     )
 
     it('[STORE-23] the MongoDB engine retries a call that failed because the driver connected with the previous password', async () => {
@@ -60,20 +60,22 @@ describe.runIf(await hasService('mongod'))('[STORE-1] MongoDB', () => {
       mongodbEngine,
       () => set().url,
       async () => ({ failOver: async () => void (await set().run('crash')) }),
+      ['network', 'forget', 'refused'],
     )
   })
 })
 
-describe.runIf(await hasSlowServer('mongodb'))('[STORE-1] mongo-java-server', () => {
+describe.runIf(await hasService('mongodb'))('[STORE-1] mongo-java-server', () => {
   const server = useServer('mongodb')
-  describeContracts(mongodbEngine, () => server().url, behindProxy)
+  describeContracts(mongodbEngine, () => server().url, behindProxy, ['forget', 'failOver', 'refused'])
 })
 
-describe.runIf(await hasSlowServer('ferretdb'))('[STORE-1] FerretDB', () => {
+describe.runIf(await hasService('ferretdb'))('[STORE-1] FerretDB', () => {
   const server = useServer('ferretdb')
   describeContracts(
     mongodbEngine,
     () => server().url,
     async (location) => ({ ...(await behindProxy(location)), forget: forgetting(server()) }),
+    ['failOver', 'refused'],
   )
 })

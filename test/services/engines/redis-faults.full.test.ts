@@ -3,7 +3,6 @@ import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
 import { describe, expect, it } from 'vitest'
 import { output } from '#support/processes/program.js'
 import { CertificateDirectory } from '#support/regions/certificates.js'
-import { hasSlowServer } from '#support/services/engine-contract.js'
 import { hasService, startService } from '#support/services/services.js'
 import { until } from '#support/until.js'
 
@@ -121,7 +120,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
   })
 })
 
-it.runIf(await hasSlowServer('redis-cluster'))(
+it.runIf(await hasService('redis-cluster'))(
   '[STORE-1] a shard keeps working while its hash slot migrates to another cluster node',
   async () => {
     await using cluster = await startService('redis-cluster')

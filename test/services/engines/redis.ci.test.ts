@@ -1,15 +1,16 @@
 /** The engine contract suites, run against real Redis and Valkey servers. */
+
 import { systemClock, systemRandom } from '@sojourn/core/internal'
 import { redisEngine } from '@sojourn/engines/redis'
 import type { RefusedLocation } from '@sojourn/store/contract'
 import { Redis } from 'ioredis'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { EVERYTHING } from '#support/runs.js'
 import {
   behindProxy,
   describeContracts,
   forgetting,
   freshIn,
-  hasSlowServer,
   oneShardOf,
   useServer,
 } from '#support/services/engine-contract.js'
@@ -49,10 +50,8 @@ const adminOf = (url: string): Redis => {
   return client
 }
 
-const isInstalled = { redis: await hasService('redis'), valkey: await hasSlowServer('valkey') }
-
-for (const service of ['redis', 'valkey'] as const)
-  describe.runIf(isInstalled[service])(`[STORE-1] ${service}`, () => {
+for (const service of EVERYTHING ? ['redis', 'valkey'] : ['redis'])
+  describe.runIf(await hasService(service))(`[STORE-1] ${service}`, () => {
     const server = useServer(service, ...SETTINGS)
     describeContracts(
       redisEngine,
@@ -62,6 +61,7 @@ for (const service of ['redis', 'valkey'] as const)
         forget: forgetting(server()),
         refused: refusedAt(server().url),
       }),
+      ['failOver'],
     )
 
     it('[STORE-13] a renewal is one command for all shards, and still notices a shard that was set back', async () => {
@@ -95,15 +95,17 @@ for (const service of ['redis', 'valkey'] as const)
     })
   })
 
-describe.runIf(await hasSlowServer('redis-cluster'))('[STORE-1] Redis Cluster', () => {
-  const cluster = useServer('redis-cluster')
-  const failOver = async () => {
-    await cluster().run('crash')
-    await cluster().run('start')
-  }
-  describeContracts(
-    redisEngine,
-    () => `${cluster().url}?wait=1`,
-    async () => ({ failOver }),
-  )
-})
+if (EVERYTHING)
+  describe.runIf(await hasService('redis-cluster'))('[STORE-1] Redis Cluster', () => {
+    const cluster = useServer('redis-cluster')
+    const failOver = async () => {
+      await cluster().run('crash')
+      await cluster().run('start')
+    }
+    describeContracts(
+      redisEngine,
+      () => `${cluster().url}?wait=1`,
+      async () => ({ failOver }),
+      ['network', 'forget', 'refused'],
+    )
+  })

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { stopAndKill } from '#support/processes/stop-and-kill.js'
 import { commandsAtDatabase } from '#support/services/commands-at-database.js'
-import { freshIn, hasSlowServer, oneShardOf, useServer } from '#support/services/engine-contract.js'
+import { freshIn, oneShardOf, useServer } from '#support/services/engine-contract.js'
 import { restoreInto } from '#support/services/restore-into.js'
 import { hasService } from '#support/services/services.js'
 // Internal module: selects the engine for a location.
@@ -10,8 +10,8 @@ import { databaseEngine } from '../../../packages/region/src/engines.js'
 
 const SERVERS = [
   ['redis', await hasService('redis')],
-  ['mongod', await hasSlowServer('mongod')],
-  ['ignite', await hasSlowServer('ignite'), '1'],
+  ['mongod', await hasService('mongod')],
+  ['ignite', await hasService('ignite'), '1'],
 ] as const
 
 for (const [service, isInstalled, ...settings] of SERVERS)

@@ -1,9 +1,11 @@
 /** The contract of storage engines on a real PostgreSQL server. */
+
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { afterAll, beforeAll, describe } from 'vitest'
 import { oneShardOf } from '#support/services/engine-contract.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { runnerWithout } from '#support/stores/contract-runner.js'
 
 const isInstalled = await hasPostgres()
 
@@ -21,5 +23,5 @@ const place = async (): Promise<EnginePlace> => ({
 })
 
 describe.runIf(isInstalled)('[STORE-1] the contract of storage engines', () => {
-  describeEngine('PostgreSQL', place, { describe, test })
+  describeEngine('PostgreSQL', place, runnerWithout('holds'))
 })

@@ -1,10 +1,12 @@
 /** The contract of shared engines on real PostgreSQL servers. */
+
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { describeSharedEngine, type RefusedLocation, type SharedPlace } from '@sojourn/store/contract'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { openProxy, type TcpProxy } from '#support/regions/proxy.js'
 import { networkOf } from '#support/services/engine-contract.js'
 import { hasPatroni, hasPostgres, PostgresServer, startPatroni } from '#support/services/postgres.js'
+import { runnerWithout } from '#support/stores/contract-runner.js'
 
 const isInstalled = await hasPostgres()
 const isPatroniInstalled = isInstalled && (await hasPatroni())
@@ -63,7 +65,7 @@ describe.runIf(isInstalled)('[STORE-1] the contract of shared engines', () => {
       await server.run('restore')
     },
   })
-  describeSharedEngine('PostgreSQL', place, { describe, test })
+  describeSharedEngine('PostgreSQL', place, runnerWithout('failOver'))
 })
 
 /** Each test gets its own servers, because they can fail over only once. */

@@ -15,7 +15,6 @@ import { outputOf } from '../processes/child-output.js'
 import { manifestOf, pack, unpack } from '../processes/packages.js'
 import { output, run } from '../processes/program.js'
 import { ANYBODY } from '../regions/entry-point.js'
-import { EVERYTHING } from '../runs.js'
 import { ROOT } from '../sources.js'
 import { until } from '../until.js'
 import { describeFramework, type StartApp } from './contract.js'
@@ -179,10 +178,4 @@ export const describeProject = async (
   describeFramework(name, start, hasLastingCookies)
   if (endings) describeEndings(name, start, endings)
   return start
-}
-
-/** For older versions and second builds of a framework, which only `npm run test:all` installs. */
-export const inFullRun = async (name: string, declare: () => Promise<void>): Promise<void> => {
-  if (EVERYTHING) await declare()
-  else it.skip(name, () => {})
 }

@@ -1,4 +1,5 @@
 /** Runs the published contracts of engines against real databases. */
+
 import {
   type SharedEngine,
   SojournError,
@@ -9,13 +10,10 @@ import {
 } from '@sojourn/core/internal'
 import type { EngineOptions } from '@sojourn/engines/redis'
 import { describeEngine, describeSharedEngine, type SharedPlace, type TestNetwork } from '@sojourn/store/contract'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { afterAll, beforeAll } from 'vitest'
 import { openProxy, type TcpProxy } from '../regions/proxy.js'
-import { EVERYTHING } from '../runs.js'
-import { hasService, type RunningService, startService } from './services.js'
-
-/** For servers that only `npm run test:all` starts: their tests take minutes, or a cheaper server is of their kind. */
-export const hasSlowServer = async (service: string): Promise<boolean> => EVERYTHING && hasService(service)
+import { type FixturePart, runnerWithout } from '../stores/contract-runner.js'
+import { type RunningService, startService } from './services.js'
 
 /** Starts a server for the tests of the enclosing block. */
 export const useServer = (service: string, ...settings: readonly string[]): (() => RunningService) => {
@@ -94,18 +92,21 @@ export const forgetting = (server: RunningService) => async (writes: () => Promi
 /**
  * Declares the contracts of single and shared engines.
  * @param faults the faults that this server offers, given an empty location
+ * @param lacks the faults that it cannot offer
  */
 export const describeContracts = (
   engineWith: (options: EngineOptions) => SharedEngine,
   url: () => string,
   faults: (location: string) => Promise<Partial<SharedPlace>> = async () => ({}),
+  lacks: readonly FixturePart[] = [],
 ): void => {
   const engine = engineWith({ timeout: '120s', connectTimeout: '10s' })
   const impatient = engineWith({ timeout: '3s', connectTimeout: '3s' })
   const shared = async (location = freshIn(url())) => ({ engine, impatient, location, ...(await faults(location)) })
-  describeEngine('one shard', async () => ({ engine: oneShardOf(engine), location: freshIn(url()) }), {
-    describe,
-    test,
-  })
-  describeSharedEngine('several processes', shared, { describe, test })
+  describeEngine(
+    'one shard',
+    async () => ({ engine: oneShardOf(engine), location: freshIn(url()) }),
+    runnerWithout('holds'),
+  )
+  describeSharedEngine('several processes', shared, runnerWithout(...lacks))
 }

@@ -33,10 +33,11 @@ const readArguments = () => {
   return { ...values, seed, names: positionals.length > 0 ? positionals : Object.keys(PARTS) }
 }
 
-const testFiles = (): string[] =>
+/** The test files that CI must run. */
+const ciFiles = (): string[] =>
   ['packages', 'test'].flatMap((folder) =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' }).flatMap((path) =>
-      path.endsWith('.test.ts') && !path.includes('node_modules') ? `${folder}/${path}` : [],
+      /(?<!\.full)\.test\.ts$/.test(path) && !path.includes('node_modules') ? `${folder}/${path}` : [],
     ),
   )
 
@@ -71,7 +72,7 @@ const runParts = async (names: readonly string[], seed: string, reports: string)
 const main = async ({ names, seed, table, help }: ReturnType<typeof readArguments>): Promise<number> => {
   // `.ci/run` has its own steps, and asks for the table alone.
   if (help || table) {
-    console.log(table ? showReportsIn(table, testFiles()) : USAGE)
+    console.log(table ? showReportsIn(table, ciFiles()) : USAGE)
     return 0
   }
   const reports = mkdtempSync(join(tmpdir(), 'sojourn-reports-'))

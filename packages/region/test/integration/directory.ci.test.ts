@@ -104,9 +104,8 @@ describe('[PROC-3] a directory of several shards', () => {
 })
 
 describe('[PROC-2] the socket of a process that seems dead', () => {
-  it.skipIf(process.platform !== 'linux')(
-    'a process counts as dead only after it has exited, not while it is too busy to accept connections',
-    async () => {
+  if (process.platform === 'linux')
+    it('a process counts as dead only after it has exited, not while it is too busy to accept connections', async () => {
       const path = join(await temporary(), 'paused.sock')
       const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
       const child = spawn(process.execPath, ['-e', program, path])
@@ -117,8 +116,7 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
       child.kill('SIGKILL')
       await once(child, 'exit')
       expect(await isListening(path)).toBe(false)
-    },
-  )
+    })
 
   it('a socket that refuses connections is kept while its process may be about to listen', async () => {
     const location = await place()

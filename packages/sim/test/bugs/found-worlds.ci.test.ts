@@ -22,17 +22,18 @@ describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, b
     async (seed) => expectClean(await runPlan({ ...plan, seed }), `--plan ${path} --seeds ${SCHEDULES}`),
   )
 
-  it.runIf(EVERYTHING)(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
-    const args = [
-      '--import',
-      MUTATION_LOADER,
-      join(SIM, 'main.js'),
-      '--plan',
-      join(ROOT, path),
-      '--seeds',
-      `${SCHEDULES}`,
-    ]
-    const { stdout, stderr } = await run(process.execPath, args, { env: { SOJOURN_SIM_MUTATION: bug } })
-    expect(stdout.slice(stdout.lastIndexOf('\ntrace ')), stderr).toContain(`[${breaks}]`)
-  })
+  if (EVERYTHING)
+    it(`[SIM-4] the stored plan violates ${breaks} when the fix of its bug is removed`, async () => {
+      const args = [
+        '--import',
+        MUTATION_LOADER,
+        join(SIM, 'main.js'),
+        '--plan',
+        join(ROOT, path),
+        '--seeds',
+        `${SCHEDULES}`,
+      ]
+      const { stdout, stderr } = await run(process.execPath, args, { env: { SOJOURN_SIM_MUTATION: bug } })
+      expect(stdout.slice(stdout.lastIndexOf('\ntrace ')), stderr).toContain(`[${breaks}]`)
+    })
 })

@@ -11,11 +11,10 @@ import {
   type WorldKind,
 } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { EVERYTHING } from '#support/runs.js'
 import { expectClean } from '#support/simulation/clean-world.js'
 
 describe('the simulator', () => {
-  it.runIf(EVERYTHING).each(AIMED_BUGS)(
+  it.each(AIMED_BUGS)(
     '[SIM-1] the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
     async (bug) => {
       const { folder } = ALL_MUTATIONS.find(({ name }) => name === bug)!
@@ -25,7 +24,7 @@ describe('the simulator', () => {
   )
 
   // Searching for all of them takes minutes. found-worlds.ci.test.ts replays some from stored plans.
-  it.runIf(EVERYTHING).concurrent.each(ALL_MUTATIONS.map((each) => [each.name, each] as const))(
+  it.concurrent.each(ALL_MUTATIONS.map((each) => [each.name, each] as const))(
     '[SIM-4] the simulator detects the seeded bug %s',
     { timeout: 1_800_000 },
     async (_, mutation) => {

@@ -1,4 +1,5 @@
 /** The storage engine contract, run against the built-in and the simulated engines. */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,6 +7,7 @@ import { type Storage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { EncryptedEngine, IN_MEMORY, levelEngine } from '@sojourn/store'
 import { describeEngine, type EnginePlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
+import { runnerWithout } from '#support/stores/contract-runner.js'
 import { filesWith } from '#support/stores/encrypted.js'
 import { lateEngine } from '#support/stores/late-engine.js'
 // Internal modules: timing of the server, and the simulator's disk, randomness and time.
@@ -89,18 +91,24 @@ const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
 
 describe('[STORE-1] the contract of storage engines', () => {
   const runner = { describe, test }
+  const withoutFiles = runnerWithout('holds')
   describeEngine('segments and LevelDB in a directory', directory, runner)
   describeEngine('memory', async () => ({ engine: levelEngine, location: IN_MEMORY }), runner, {
     keeps: false,
     locks: false,
   })
-  describeEngine('a simulated disk with synchronous appends', () => simulated('at once', 0), runner)
-  describeEngine('a simulated disk with slow appends', () => simulated('later', 2), runner)
+  describeEngine('a simulated disk with synchronous appends', () => simulated('at once', 0), withoutFiles)
+  describeEngine('a simulated disk with slow appends', () => simulated('later', 2), withoutFiles)
 
-  describeEngine('a simulated database that another owner takes over', () => simulated('shared', 1, true), runner, {
-    locks: false,
-  })
-  describeEngine('an engine that reads rows in batches', () => batched(simulated('batched', 1)), runner)
+  describeEngine(
+    'a simulated database that another owner takes over',
+    () => simulated('shared', 1, true),
+    withoutFiles,
+    {
+      locks: false,
+    },
+  )
+  describeEngine('an engine that reads rows in batches', () => batched(simulated('batched', 1)), withoutFiles)
 
   describeEngine('asynchronous: segments and LevelDB in a directory', () => late(directory()), runner)
   describeEngine('timed: segments and LevelDB in a directory', () => timed(directory()), runner)
@@ -114,6 +122,10 @@ describe('[STORE-1] the contract of storage engines', () => {
       locks: false,
     },
   )
-  describeEngine('encrypted: a simulated disk with synchronous appends', () => sealed(simulated('at once', 0)), runner)
-  describeEngine('encrypted: a simulated disk with slow appends', () => sealed(simulated('later', 2)), runner)
+  describeEngine(
+    'encrypted: a simulated disk with synchronous appends',
+    () => sealed(simulated('at once', 0)),
+    withoutFiles,
+  )
+  describeEngine('encrypted: a simulated disk with slow appends', () => sealed(simulated('later', 2)), withoutFiles)
 })

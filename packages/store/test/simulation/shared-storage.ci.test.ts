@@ -1,4 +1,5 @@
 /** Runs the engine contract and failure scenarios against the simulator's database and directory. */
+
 import {
   type SharedEngine,
   type SharedStorageOptions,
@@ -8,6 +9,7 @@ import {
 } from '@sojourn/core/internal'
 import { describeEngine, describeSharedEngine, type EnginePlace, type SharedPlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
+import { runnerWithout } from '#support/stores/contract-runner.js'
 import { Disk } from '../../../sim/src/machine/disk.js'
 import { SimulatedProcess } from '../../../sim/src/machine/host.js'
 import { Network } from '../../../sim/src/machine/network.js'
@@ -66,7 +68,7 @@ class Site {
   engine(kind: 'database' | 'directory', host: SimulatedProcess): SharedEngine {
     const opened = () => () => {}
     return kind === 'database'
-      ? databaseEngine({ database: this.database, host, timeoutMs: 500, onShardOpened: opened })
+      ? databaseEngine({ database: this.database, host, hasNotes: true, timeoutMs: 500, onShardOpened: opened })
       : directoryEngine({ directory: this.directory, host, onShardOpened: opened })
   }
 
@@ -156,7 +158,7 @@ const shared = async (): Promise<SharedPlace> => {
 }
 
 describe('[STORE-1] the contract of storage engines', () => {
-  const runner = { describe, test }
+  const runner = runnerWithout('holds', 'direct', 'impatient', 'forget', 'refused')
   describeEngine('a shard in a simulated database', () => place('database'), runner)
   describeEngine('a shard whose lease has expired', expiring, runner, { locks: false })
   describeSharedEngine('a simulated database', shared, runner)
