@@ -88,6 +88,8 @@ export class RegionFaults {
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
+    // Free the disks first, because a repair may start a region.
+    for (const { machine } of this.#regions.values()) machine.disk.fullParts.clear()
     this.#repairs.repairAll()
     this.#wireFaults.heal()
     for (const region of this.#regions.values()) {
@@ -96,11 +98,11 @@ export class RegionFaults {
       region.resume()
     }
     // Starts regions that are down, and closing ones after they have ended.
-    const startAll = () => {
-      for (const name of this.#members) this.#regions.get(name)!.start()
+    for (const name of this.#members) {
+      const region = this.#regions.get(name)!
+      region.start()
+      this.#repairs.scheduleRestart(region, 2_500)
     }
-    startAll()
-    this.#world.time.schedule(2_500, startAll)
   }
 
   /** Keeps clocks close to true time, as NTP would. Called at regular intervals. */
