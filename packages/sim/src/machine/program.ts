@@ -123,6 +123,7 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
     this.#incarnation = this.nextIncarnation()
     const process = this.createProcess(this.#incarnation)
     this.#process = process
+    const hasBegunInFault = this.mayFailToOpen
     this.open(process).then(
       (opened) => {
         if (this.#process !== process) return
@@ -140,7 +141,8 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
         const message = `cannot open: ${error instanceof Error ? error.message : String(error)}`
         this.report(message)
         // Another owner may take the store while it opens. A supervisor starts the program again.
-        if (!this.mayFailToOpen && !isSojournError(error, 'STORE_FENCED')) this.#reportError(message)
+        const isExcused = hasBegunInFault || this.mayFailToOpen || isSojournError(error, 'STORE_FENCED')
+        if (!isExcused) this.#reportError(message)
         this.hostMachine.time.schedule(REOPEN_DELAY_MS, () => this.start())
       },
     )

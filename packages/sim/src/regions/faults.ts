@@ -88,8 +88,6 @@ export class RegionFaults {
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
-    // Free the disks first, because a repair may start a region.
-    for (const { machine } of this.#regions.values()) machine.disk.fullParts.clear()
     this.#repairs.repairAll()
     this.#wireFaults.heal()
     for (const region of this.#regions.values()) {
