@@ -1,10 +1,10 @@
 /** How two copies of a record join, and how versions identify the result. */
 import { isDeepStrictEqual } from 'node:util'
 import type { End, IdleDeadline, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
-import { isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
+import { END_REASONS, isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { ends, type Records, records } from '#support/documents/records.js'
+import { cutoffs, ends, identities, leases, limits, type Records, records } from '#support/documents/records.js'
 import { createdFold, dataOf } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 
@@ -56,6 +56,7 @@ describe('merging records', () => {
         for (const one of joined)
           for (const other of joined) {
             expect(recordVersion(one) === recordVersion(other)).toBe(isEqual(one, other))
+            expect(sameRecord(one, other)).toBe(isEqual(one, other))
             // The input of the checksums distinguishes exactly the same records.
             expect(isDeepStrictEqual(versionHash(KEY, one), versionHash(KEY, other))).toBe(isEqual(one, other))
           }
@@ -99,6 +100,46 @@ describe('merging records', () => {
     ]
     expect(new Set(all.map(recordVersion)).size).toBe(all.length)
     for (const one of all) for (const other of all) expect(sameRecord(one, other)).toBe(one === other)
+  })
+})
+
+describe('records that are almost equal', () => {
+  const ACTOR = '0a'.repeat(16)
+  const larger = <T extends object>(part: T, ...fields: (keyof T)[]): T[] =>
+    fields.map((field) => ({ ...part, [field]: (part[field] as number) + 1 }))
+  const later = <T extends End | IdleDeadline>(part: T): T[] =>
+    larger(part.timestamp, 'time', 'count').map((timestamp) => ({ ...part, timestamp }))
+
+  test('[CONV-1] records that differ in a single field are told apart, and their merge follows the rule of that field', () => {
+    fc.assert(
+      fc.property(leases, limits, identities, ends, cutoffs, (idle, limit, identity, end, cutoff) => {
+        const live: LiveRecord = { kind: 'live', document: createdFold({ a: 1 }, ACTOR), idle, limit, identity }
+        const ended: SessionRecord = { kind: 'ended', end }
+        const reason = END_REASONS.find((other) => other !== end.reason)!
+        const check = (record: SessionRecord, part: string, variants: object[], outcome?: 'wins' | 'loses') => {
+          for (const other of variants.map((variant) => ({ ...record, [part]: variant }))) {
+            expect(sameRecord(record, other) || recordVersion(record) === recordVersion(other)).toBe(false)
+            for (const joined of outcome ? [joinRecords(record, other), joinRecords(other, record)] : [])
+              expect(joined).toEqual(outcome === 'wins' ? other : record)
+          }
+        }
+        check(live, 'idle', [...later(idle), ...larger(idle, 'retainUntil')], 'wins')
+        check(live, 'limit', larger(limit, 'retainUntil'), 'wins')
+        check(live, 'limit', larger(limit, 'createdAt', 'deadline'), 'loses')
+        check(ended, 'end', larger(end, 'retainUntil'), 'wins')
+        check(ended, 'end', later(end), 'loses')
+        check(ended, 'cutoff', [cutoff], 'wins')
+        check(live, 'document', [createdFold({ a: 2 }, ACTOR)])
+        // No write changes these without its timestamp, so they have no rule.
+        check(live, 'idle', larger(idle, 'idleTimeoutMs', 'deadline'))
+        check(ended, 'end', [{ ...end, reason }])
+        if (!identity?.authentication) return
+        // A login is the only write that may extend the lifetime.
+        const visitor = { ...live, identity: undefined, limit: { ...limit, deadline: limit.deadline - 1 } }
+        for (const joined of [joinRecords(visitor, live), joinRecords(live, visitor)]) expect(joined).toEqual(live)
+      }),
+      { numRuns: runs(50) },
+    )
   })
 })
 

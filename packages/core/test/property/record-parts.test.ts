@@ -23,8 +23,11 @@ import type { UnknownParts } from '../../src/record/record.js'
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)
 const SECRET = '0c'.repeat(16)
+const anyPart = fc.tuple(fc.integer({ min: 8, max: 255 }), fc.uint8Array({ maxLength: 8 }))
+/** Two records often have the same one of these, or other bytes under its tag. */
+const commonPart = fc.tuple(fc.constantFrom(200, 201), fc.constantFrom(Uint8Array.of(1), Uint8Array.of(2)))
 const parts: fc.Arbitrary<UnknownParts> = fc
-  .uniqueArray(fc.tuple(fc.integer({ min: 8, max: 255 }), fc.uint8Array({ maxLength: 8 })), {
+  .uniqueArray(fc.oneof(anyPart, commonPart, commonPart), {
     selector: ([tag]) => tag,
     minLength: 1,
     maxLength: 3,
@@ -64,6 +67,10 @@ describe('record parts from a newer version', () => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
         expect(joinRecords(joinRecords(a, b), c)).toEqual(joinRecords(a, joinRecords(b, c)))
         expect(joinRecords(a, a)).toEqual(a)
+        if (a.kind !== b.kind) return
+        // The tags stay in order, and each keeps its larger bytes.
+        const all = [...(a.others ?? []), ...(b.others ?? [])].sort(([x, p], [y, q]) => x - y || Buffer.compare(p, q))
+        expect([...(joinRecords(a, b).others ?? [])]).toEqual([...new Map(all)])
       }),
       { numRuns: runs(400) },
     )

@@ -1,0 +1,225 @@
+/** Which of several writes wins, with clocks that differ or agree to the millisecond, and what each write sends. */
+import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
+import type { Data, Decision, Item, LiveRecord } from '@sojourn/core/internal'
+import {
+  applyItem,
+  changeSession,
+  createDocument,
+  createSession,
+  decodeRecord,
+  diff,
+  encodeRecord,
+  incrementEdits,
+  materialize,
+  mutate,
+  orderAfterWrite,
+  orderOfValue,
+  pointerSet,
+  recordVersion,
+} from '@sojourn/core/internal'
+import fc from 'fast-check'
+import { test } from 'vitest'
+import { actorIds, dataOf, MAX_DEPTH, RECORD_LIMITS, withField, withoutField } from '#support/documents/worlds.js'
+import { runs } from '#support/runs.js'
+import { decodeCompactRecord } from '../../src/record/compact-record.js'
+import { orderOf } from '../../src/record/order-part.js'
+import { documentFormatOf } from '../../src/record/record.js'
+
+const KEY = '5e'.repeat(16)
+const OPTIONS = { maxDepth: MAX_DEPTH }
+const TIMEOUT_MS = 1_000
+
+const created = (data: Data): LiveRecord => {
+  const author = '01'.padEnd(32, '0')
+  const request = { document: createDocument(data, author, OPTIONS), order: orderOfValue(data), author }
+  return (
+    createSession(undefined, 0, { ...request, idleTimeoutMs: TIMEOUT_MS, lifetimeMs: 9 * TIMEOUT_MS }) as Decision
+  ).next as LiveRecord
+}
+
+const shownIn = (record: LiveRecord): Data => materialize(record.document, orderOf(record)).data
+
+interface WriteOptions {
+  readonly author: string
+  readonly now: number
+  readonly touch?: boolean
+  readonly format?: 1 | 2
+  readonly atomic?: string[]
+}
+
+const write = (record: LiveRecord, next: Data, { author, now, touch = false, format = 2, atomic }: WriteOptions) =>
+  changeSession(record, now, {
+    key: KEY,
+    view: () => shownIn(record),
+    edit: (data) => diff(data, next, { ...OPTIONS, merge: pointerSet(['/cart']), atomic: pointerSet(atomic) }),
+    reorder: (order, data) => orderAfterWrite(order, data, data, next),
+    touch,
+    renewal: { granularityMs: 0 },
+    writer: { author, actorFor: () => author, format },
+  }) as Decision
+
+const whole = (record: LiveRecord): Item => ({ type: 'record', key: KEY, record: encodeRecord(record) })
+
+const receive = (record: LiveRecord, item: Item) =>
+  (applyItem(record, item, { limits: RECORD_LIMITS, now: 0 }).next ?? record) as LiveRecord
+
+const FIELDS = [['theme'], ['language'], ['address', 'city']]
+
+interface ModelWrite {
+  readonly fields: readonly string[][]
+  readonly value: string
+  readonly time: number
+  readonly author: string
+  readonly seen: ReadonlySet<ModelWrite>
+  readonly item: Item
+}
+
+/** The writes of a field that no other has overwritten, with the winner last. */
+const contendersFor = (field: string[], known: ReadonlySet<ModelWrite>): ModelWrite[] =>
+  [...known]
+    .filter(({ fields }) => fields.includes(field))
+    .filter((one, _, all) => !all.some(({ seen }) => seen.has(one)))
+    .sort((a, b) => a.time - b.time || (a.author < b.author ? -1 : 1))
+
+test('[LATER-1] the later of concurrent writes wins all their common fields, and a slow clock never loses against what it has seen', () => {
+  const step = fc.record({
+    action: fc.constantFrom('write', 'write', 'receive deltas', 'receive the record'),
+    at: fc.nat(2),
+    from: fc.nat(2),
+    fields: fc.subarray(FIELDS, { minLength: 1 }),
+    clockError: fc.nat(3),
+  })
+  fc.assert(
+    fc.property(actorIds, fc.array(step, { maxLength: 20, size: 'max' }), (authors, steps) => {
+      const initial: Data = { address: {} }
+      const replicas = authors.map((author) => ({ author, record: created(initial), known: new Set<ModelWrite>() }))
+      for (const [index, { action, at, from, fields, clockError }] of steps.entries()) {
+        const replica = replicas[at]!
+        const { author, record, known } = replica
+        if (action === 'write') {
+          const now = 1 + Math.floor(index / 4) + clockError
+          const value = `step ${index}`
+          const data = fields.reduce((each, field) => withField(each, field, value), dataOf(record.document))
+          const { next, item } = write(record, data, { author, now })
+          const time = Math.max(now, ...[...known].map((each) => each.time))
+          known.add({ fields, value, time, author, seen: new Set(known), item: item! })
+          replica.record = next as LiveRecord
+        } else {
+          const sender = replicas[from]!
+          const items = action === 'receive deltas' ? [...sender.known].map(({ item }) => item) : [whole(sender.record)]
+          replica.record = items.reduce(receive, record)
+          for (const each of sender.known) known.add(each)
+        }
+        const expected = FIELDS.reduce((data, field) => {
+          const winner = contendersFor(field, known).at(-1)
+          return winner ? withField(data, field, winner.value) : data
+        }, initial)
+        assert.deepEqual(dataOf(replica.record.document), expected)
+      }
+    }),
+    { numRuns: runs(400) },
+  )
+})
+
+test('[DOC-6] [DOC-8] [DOC-9] objects that two regions create merge unless they disagree or are atomic, and otherwise the later one wins', () => {
+  // These values are easily confused.
+  const ids: Data[string][] = [
+    0,
+    -0,
+    1,
+    '1',
+    null,
+    'null',
+    true,
+    new Date(0),
+    new Date(1),
+    Uint8Array.of(1),
+    Uint8Array.of(),
+    {},
+  ]
+  fc.assert(
+    fc.property(actorIds, fc.constantFrom(...ids), fc.constantFrom([], [], ['/user'], ['']), (authors, id, atomic) => {
+      const assign = (user: Data, now: number) =>
+        write(created({}), { user }, { author: authors[now]!, now, atomic: [...atomic] })
+      const earlier = assign({ id, name: 'Ada' }, 1)
+      for (const other of ids) {
+        const later = assign({ id: other, role: 'admin' }, 2)
+        const merges = atomic.length === 0 && isDeepStrictEqual(id, other)
+        const user = { id: other, role: 'admin', ...(merges && { name: 'Ada' }) }
+        assert.deepEqual(dataOf(receive(earlier.next as LiveRecord, later.item!).document), { user })
+        assert.deepEqual(dataOf(receive(later.next as LiveRecord, earlier.item!).document), { user })
+      }
+    }),
+    { numRuns: runs(120) },
+  )
+})
+
+test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys and renewal, and its delta gives a peer the writer's record", () => {
+  const edit = fc.oneof(
+    fc.tuple(fc.constantFrom(...FIELDS), fc.constantFrom('a', 'b', undefined)),
+    fc.tuple(fc.constant(['cart']), fc.option(fc.subarray(['tea', 'cup', 'pot']), { freq: 3, nil: undefined })),
+  )
+  const step = fc.record({
+    edits: fc.array(edit, { maxLength: 3 }),
+    isReversed: fc.boolean(),
+    touch: fc.boolean(),
+    isDecoded: fc.boolean(),
+  })
+  fc.assert(
+    fc.property(fc.constantFrom(1, 2), fc.array(step), (format, steps) => {
+      let data: Data = { theme: 'a', cart: ['tea'], address: {} }
+      let record = created(data)
+      for (const [index, { edits, isReversed, touch, isDecoded }] of steps.entries()) {
+        const previous = data
+        for (const [field, value] of edits) data = value ? withField(data, field, value) : withoutField(data, field)
+        if (isReversed) data = Object.fromEntries(Object.entries(data).reverse())
+        const before = (isDecoded ? decodeRecord : decodeCompactRecord)(
+          encodeRecord(record),
+          RECORD_LIMITS,
+        ) as LiveRecord
+        const now = index + 1
+        const {
+          next,
+          item,
+          event,
+          onlyDeletes = false,
+        } = write(before, data, { author: '0a'.repeat(16), now, touch, format })
+        record = (next ?? before) as LiveRecord
+
+        assert.equal(JSON.stringify(shownIn(record)), JSON.stringify(data))
+        assert.equal(record.idle.deadline, touch ? now + TIMEOUT_MS : before.idle.deadline)
+        assert(documentFormatOf(record) <= format)
+        if (touch && edits.length === 0 && !isReversed) assert.equal(item?.type, 'lease')
+        assert.equal(recordVersion(receive(before, item ?? whole(record))), recordVersion(record))
+
+        const isChanged = JSON.stringify(data) !== JSON.stringify(previous)
+        const kinds = new Set(diff(previous, data, OPTIONS).map(({ kind }) => kind))
+        assert.equal(next !== undefined, isChanged || touch)
+        assert.deepEqual(event, isChanged ? { name: 'updated' } : undefined)
+        assert.equal(onlyDeletes, kinds.size === 1 && kinds.has('delete'))
+        if (kinds.has('set')) assert.equal(documentFormatOf(record), format)
+      }
+    }),
+    { numRuns: runs(400) },
+  )
+})
+
+test('[DOC-3] [DOC-5] an increment after concurrent assignments is added to the winner, with or without times', () => {
+  fc.assert(
+    fc.property(actorIds, fc.constantFrom(1, 2), fc.infiniteStream(fc.nat(2)), (authors, format, numbers) => {
+      const assignments = authors.map((author, index) => {
+        // Further fields give the counter a higher operation number.
+        const fields = ['a', 'b'].slice(numbers.next().value)
+        const data = { ...Object.fromEntries(fields.map((field) => [field, 0])), views: 10 * index }
+        const now = 1 + numbers.next().value
+        const { item } = write(created({}), data, { author, now, format })
+        return { item: item!, views: data.views, rank: `${format === 1 ? fields.length : now} ${author}` }
+      })
+      const { document } = assignments.map(({ item }) => item).reduce(receive, created({}))
+      const { fold } = mutate(document, authors[0]!, incrementEdits(dataOf(document), '/views', 1))!
+      assert.equal(dataOf(fold).views, assignments.reduce((a, b) => (a.rank > b.rank ? a : b)).views + 1)
+    }),
+    { numRuns: runs(200) },
+  )
+})

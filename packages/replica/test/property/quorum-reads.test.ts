@@ -1,0 +1,156 @@
+/** One read of several regions, with responses, lost links and corrupt records in any order. */
+import assert from 'node:assert/strict'
+import { setImmediate as nextTick } from 'node:timers/promises'
+import { decodeRecord, type EndedRecord, encodeRecord, type QuorumTally } from '@sojourn/core/internal'
+import fc from 'fast-check'
+import { test } from 'vitest'
+import { manualClock } from '#support/manual-clock.js'
+import { runs } from '#support/runs.js'
+import { QuorumReads } from '../../src/agreement/quorum-reads.js'
+import type { Peer } from '../../src/peering/peer.js'
+
+const KEY = '5e'.repeat(16)
+
+/** Of two such records, a merge keeps the one with the higher revision. */
+const recordOf = (revision: number): EndedRecord => ({
+  kind: 'ended',
+  end: { reason: 'logout', timestamp: { time: 0, count: 0, actor: KEY }, retainUntil: revision },
+})
+const limits = { maxPendingQuorums: 1, maxKeyBytes: 1, maxRecordBytes: encodeRecord(recordOf(1)).length }
+
+const revisions = fc.integer({ min: 1, max: 3 })
+const cases = fc.record({
+  local: fc.record({ state: fc.constantFrom('sound', 'unverified', 'corrupt'), revision: revisions }),
+  peers: fc.array(
+    fc.record({
+      state: fc.constantFrom(
+        'sound',
+        'sound',
+        'sound',
+        'sound',
+        'unverified',
+        'unverified',
+        'corrupt',
+        'too large',
+        'unlinked',
+      ),
+      revision: revisions,
+      capabilities: fc.constantFrom<string[][]>([], ['lanes'], ['lanes', 'keys']),
+    }),
+    { minLength: 1, maxLength: 4 },
+  ),
+  level: fc.constantFrom(2, 2, 3, 4, 'linked', 'one peer'),
+  events: fc.array(
+    fc.tuple(fc.nat(), fc.constantFrom('responds', 'responds', 'responds', 'responds', 'reconnects', 'is lost')),
+    { minLength: 4, maxLength: 12 },
+  ),
+  ending: fc.constantFrom('timeout', 'close'),
+})
+
+type Case = typeof cases extends fc.Arbitrary<infer T> ? T : never
+
+/** A region with one record, whose links only note the types of their messages. */
+const regionOf = ({ local, peers }: Case) => {
+  const clock = Object.assign(manualClock(), { soon: queueMicrotask })
+  const stored = { ...local }
+  const links = peers.map((each, index) => {
+    const sent: string[] = []
+    const send = ({ type }: { type: string }) => sent.push(type)
+    const can = (name: string) => each.capabilities.includes(name)
+    return { ...each, peer: { region: String(index) } as Peer, sent, send, can, phase: 'unasked' }
+  })
+  const mergeRecords = async ([{ record }]: [{ record: Uint8Array }]) => {
+    stored.revision = Math.max(stored.revision, (decodeRecord(record, limits) as EndedRecord).end.retainUntil)
+    if (stored.state === 'corrupt') stored.state = 'sound'
+  }
+  const unverified = new Map(local.state === 'unverified' ? [[KEY, 1]] : [])
+  const reads = new QuorumReads({
+    clock,
+    settings: { region: 'here', peers: new Set(links.map(({ peer }) => peer.region)), limits },
+    store: {
+      journaled: () => (stored.state === 'corrupt' ? stored : { state: 'held', record: recordOf(stored.revision) }),
+      unverified: { findingOf: (key: string) => unverified.get(key), remove: (key: string) => unverified.delete(key) },
+    },
+    links: {
+      get: (name: number) => (links[name]!.state === 'unlinked' ? undefined : links[name]),
+      syncTracker: { isOutOfReach: () => false },
+    },
+    intake: { mergeRecords },
+    totals: { repaired: { read: 0 } },
+  } as never)
+  return { reads, clock, links, stored, unverified }
+}
+
+const responseOf = ({ state, revision }: Case['peers'][number]) => {
+  const record = state === 'too large' ? new Uint8Array(limits.maxRecordBytes + 1) : encodeRecord(recordOf(revision))
+  const what = state === 'corrupt' || state === 'unverified' ? 'corrupt' : 'record'
+  return { type: 'tell', request: 1, what, record: state === 'corrupt' ? undefined : record } as const
+}
+
+/** An unverified record counts toward a quorum only once all regions have responded. */
+const predict = ({ local, level }: Case, links: ReturnType<typeof regionOf>['links']) => {
+  const asked = links.filter(({ phase }) => phase !== 'unasked')
+  const isQuorum = typeof level === 'number'
+  const need = isQuorum ? level : asked.length + Number(local.state !== 'corrupt')
+  const isComplete = links.every(({ phase, state }) => phase === 'responded' && state !== 'too large')
+  const readable = links.filter(({ phase, state }) => phase === 'responded' && ['sound', 'unverified'].includes(state))
+  const countsHere = local.state === 'sound' || (local.state === 'unverified' && (isComplete || !isQuorum))
+  const mayCountHere = countsHere || (local.state === 'unverified' && asked.length === links.length)
+  const answered = readable.filter(({ state }) => isComplete || state === 'sound').map(({ peer }) => peer.region)
+  if (countsHere) answered.push('here')
+  const awaited = links.filter(({ phase }) => phase === 'asked').length
+  const isDecided = answered.length >= need || awaited === 0 || Number(mayCountHere) + readable.length + awaited < need
+  const revision = Math.max(local.revision, ...readable.map((link) => link.revision))
+  return { answered, isDecided, isComplete, awaited, revision, readable }
+}
+
+const play = async (given: Case) => {
+  const { local, level, events, ending } = given
+  const { reads, clock, links, stored, unverified } = regionOf(given)
+  for (const link of level === 'one peer' ? links.slice(0, 1) : links)
+    if (link.state !== 'unlinked') link.phase = 'asked'
+  let actual: QuorumTally | undefined
+  let expected: string[] | undefined
+  void reads.askRegions(KEY, level === 'one peer' ? links[0]!.peer : level, 1).then((tally) => {
+    actual = tally
+  })
+  const check = async (isOver = false) => {
+    await nextTick()
+    const { answered, isDecided, isComplete, revision } = predict(given, links)
+    if (isDecided || isOver) expected ??= answered
+    assert.deepEqual(actual?.answered.toSorted(), expected)
+    assert.equal(stored.revision, revision)
+    assert.equal(unverified.has(KEY), local.state === 'unverified' && !isComplete)
+    assert.equal(clock.heldCount(), expected ? 0 : 1)
+  }
+  await check()
+  if (expected) return assert.equal(reads.pending, 0)
+  await assert.rejects(Promise.race([reads.askRegions(KEY, 2, 1), nextTick()]), { code: 'OVERLOADED' })
+
+  for (const [pick, event] of events) {
+    const link = links[pick % links.length]!
+    const { peer, sent } = link
+    const isAwaited = link.phase === 'asked'
+    if (isAwaited) assert.deepEqual(sent.splice(0), [typeof level !== 'number' && link.can('lanes') ? 'search' : 'ask'])
+    else assert.deepEqual(sent, [])
+    if (isAwaited && event !== 'reconnects') link.phase = event === 'responds' ? 'responded' : 'lost'
+    const { readable, revision, awaited } = predict(given, links)
+    if (event === 'responds') {
+      const needsRepair = isAwaited && typeof level === 'number' && readable.includes(link) && link.revision < revision
+      assert.equal((await reads.handleResponse(peer, responseOf(link))) !== undefined, needsRepair)
+    } else if (event === 'is lost') reads.onLinkLost(peer.region)
+    else {
+      link.peer = { ...peer } as Peer
+      reads.onLinkReplaced(peer, link.peer)
+    }
+    await check()
+    assert.equal(reads.pending, Math.sign(awaited))
+  }
+  if (ending === 'timeout') clock.pass(1)
+  else reads.close()
+  await check(true)
+  assert.equal(reads.pending, 0)
+}
+
+test('[QUO-1] [QUO-3] [QUO-4] a read counts only regions whose records it has merged and can trust, and repairs the stale ones', () =>
+  fc.assert(fc.asyncProperty(fc.noBias(cases), play), { numRuns: runs(800) }))
