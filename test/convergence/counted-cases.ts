@@ -1,11 +1,16 @@
-/** Tells `npm run test:convergence` how many cases each property has tried. vitest.config.ts loads it for that command. */
+/**
+ * Tells `npm run test:convergence` how many cases each property has tried, and which situations they have reached.
+ * vitest.config.ts loads it for that command.
+ */
 import fc from 'fast-check'
 import { beforeEach } from 'vitest'
+import { takeCounts } from './situations.js'
 
 beforeEach(({ task }) => {
-  const meta = task.meta as { cases?: number }
+  const meta = task.meta as { cases?: number; situations?: object }
   const reporter = ({ numRuns, failed, counterexample, numShrinks, errorInstance }: fc.RunDetails<unknown>) => {
     meta.cases = (meta.cases ?? 0) + numRuns
+    meta.situations = takeCounts()
     if (!failed) return
     const inputs = ((counterexample ?? []) as unknown[]).map((input) => fc.stringify(input)).join(', ')
     throw new Error(

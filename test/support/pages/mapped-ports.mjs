@@ -15,7 +15,7 @@ Server.prototype.listen = function mapped(first, ...rest) {
   this.once('listening', () => {
     const mapped = { named, actual: this.address().port }
     // One script can run several regions, which dial each other.
-    ports[named] ??= mapped.actual
+    ports[named || mapped.actual] ??= mapped.actual
     process.send?.(mapped)
     // Where a shell lies in between, there is no channel to the test.
     if (process.env.TEST_PORTS_FILE) appendFileSync(process.env.TEST_PORTS_FILE, `${JSON.stringify(mapped)}\n`)

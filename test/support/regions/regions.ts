@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, systemClock } from '@sojourn/core/internal'
 import { type Fault, openReplica, type Replica, type ReplicaOptions, type StoredSession } from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
-import { until } from '../until.js'
+import { until as untilInRealTime } from '../until.js'
 import { door } from './entry-point.js'
 
 /**
@@ -49,6 +49,8 @@ export interface Wires<N extends string> {
   /** Stops all data without closing a connection. */
   stall(a: N, b: N): void
   flow(a: N, b: N): void
+  /** Default: polls in real time. */
+  readonly until?: Controls<N>['until']
   close(): Promise<void>
 }
 
@@ -86,6 +88,8 @@ export interface Controls<N extends string> {
    * @throws if their sessions differ nevertheless
    */
   settled(...names: N[]): Promise<void>
+  /** Resolves when the condition holds. @throws if it takes too long */
+  until(condition: () => boolean | Promise<boolean>, what: string | (() => string)): Promise<unknown>
   /** Closes one region. Its peers notice it. */
   shut(name: N): Promise<void>
   /** Opens a region again at its location, after closing it if necessary. It is also available under its name again. */
@@ -104,6 +108,7 @@ export const linkRegions = async <const N extends string>(
   { pairs = allPairs(names), each = {}, ...common }: RegionsOptions<N>,
   wires: Wires<N>,
 ): Promise<Regions<N>> => {
+  const until: Controls<N>['until'] = wires.until ?? untilInRealTime
   const open = new Map<N, Replica>()
   const faults: (Fault & { region: string })[] = []
   const isPair = (a: N, b: N) => pairs.some(([x, y]) => (x === a && y === b) || (x === b && y === a))
@@ -190,6 +195,7 @@ export const linkRegions = async <const N extends string>(
             `${among[0]} and ${among[index + 1]} hold different sessions:\n${show(first)}\n${show(other)}`,
           )
     },
+    until,
     shut,
     async reopen(name, more) {
       await shut(name)
@@ -220,7 +226,10 @@ export const allPairs = <N>(names: readonly N[]): [N, N][] =>
 const withoutLinks = <T extends { links?: unknown }>({ links: _, ...rest }: T): Omit<T, 'links'> => rest
 
 /** The reason why regions are not in step, if there is one. */
-const unsettled = (replicas: readonly Replica[], isPair: (a: string, b: string) => boolean): string | undefined => {
+export const unsettled = (
+  replicas: readonly Replica[],
+  isPair: (a: string, b: string) => boolean,
+): string | undefined => {
   const statuses = replicas.map((replica) => replica.status())
   for (const one of statuses)
     for (const other of statuses) {

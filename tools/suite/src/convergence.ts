@@ -3,11 +3,9 @@ import { randomInt } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { createVitest, type TestCase } from 'vitest/node'
+import { createVitest, type TestCase, type TestModule } from 'vitest/node'
+import { DEFAULT_RUNS, GROUPS, RUNS_PER_UNIT, SITUATIONS } from './convergence-plan.js'
 
-const DEFAULT_RUNS = 20
-/** The histories on real regions if SOJOURN_RUNS is 1. */
-const RUNS_PER_UNIT = 40
 const BUGS = 'packages/sim/bugs/regions'
 
 const HELP = `Checks that regions converge, with random cases. docs/guide/convergence.md explains the properties.
@@ -16,24 +14,9 @@ const HELP = `Checks that regions converge, with random cases. docs/guide/conver
 
   --seed N      repeat the cases of this seed (default: a new one)
   --runs N      the histories on real regions (${DEFAULT_RUNS}). The cases of the other properties grow in proportion
-  --only GROUP  one group: merge, delivery, automerge, quorums, simulated or real
+  --only GROUP  one group: ${GROUPS.map(({ name }) => name).join(', ')}
   --bug NAME    put a seeded bug of ${BUGS} into the product, to see a property fail
 `
-
-const ofCore = (...names: string[]) => names.map((name) => `packages/core/test/property/${name}.test.ts`)
-
-const GROUPS = [
-  { name: 'merge', title: 'The merge laws', files: ofCore('record-join') },
-  { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
-  { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
-  { name: 'quorums', title: 'Quorums', files: ['test/convergence/quorums.ci.test.ts'] },
-  { name: 'simulated', title: 'Simulated clusters', files: ['test/convergence/simulated-clusters.ci.test.ts'] },
-  {
-    name: 'real',
-    title: 'Three regions with real LevelDB and WebSockets',
-    files: ['test/convergence/real-regions.ci.test.ts'],
-  },
-]
 
 const wholeNumber = (flag: string, text: string, min: number, max: number): number => {
   if (/^-?\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text)
@@ -57,24 +40,82 @@ const readArguments = () => {
   }
 }
 
-const run = async ({ groups, seed, runs, only, bug }: ReturnType<typeof readArguments>): Promise<boolean> => {
-  const totals = { passed: 0, failed: 0 }
-  const fail = (errors: readonly { message?: string }[]) => {
-    totals.failed++
+/** Prints the results, and adds them up. */
+class Report {
+  passed = 0
+  failed = 0
+  readonly #seed: number
+  readonly #reached = new Map(SITUATIONS.map((situation) => [situation, 0]))
+
+  constructor(seed: number) {
+    this.#seed = seed
+  }
+
+  fail(errors: readonly { message?: string }[]): void {
+    this.failed++
     for (const { message = '' } of errors) console.log(`\n${message.replace(/^/gm, '      ')}\n`)
   }
-  const onTestCaseResult = (test: TestCase) => {
+
+  showFile(file: string, module: TestModule | undefined): void {
+    const before = this.passed + this.failed
+    for (const test of module?.children.allTests() ?? []) this.#showTest(test)
+    if (module?.errors().length) this.fail(module.errors())
+    if (this.passed + this.failed === before) this.fail([{ message: `${file}: no property has run` }])
+  }
+
+  #showTest(test: TestCase): void {
     const { state, errors = [] } = test.result()
-    const { cases } = test.meta() as { cases?: number }
+    const meta = test.meta() as { cases?: number; situations?: Record<string, number> }
     // These files also have tests with fixed examples, which are not shown unless they fail.
-    if (cases === undefined && state !== 'failed') return
+    if (meta.cases === undefined && state !== 'failed') return
+    const { cases = 1, situations = {} } = meta
+    for (const [situation, count] of this.#reached) this.#reached.set(situation, count + (situations[situation] ?? 0))
     const words = test.name.replace(/\[\S+\] /g, '')
     console.log(
-      `  ${state === 'passed' ? '✓' : '✗'} ${words} (${cases ?? 1} ${(cases ?? 1) === 1 ? 'case' : 'cases'}, seed ${seed})`,
+      `  ${state === 'passed' ? '✓' : '✗'} ${words} (${cases} ${cases === 1 ? 'case' : 'cases'}, seed ${this.#seed})`,
     )
-    if (state === 'passed') totals.passed++
-    else fail(errors)
+    if (state === 'passed') this.passed++
+    else this.fail(errors)
   }
+
+  showSituations(areRequired: boolean): void {
+    console.log('\nHow often the regions of the histories have reached')
+    for (const [situation, count] of this.#reached) console.log(`  ${String(count).padStart(6)}  ${situation}`)
+    const missed = SITUATIONS.filter((situation) => this.#reached.get(situation) === 0)
+    if (areRequired && missed.length > 0)
+      this.fail([{ message: `The histories are too weak. None has reached ${missed.join(', or ')}` }])
+  }
+}
+
+/** Runs the files in parallel, and shows each group once all of its files have ended. */
+const runGroups = async (groups: typeof GROUPS, report: Report): Promise<void> => {
+  const unshown = new Set(groups)
+  const ended: TestModule[] = []
+  const moduleOf = (file: string) => ended.find(({ moduleId }) => moduleId.endsWith(file))
+  const show = (group: (typeof groups)[number]) => {
+    unshown.delete(group)
+    console.log(`\n${group.title}`)
+    for (const file of group.files) report.showFile(file, moduleOf(file))
+  }
+  const onTestModuleEnd = (module: TestModule) => {
+    ended.push(module)
+    for (const group of unshown) if (group.files.every(moduleOf)) show(group)
+  }
+  const vitest = await createVitest('test', {
+    mode: 'built',
+    watch: false,
+    project: ['quick', 'ci'],
+    reporters: [{ onTestModuleEnd }],
+  })
+  await vitest.standalone()
+  const specifications = await vitest.globTestSpecifications(groups.flatMap(({ files }) => files))
+  const { unhandledErrors } = await vitest.runTestSpecifications(specifications)
+  await vitest.close()
+  for (const group of unshown) show(group)
+  if (unhandledErrors.length > 0) report.fail(unhandledErrors as Error[])
+}
+
+const run = async ({ groups, seed, runs, only, bug }: ReturnType<typeof readArguments>): Promise<boolean> => {
   Object.assign(process.env, { SOJOURN_SEED: seed, SOJOURN_RUNS: runs / RUNS_PER_UNIT, SOJOURN_COUNT_CASES: 1 })
   // The users of the histories overwrite each other's values on purpose.
   const nodeOptions = [process.env.NODE_OPTIONS ?? '', '--no-warnings']
@@ -84,33 +125,20 @@ const run = async ({ groups, seed, runs, only, bug }: ReturnType<typeof readArgu
   }
   process.env.NODE_OPTIONS = nodeOptions.join(' ')
 
-  const vitest = await createVitest('test', {
-    mode: 'built',
-    watch: false,
-    project: ['quick', 'ci'],
-    reporters: [{ onTestCaseResult }],
-  })
-  await vitest.standalone()
-  for (const { title, files } of groups) {
-    console.log(`\n${title}`)
-    const before = totals.passed + totals.failed
-    const { testModules, unhandledErrors } = await vitest.runTestSpecifications(
-      await vitest.globTestSpecifications(files),
-    )
-    const own = testModules.filter(({ moduleId }) => files.some((file) => moduleId.endsWith(file)))
-    const errors = [...own.flatMap((module) => module.errors()), ...(unhandledErrors as Error[])]
-    if (errors.length > 0) fail(errors)
-    else if (totals.passed + totals.failed === before) fail([{ message: `${files.join(', ')}: no property has run` }])
-  }
-  await vitest.close()
+  const report = new Report(seed)
+  await runGroups(groups, report)
+  const hasRun = (group: string) => groups.some(({ name }) => name === group)
+  // After a failure, the counts would include the attempts to shrink it.
+  if (report.failed === 0 && (hasRun('model') || hasRun('real')))
+    report.showSituations(hasRun('model') && runs >= DEFAULT_RUNS)
   const flags = Object.entries({ seed, runs, only, bug }).flatMap(([flag, value]) =>
     value === undefined ? [] : `--${flag}=${value}`,
   )
   console.log(
-    `\n${totals.passed} passed, ${totals.failed} failed, in ${Math.round(process.uptime())} s. To repeat these cases:`,
+    `\n${report.passed} passed, ${report.failed} failed, in ${Math.round(process.uptime())} s. To repeat these cases:`,
   )
   console.log(`  npm run test:convergence -- ${flags.join(' ')}`)
-  return totals.failed === 0
+  return report.failed === 0
 }
 
 const argumentsOrExit = () => {

@@ -1,0 +1,103 @@
+/**
+ * The model of one session, which shares no code with the product. It keeps every write for ever, and knows the regions
+ * that have received each. A region's state follows from those writes and the time, by the rules of SPEC.md. All times
+ * are in minutes.
+ */
+import type { Name } from './histories.js'
+
+export const IDLE_TIMEOUT = 30
+export const MAX_LIFETIME = 90
+/** The absolute lifetime that a login asks for. */
+export const LOGIN_LIFETIME = 45
+export const PURGE_GRACE = 10
+
+export type Shop = { cart: number[]; views?: number | undefined; theme?: number | undefined }
+
+export interface Write {
+  /** Null deletes the theme. */
+  readonly theme?: number | null | undefined
+  readonly views?: number | undefined
+  readonly added?: readonly number[]
+  readonly removed?: number
+  readonly renewal?: { readonly timeout: number; readonly deadline: number } | undefined
+  /** A creation or a login: the only id that opens the session from now on, and the absolute deadline. */
+  readonly login?: { readonly id: string; readonly device: string | undefined; readonly deadline: number }
+  readonly end?: { readonly keptUntil: number }
+}
+
+interface LoggedWrite extends Write {
+  readonly time: number
+  /** The writes that its region had received. All other earlier ones are concurrent. */
+  readonly seen: readonly LoggedWrite[]
+  readonly holders: Set<Name>
+}
+
+export class SessionModel {
+  readonly handle: string
+  /** No login extends the session beyond this time, so its tombstone must stay until then. */
+  readonly lastPossibleDeadline: number
+  /** Oldest first. No two have the same time. */
+  readonly #writes: LoggedWrite[] = []
+
+  constructor(handle: string, firstDeadline: number) {
+    this.handle = handle
+    this.lastPossibleDeadline = firstDeadline + MAX_LIFETIME
+  }
+
+  /** All ids that the session ever had. */
+  get ids(): string[] {
+    return this.#writes.flatMap(({ login }) => login?.id ?? [])
+  }
+
+  add(at: Name, time: number, write: Write): void {
+    this.#writes.push({ ...write, time, seen: this.#writesIn(at), holders: new Set([at]) })
+  }
+
+  /** Gives each of these regions the writes of the others. */
+  replicate(side: readonly Name[]): void {
+    for (const { holders } of this.#writes)
+      if (side.some((name) => holders.has(name))) for (const name of side) holders.add(name)
+  }
+
+  stateIn(at: Name, now: number) {
+    const writes = this.#writesIn(at)
+    const { login } = writes.findLast((write) => write.login) ?? {}
+    const id = login?.id ?? this.ids[0]!
+    if (writes.length === 0) return { state: 'unknown', id } as const
+
+    // [END-1] An end beats every other write. [EXP-4] A record goes `purgeGrace` after any region could show it.
+    const ends = writes.flatMap(({ end }) => end?.keptUntil ?? [])
+    const lastIdleDeadline = Math.max(...writes.map(({ renewal }) => renewal?.deadline ?? 0))
+    const keptUntil = ends.length > 0 ? Math.max(...ends) : Math.min(lastIdleDeadline, this.lastPossibleDeadline)
+    if (now >= keptUntil + PURGE_GRACE) return { state: 'unknown', id } as const
+    if (ends.length > 0) return { state: 'ended', id } as const
+
+    // [EXP-1] [EXP-2] [CRED-3] The latest renewal and the latest login win, and each has its deadline.
+    const { renewal, time: lastUsedAt } = writes.findLast((write) => write.renewal)!
+    const expiresAt = Math.min(renewal!.deadline, login!.deadline)
+    const cause = expiresAt === login!.deadline ? 'absolute' : 'idle'
+    if (now >= expiresAt) return { state: 'expired', id, expiresAt, cause } as const
+    const { device } = login!
+    return { state: 'live', id, expiresAt, lastUsedAt, device, renewal: renewal!, ...mergeData(writes) } as const
+  }
+
+  #writesIn(name: Name): LoggedWrite[] {
+    return this.#writes.filter(({ holders }) => holders.has(name))
+  }
+}
+
+export type Prediction = ReturnType<SessionModel['stateIn']>
+export type LivePrediction = Extract<Prediction, { state: 'live' }>
+
+const mergeData = (writes: readonly LoggedWrite[]) => {
+  // [LATER-1] A write replaces the values that it has seen. Of the remaining ones, the latest wins.
+  const ofTheme = writes.filter(({ theme }) => theme !== undefined)
+  const themes = ofTheme.flatMap((write) =>
+    ofTheme.some(({ seen }) => seen.includes(write)) ? [] : (write.theme ?? []),
+  )
+  // [LIST-1] [LIST-2] [DOC-3] Each item stays until it is removed, and increments add up.
+  const items = writes.flatMap(({ added = [] }) => added)
+  const cart = items.filter((item) => !writes.some(({ removed }) => removed === item))
+  const views = writes.reduce((sum, { views = 0 }) => sum + views, 0) || undefined
+  return { data: { theme: themes.at(-1), views, cart }, hasConflict: themes.length > 1 }
+}
