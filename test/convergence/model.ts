@@ -36,6 +36,11 @@ export class SessionModel {
   readonly handle: string
   /** No login extends the session beyond this time, so its tombstone must stay until then. */
   readonly lastPossibleDeadline: number
+  /**
+   * False once a region has collected the session with writes that it could not send, while another kept the session.
+   * Those writes may be lost, or may still arrive from the journal. The regions must agree nevertheless.
+   */
+  isPredictable = true
   /** Oldest first. No two have the same time. */
   readonly #writes: LoggedWrite[] = []
 
@@ -54,9 +59,15 @@ export class SessionModel {
   }
 
   /** Gives each of these regions the writes of the others. */
-  replicate(side: readonly Name[]): void {
-    for (const { holders } of this.#writes)
-      if (side.some((name) => holders.has(name))) for (const name of side) holders.add(name)
+  replicate(side: readonly Name[], now: number): void {
+    const states = side.map((name) => this.stateIn(name, now).state)
+    const keepers = side.filter((_, index) => states[index] !== 'unknown')
+    const hasData = keepers.length > 0 && !states.includes('ended')
+    for (const { holders } of this.#writes) {
+      if (!side.some((name) => holders.has(name))) continue
+      if (hasData && !keepers.some((name) => holders.has(name))) this.isPredictable = false
+      for (const name of side) holders.add(name)
+    }
   }
 
   stateIn(at: Name, now: number) {

@@ -21,7 +21,8 @@ export const play = async (cluster: Cluster, { names, granularity, steps }: Hist
     const { sides } = cluster
     for (const user of USERS)
       for (const session of users[user].sessions) {
-        for (const side of sides) session.replicate(side)
+        for (const side of sides) session.replicate(side, clock.minute)
+        if (!session.isPredictable) continue
         for (const name of names) {
           const predicted = session.stateIn(name, clock.minute)
           const shown = await shownIn(regions[name], session)

@@ -42,7 +42,7 @@ export class Shopper {
   }
 
   async call(call: Call): Promise<void> {
-    if (call.action === 'starts a session') return this.#start(call)
+    if (call.action === 'starts a session' || !this.#session.isPredictable) return this.#start(call)
     if (call.action === 'reads') return this.#read(call)
     if (call.action === 'logs out') return this.#logOut(call)
     const { regions } = this.#cluster
