@@ -11,10 +11,11 @@ it('[CONV-5] the command prints each property with its cases and its seed', asyn
   const { code, stdout } = await convergence('--seed 7 --runs 2')
   expect(stdout).toContain('✓ merging records is associative, commutative and idempotent (75 cases, seed 7)')
   expect(stdout).toContain('collect what has expired (2 cases, seed 7)')
+  expect(stdout).toMatch(/ [1-9]\d* {2}a missed quorum/)
   expect(code).toBe(0)
 })
 
-it("[SIM-4] the property on real regions finds the page's seeded bug, and shrinks it to the page's steps", async () => {
+it("[SIM-4] the model finds the page's seeded bug, and shrinks it to the page's steps", async () => {
   const shown = snippetsOfPage('docs/guide/convergence.md').find(({ language }) => language === 'console')!.code
   const stepsIn = (text: string) => text.match(/^ +\d+\. .*/gm)
   const { code, stdout } = await convergence(/ -- (.*)/.exec(shown)![1]!)
