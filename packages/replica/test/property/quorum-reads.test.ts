@@ -39,7 +39,7 @@ const cases = fc.record({
     }),
     { minLength: 1, maxLength: 4 },
   ),
-  level: fc.constantFrom(2, 2, 3, 4, 'linked', 'one peer'),
+  level: fc.constantFrom<(number | 'linked' | 'one peer')[]>(2, 2, 3, 4, 'linked', 'one peer'),
   events: fc.array(
     fc.tuple(fc.nat(), fc.constantFrom('responds', 'responds', 'responds', 'responds', 'reconnects', 'is lost')),
     { minLength: 4, maxLength: 12 },
