@@ -4,13 +4,21 @@
  *
  * - If the same server is back, the call is resent with its old number, by which the server replays its answer.
  * - Otherwise, it is sent to another server under a new number, if write-retries.ts allows that.
- * - Any other call fails with CONNECTION_LOST, because it may have been applied.
+ * - Any other call fails with CONNECTION_LOST, because it may have been applied. If its server went silent, it first
+ *   waits for the spare channel (route.ts).
  */
 import { blameClockOf, type Clock, isLogout, SojournError, type Timer } from '@sojourn/core/internal'
 import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
-import { addsTo, CallQueues, endsManySessions, type QueuedCall } from './call-queues.js'
+import {
+  ALL_SESSIONS,
+  addsTo,
+  CallQueues,
+  cachedSessionKeyOf,
+  endsManySessions,
+  type QueuedCall,
+} from './call-queues.js'
 import type { Channel } from './channel.js'
 import type { ClientSettings } from './options.js'
 import type { Route } from './route.js'
@@ -46,6 +54,8 @@ export type AnswerHandler<T> = (answer: SuccessAnswer, channel: Channel) => T
 
 /** After this many invalid frames, the call itself is probably the cause, and fails. */
 const MAX_FRAME_FAULTS = 3
+
+const SERVER_GONE = 'and its server is unreachable or no longer has the answer'
 
 /** The number of pending calls up to which the table is fast. */
 const TABLE_SLOTS = 1_024
@@ -191,6 +201,8 @@ export class Calls {
     channel.pendingCalls++
     channel.send(request)
     this.#highestSentNumber = Math.max(this.#highestSentNumber, call.number)
+    // Later calls go to another server, where they could overtake this one.
+    if (keepsNumber && channel !== this.#options.routeOf(channel)?.current) return
     // The server handles requests in order, so later calls need not wait for the answer.
     if (!mayContinue(call, channel)) this.#startUnblockedCalls(call)
   }
@@ -258,6 +270,31 @@ export class Calls {
       if (call.lastChannel === undefined) this.#start(call)
       else if (!this.#resumedChannelOf(call)) this.#retryElsewhere(call, call.lastChannel)
     }
+    this.#failWritesInTheWay(unsent)
+  }
+
+  /**
+   * Fails a write that waits for the spare channel to its silent server, if another call for its session has gone to the
+   * next server, or could run out of time behind it. That call may be a logout.
+   */
+  #failWritesInTheWay(unsent: readonly PendingCall[]): void {
+    const held = new Set(unsent.filter((call) => this.#options.channelFor(call) && this.#awaitsSpare(call)))
+    if (held.size === 0) return
+    const spareEndsBy = this.#blameClock.monotonic() + this.#settings.silenceMs + this.#settings.heartbeatMs
+    const others = this.#calls.all().filter((call) => !held.has(call) && (call.channel || call.deadline < spareEndsBy))
+    const busyKeys = new Set<string | undefined>(others.flatMap((call) => cachedSessionKeyOf(call) ?? []))
+    for (const call of held) {
+      const key = cachedSessionKeyOf(call)
+      const isInTheWay = key === ALL_SESSIONS || busyKeys.has(ALL_SESSIONS) || busyKeys.has(key)
+      if (isInTheWay) this.#fail(call, connectionLostError(call, SERVER_GONE))
+    }
+  }
+
+  #awaitsSpare(call: PendingCall): boolean {
+    const { channel, lastChannel, number } = call
+    if (channel || !lastChannel || this.#calls.get(number) !== call) return false
+    const route = this.#options.routeOf(lastChannel)
+    return route?.awaitsSpareFor(lastChannel) === true && !route.isRedialing
   }
 
   /** True if the call was sent to a process of the region, and a different process now has that address. */
@@ -268,8 +305,7 @@ export class Calls {
 
   /** Returns the new connection to the server that may have received the call, if it still remembers this client. */
   #resumedChannelOf({ lastChannel }: PendingCall): Channel | undefined {
-    const current = lastChannel && this.#options.routeOf(lastChannel)?.current
-    return current?.canResume(lastChannel!) ? current : undefined
+    return lastChannel && this.#options.routeOf(lastChannel)?.resumptionOf(lastChannel)
   }
 
   #retryElsewhere(call: PendingCall, lostChannel: Channel): void {
@@ -280,7 +316,8 @@ export class Calls {
     else if (this.#writes.prepareRetry(call, lostChannel, channel)) {
       call.wasSentElsewhere = true
       this.#retry(call, channel, false)
-    } else this.#fail(call, connectionLostError(call, 'and its server is unreachable or no longer has the answer'))
+    } else if (this.#awaitsSpare(call)) this.#queues.block(call)
+    else this.#fail(call, connectionLostError(call, SERVER_GONE))
   }
 
   #retry(call: PendingCall, channel: Channel, keepsNumber: boolean): void {

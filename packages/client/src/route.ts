@@ -3,8 +3,9 @@
  * in the order of `server-choice.ts`, backs off if all fail, and moves when a survey finds a better server.
  *
  * Silence does not show whether the server has died, or only the connection, as after a freeze of this process or a
- * timeout of a NAT. Only that server knows the outcome of the pending writes, so it gets a *spare* channel, for which
- * nothing waits. The first channel that answers is used.
+ * timeout of a NAT. Only that server knows the outcome of the pending writes, so it gets a *spare* channel while
+ * the other servers are dialed. The first channel that answers is used. If the spare answers later, because its server
+ * was only busy, it still finishes those writes.
  */
 import { blameClockOf, type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
@@ -16,6 +17,8 @@ export interface RouteHandler
   extends Omit<ChannelHandler, 'onWelcome' | 'onFirstPong' | 'onDrain' | 'onImpaired' | 'onOverdue' | 'onClose'> {
   /** Calls use this channel from now on. */
   onOpen(channel: Channel): void
+  /** A spare channel has opened or failed, after the client has moved to another server. */
+  onLateSpare?(): void
   /** The channel has closed, so its pending calls will get no answer on it. */
   onChannelLost(channel: Channel, why: string): void
   /** Every address has failed, again. See {@link Route.outage}. */
@@ -67,6 +70,8 @@ export class Route {
   /** Previous channels that still wait for answers. */
   readonly #drainingChannels = new Set<Channel>()
   readonly #dialing = new Map<Channel, DialAttempt>()
+  /** A silent channel with unanswered calls, and its spare, until that has opened or failed. */
+  #recovery: { readonly lost: Channel; readonly spare: Channel } | undefined
   /** Set during a survey: the channels that it has opened. */
   #surveyed: Channel[] | undefined
   /** Set between two rounds of attempts: when the last one ended (monotonic). */
@@ -142,6 +147,16 @@ export class Route {
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
+  /** True while the spare for a lost channel is being dialed. */
+  awaitsSpareFor(lost: Channel): boolean {
+    return this.#recovery?.lost === lost && !this.#recovery.spare.isWelcomed
+  }
+
+  /** Returns a channel whose server remembers the calls of a lost one. */
+  resumptionOf(lost: Channel): Channel | undefined {
+    return [this.#current, this.#recovery?.spare].find((channel) => channel?.isWelcomed && channel.canResume(lost))
+  }
+
   /** Brings the next attempt forward for a new call, unless all servers have answered, and turned the client away. */
   hurry(): void {
     const { clock, isBetweenProcesses } = this.#settings
@@ -199,6 +214,7 @@ export class Route {
     const isStillQuiet = () => quiet.heardAt === heardAt
     this.#dial(quiet.url, {
       onWelcome: (spare) => {
+        if (this.#current && this.#current !== quiet) return this.#finishCallsOn(spare)
         if (this.#current && !isStillQuiet()) return this.#discard(spare)
         // This starts a search, which the next line ends.
         quiet.close(why)
@@ -209,12 +225,20 @@ export class Route {
     })
   }
 
+  /** Uses a late spare only for the calls that wait for it. Returning to its server takes a survey. */
+  #finishCallsOn(spare: Channel): void {
+    this.#handler.onLateSpare?.()
+    if (spare.pendingCalls > 0) this.#drainingChannels.add(spare)
+    else this.#discard(spare)
+  }
+
   #dial(url: string, attempt: DialAttempt): void {
     const handler: ChannelHandler = {
       ...this.#handler,
       onWelcome: (channel) => {
         attempt.onWelcome(channel)
         this.#dialing.delete(channel)
+        if (channel === this.#recovery?.spare) this.#recovery = undefined
       },
       onFirstPong: (channel) => {
         // Resetting the backoff earlier would let clients flood a server that accepts them and then fails.
@@ -236,6 +260,10 @@ export class Route {
       onDrain: (channel) => this.#onDrain(channel),
       onClose: (channel, why) => {
         const wasAwaited = this.#dialing.delete(channel)
+        if (channel === this.#recovery?.spare) {
+          this.#recovery = undefined
+          if (this.#current) this.#handler.onLateSpare?.()
+        }
         if (channel.isWelcomed) return this.#onChannelClosed(channel, why)
         if (!wasAwaited) return
         if (!this.#current) this.#refusals.set(url, why || NO_REASON_GIVEN)
@@ -247,7 +275,7 @@ export class Route {
     this.#dialing.set(new Channel(url, this.clientId, this.#settings, handler), attempt)
   }
 
-  /** Ends the search or survey, and closes the channels that it has opened, except those to one address. */
+  /** Ends the search or survey, and closes the channels that it has opened, except a needed spare and those to one address. */
   #stopSearching(keptUrl?: string): void {
     const channels = [...this.#dialing.keys(), ...(this.#surveyed ?? [])].filter(({ url }) => url !== keptUrl)
     this.#task.cancel()
@@ -255,6 +283,7 @@ export class Route {
     this.#pausedAt = undefined
     this.#nextRoundAt = undefined
     for (const channel of channels) {
+      if (channel === this.#recovery?.spare && !this.#task.isClosed) continue
       this.#dialing.delete(channel)
       this.#discard(channel)
     }
@@ -374,6 +403,8 @@ export class Route {
     if (channel.isSilent && this.#settings.urls.length > 1) {
       this.choice.record(channel.url, 'silent')
       this.#dialSpare(channel)
+      const spare = [...this.#dialing.keys()].find(({ url }) => url === channel.url)
+      if (spare && channel.pendingCalls > 0) this.#recovery ??= { lost: channel, spare }
     }
     this.#reconnect()
   }

@@ -93,7 +93,10 @@ export class ServerChoice<A> {
    * Asks the nearer servers or, if the current one is impaired, all others. Returns the server to move to, if any.
    * @param reach resolves with undefined if the address does not answer
    */
-  async survey<S extends ReachedServer>(own: S, reach: (address: A) => Promise<S | undefined>): Promise<S | undefined> {
+  async survey<S extends ReachedServer>(
+    own: ReachedServer,
+    reach: (address: A) => Promise<S | undefined>,
+  ): Promise<S | undefined> {
     const current = this.#current!
     const asksOwn = this.#isDoubted && own.takesProbes
     this.#isDoubted = false

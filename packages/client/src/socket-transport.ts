@@ -115,6 +115,7 @@ export class SocketTransport implements CallTransport {
         else this.#calls.sendWaiting()
         this.#opening?.resolve()
       },
+      onLateSpare: () => this.#calls.sendWaiting(),
       onOutage: () => {
         const { outage } = this.#route
         if (outage === undefined) return

@@ -177,6 +177,7 @@ export class BatchSender {
         // A late answer must not undo a move that another request has made meanwhile.
         if (choice.current === currentAtStart) choice.use(address)
         if (answer.error?.code === 'QUORUM_UNMET') choice.doubt()
+        if (answer.error) this.#context.hasWaitedInVain = false
         this.#handleAnswer(answer, wasSentElsewhere)
       }
       return this.#pending.size === 0

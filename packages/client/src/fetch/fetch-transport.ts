@@ -53,6 +53,7 @@ export class FetchTransport implements CallTransport {
       this.#server = server
       this.#clockOffset = server.now - sentAt
       if (server.isImpaired) this.#context.choice.doubt()
+      else this.#context.hasWaitedInVain = false
     }
     const addresses = settings.urls.map((url) => new ServerAddress(url, settings, onServer))
     this.#context = { settings, addresses, choice: new ServerChoice(addresses, settings.clock), retryCount: 0 }

@@ -92,8 +92,11 @@ export class ServerAddress implements ReachedServer {
     return outcome
   }
 
-  async probe(probe: Probe): Promise<ProbeReport | undefined> {
-    return (await this.#ask({ calls: [], probe, version: PROBE_VERSION })).report
+  async probe(probe: Probe, onSilence?: () => void): Promise<ProbeReport | undefined> {
+    const sentAt = this.#settings.clock.monotonic()
+    const { outcome, report } = await this.#ask({ calls: [], probe, version: PROBE_VERSION })
+    if (outcome === 'silent' && this.answeredAt < sentAt) onSilence?.()
+    return report
   }
 
   /** Sends a request without calls, and waits for half of the timeout. */

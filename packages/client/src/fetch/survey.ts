@@ -3,7 +3,7 @@
  * because an edge runtime may cancel whatever outlasts a response. So a batch of calls starts the survey, and waits
  * briefly for it.
  */
-import type { ServerChoice } from '../server-choice.js'
+import type { ReachedServer, ServerChoice } from '../server-choice.js'
 import type { FetchSettings } from './options.js'
 import type { ServerAddress } from './server-address.js'
 
@@ -21,6 +21,11 @@ export interface FetchContext {
   readonly choice: ServerChoice<ServerAddress>
   /** The number of calls that were sent again. */
   retryCount: number
+  /**
+   * True if a batch has waited for a survey because the nearest server is impaired, and no call has failed since. Further
+   * batches do not wait, because there may be no better server for a long time.
+   */
+  hasWaitedInVain?: boolean
 }
 
 export const markSilent = ({ choice, settings }: FetchContext, address: ServerAddress): void => {
@@ -33,22 +38,44 @@ export const markSilent = ({ choice, settings }: FetchContext, address: ServerAd
  * @param onlyReads true if the batch has no write. Only such a batch spends its time on a silent address
  */
 export const surveyServers = (context: FetchContext, onlyReads: boolean): Promise<void> => {
-  const { choice, settings } = context
+  const { addresses, choice, settings } = context
   const { clock, timeoutMs } = settings
+  const current = choice.current!
+  const startedAt = clock.monotonic()
+  let hasAlternative = false
+  let ownProbe: Promise<unknown> | undefined
+  const own: ReachedServer = {
+    region: current.region,
+    takesProbes: current.takesProbes,
+    probe(probe) {
+      const report = current.probe(probe, () => hasAlternative && markSilent(context, current))
+      ownProbe = report
+      return report
+    },
+  }
   const reach = async (address: ServerAddress) => {
     const now = clock.monotonic()
     if (now < address.surveyedUntil || (choice.isSilent(address) && !onlyReads)) return undefined
     // Set first, so that other batches do not ask it meanwhile.
     address.surveyedUntil = now + ASK_AGAIN_MS
     const outcome = await address.ping()
+    hasAlternative ||= outcome === 'answered'
     if (outcome === 'answered') return address
     if (outcome === 'silent') markSilent(context, address)
     else address.surveyedUntil = now
     return undefined
   }
   return new Promise((resolve) => {
-    const timer = clock.after(WAIT_SHARE * timeoutMs, resolve)
-    void choice.survey(choice.current!, reach).then((better) => {
+    const timer = clock.after(WAIT_SHARE * timeoutMs, async () => {
+      // The current server may have died since the last batch. A write that was sent there could not go elsewhere.
+      if (hasAlternative && current.answeredAt <= startedAt) await ownProbe
+      resolve()
+    })
+    if (current === addresses[0]) {
+      if (context.hasWaitedInVain) resolve()
+      context.hasWaitedInVain = true
+    }
+    void choice.survey(own, reach).then((better) => {
       if (better) {
         choice.use(better)
         better.surveyedUntil = clock.monotonic()
