@@ -33,7 +33,7 @@ export class Allowance {
   }
 
   /**
-   * @param path the field that takes these bytes. The error names it if it is too large by itself
+   * @param path the array that takes these bytes. The error names it if it is too large by itself
    * @throws SESSION_TOO_LARGE
    */
   spend(bytes: number, path?: Pointer): void {

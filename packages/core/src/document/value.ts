@@ -169,7 +169,7 @@ export const lengthFault = (key: string, maxKeyBytes: number): string | undefine
 
 /** Converts a whole value to a scalar. @throws INVALID_DATA */
 export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowance?: Allowance): Scalar => {
-  allowance?.spend(lengthOf(value), path)
+  allowance?.spend(lengthOf(value), Array.isArray(value) ? path : undefined)
   if (isBytes(value)) {
     const tagged = new Uint8Array(value.length + 1)
     tagged[0] = TAG_BYTES
