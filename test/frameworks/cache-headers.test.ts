@@ -76,14 +76,16 @@ const APPS = {
 
 /** Returns a header of the response that sets the cookie, and of a later one without a cookie. */
 const sentHeader = async (start: Start, name: string, value?: string, options?: Partial<MiddlewareOptions>) => {
-  const send = await start({ ...(await regionOfTest()), cookie: {}, ...options }, value ? { [name]: value } : {})
+  const region = await regionOfTest()
+  const send = await start({ ...region, cookie: {}, ...options }, value ? { [name]: value } : {})
   let cookie = ''
   const visit = async () => {
+    region.clock.advance(1)
     const { headers } = await send(new Request('https://shop.test', { headers: { cookie } }))
     cookie = headers.get('set-cookie')?.split(';')[0] ?? cookie
     return headers
   }
-  // The second request may renew the cookie.
+  // The second request renews the cookie, because time has passed since the login.
   const [login, , page] = [await visit(), await visit(), await visit()]
   expect([login.has('set-cookie'), page.has('set-cookie')]).toEqual([true, false])
   return [login.get(name), page.get(name)]
