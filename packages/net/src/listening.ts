@@ -53,7 +53,9 @@ export const listenOn = async (
     // Otherwise, workers of node:cluster would share the port, and a connection could reach any of them.
     const options = { port: target.port, host: target.host, exclusive: true }
     // Phusion Passenger replaces `listen` of HTTP servers, and would take the first one that calls it for the app.
-    Server.prototype.listen.call(server, options, resolve)
+    // Elsewhere, the server's own method is needed, because Bun's HTTP server is no `net.Server`.
+    if ('PhusionPassenger' in globalThis) Server.prototype.listen.call(server, options, resolve)
+    else server.listen(options, resolve)
   })
   const { address, port } = server.address() as AddressInfo
   return { host: address, port }

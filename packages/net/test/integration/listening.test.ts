@@ -4,14 +4,19 @@ import { Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { listenLocally, listenOn } from '@sojourn/net'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('[PROC-28] a listener avoids the method `listen` of HTTP servers, which Passenger replaces', async () => {
+it.each([
+  ['[PROC-28] under Passenger, a listener avoids the replaced `listen` of HTTP servers', true],
+  ["[RUN-1] without Passenger, a listener uses its server's own `listen`, as Bun requires", false],
+])('%s', async (_, isPassenger) => {
+  if (isPassenger) vi.stubGlobal('PhusionPassenger', {})
+  onTestFinished(() => void vi.unstubAllGlobals())
   await using server = createServer()
   const listen = vi.spyOn(server, 'listen')
   const { port } = await listenOn(server, { name: 'processes', option: 'processes.port', host: '127.0.0.1', port: 0 })
   expect(port).toBeGreaterThan(0)
-  expect(listen).not.toHaveBeenCalled()
+  expect(listen).toHaveBeenCalledTimes(isPassenger ? 0 : 1)
 })
 
 it('[PROC-28] the error for a folder that cannot hold a socket names the remedy', async () => {
