@@ -1,12 +1,13 @@
 /** Random sequences of calls on a response, with a slow save, beside the same app without sessions. */
 import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import { connect as connectHttp2 } from 'node:http2'
 import { createRequire } from 'node:module'
 import { type AddressInfo, connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { AnyData, SessionApi } from '@sojourn/core'
+import { type AnyData, type SessionApi, SojournError } from '@sojourn/core'
 import express from 'express'
 import fc from 'fast-check'
 import fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
@@ -14,9 +15,10 @@ import Koa from 'koa'
 import { session as onExpress } from 'sojourn/express'
 import { session as onFastify } from 'sojourn/fastify'
 import { session as onKoa } from 'sojourn/koa'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { runs } from '#support/runs.js'
+import { until } from '#support/until.js'
 
 /** A request as any framework gives it. `send` responds in the framework's own way. */
 interface Exchange {
@@ -266,4 +268,40 @@ it('[WEB-38] in Fastify with compression, a guard that awaits its reply behaves 
 it('[WEB-38] in Fastify, a client that leaves during the save does not get past a guard', async () => {
   const held = await startGuarded(slowed((await regionOfTest()).sessions, { turns: 30 }))
   expect((await held({ ...PAGE_GUARD, after: [] }, /* isCancelled */ true)).seen).toEqual([])
+})
+
+it('[WEB-38] in Fastify over HTTP/2, `await reply` returns if the client leaves during the save', async () => {
+  const app = fastify({ http2: true })
+  await app.register(onFastify, { sessions: slowed((await regionOfTest()).sessions, { turns: 30 }) })
+  const wasSent = new Promise((resolve) =>
+    app.get('/', async (request, reply) => {
+      Object.assign(request.session, { user: 'ada' })
+      reply.send('page').raw.stream.destroy()
+      await reply
+      resolve(reply.sent)
+    }),
+  )
+  const client = connectHttp2(await app.listen({ port: 0, host: '127.0.0.1' }))
+  onTestFinished(() => {
+    client.destroy()
+    return app.close()
+  })
+  client.request().on('error', () => {})
+  expect(await wasSent).toBe(true)
+})
+
+it('[WEB-43] in Fastify, a change right after `await reply` is saved, unless the save of the reply has failed', async () => {
+  const { sessions } = await regionOfTest()
+  const onDropped = vi.fn()
+  const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 2 }), cookie: {}, onDropped })
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { before: true })
+    await reply.send(session.id)
+    Object.assign(session, { after: true })
+  })
+  vi.spyOn(sessions, 'create').mockRejectedValueOnce(new SojournError('SESSION_TOO_LARGE', 'too large'))
+  expect((await app.inject('/')).statusCode).toBe(413)
+  const { body: id } = await app.inject('/')
+  await until(async () => (await sessions.get(id))?.data.after === true, 'the late save')
+  expect(onDropped).not.toHaveBeenCalled()
 })

@@ -1,4 +1,5 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
+import type { Http2ServerResponse } from 'node:http2'
 import { types } from 'node:util'
 import { SojournError } from '@sojourn/core'
 import {
@@ -10,6 +11,7 @@ import {
   type MiddlewareOptions,
   type RequestSession,
   SessionMiddleware,
+  saveSoon,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
 import { type RegionAccess, withRegion } from './region-access.js'
@@ -60,9 +62,9 @@ const SENT = { value: true, configurable: true }
  *
  * `await reply` still waits for the real end, because `sent` is false again while later hooks, such as a compressor,
  * work on the reply.
- * @returns a function that restores the reply
+ * @returns a function that restores the reply. Its argument is called when an `await reply` ends
  */
-const pretendSent = (reply: FastifyReply): (() => void) => {
+const pretendSent = (reply: FastifyReply): ((onResumed?: () => void) => void) => {
   const deferredThens: Parameters<FastifyReply['then']>[] = []
   const then = (...callbacks: Parameters<FastifyReply['then']>) => void deferredThens.push(callbacks)
   Object.defineProperties(reply, {
@@ -70,15 +72,20 @@ const pretendSent = (reply: FastifyReply): (() => void) => {
     // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
     then: { value: then, configurable: true },
   })
-  return () => {
+  return (onResumed) => {
     Reflect.deleteProperty(reply, 'then')
     Reflect.deleteProperty(reply, 'sent')
-    for (const [onEnded, onFailed] of deferredThens)
-      reply.then(() => {
+    for (const [onEnded, onFailed] of deferredThens) {
+      const resume = () => {
         // If the client has left during the save, the response closes without an end.
         if (!reply.sent) Object.defineProperty(reply, 'sent', SENT)
         onEnded()
-      }, onFailed)
+        onResumed?.()
+      }
+      // Fastify would wait forever for an HTTP/2 response that has already closed.
+      if ((reply.raw as unknown as Partial<Http2ServerResponse>).stream?.destroyed) void Promise.resolve().then(resume)
+      else reply.then(resume, onFailed)
+    }
   }
 }
 
@@ -99,9 +106,10 @@ const createSaveHook = (
   const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report, cacheControl)
   return (payload, done) => {
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
-    let restore: (() => void) | undefined
+    let restore: ReturnType<typeof pretendSent> | undefined
     const send = (error?: unknown) => {
-      restore?.()
+      // The code after `await reply.send(…)` runs once the response has ended, and may still change the session.
+      restore?.(error || isStream ? undefined : () => saveSoon(() => close(true), report))
       done(error as Error | undefined)
     }
     const sendAfter = (saved: unknown) => (types.isPromise(saved) ? saved.then(send, send) : send())
