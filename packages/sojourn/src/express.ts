@@ -10,6 +10,9 @@ export type * from './adapter-types.js'
 
 type ExpressCallback = (error: AnyData) => void
 
+/** The intersection lets a typed spy read the options without first ruling out a callback. */
+type OptionsOrCallback<Options> = Options | (ExpressCallback & Options)
+
 /** Any value, since an app may overwrite a member with its data. `unknown` would leave a stub's parameters untyped. */
 type MemberOrData<Member> = Member | NonNullable<unknown> | null | undefined
 
@@ -37,24 +40,22 @@ type UnlessField<Member> = keyof Member extends keyof AppFields ? object : Membe
  * keeps express-session imports `SojournStore` from `sojourn`, which adds nothing.
  */
 declare module 'express-session' {
-  // Each method has our form, that of express-session, and one for both, because `call` and `apply` see only the last.
+  // A method with options has our form, express-session's, and one for both: `call` and `apply` see only the last.
   interface Session extends UnlessField<HandleMember>, UnlessField<RememberMember>, UnlessField<FlashMember> {
     /** Saves now, instead of with the response. With `write`, it waits until a quorum of regions holds the session. */
     save(options?: WriteOptions, callback?: Callback): Promise<void>
     save(callback?: ExpressCallback): this
-    save(first?: WriteOptions | ExpressCallback, callback?: Callback): Promise<void>
+    save(first?: OptionsOrCallback<WriteOptions>, callback?: Callback): Promise<void>
     /** Reads the session again, and discards unsaved changes. With `read`, it asks a quorum of regions. */
     reload(options?: Pick<ReadOptions, 'read' | 'timeout'>, callback?: Callback): Promise<void>
     reload(callback: ExpressCallback): this
-    reload(first?: Pick<ReadOptions, 'read' | 'timeout'> | ExpressCallback, callback?: Callback): Promise<void>
+    reload(first?: OptionsOrCallback<Pick<ReadOptions, 'read' | 'timeout'>>, callback?: Callback): Promise<void>
     /** Ends the session in all regions. With `write`, it waits until a quorum of them knows that. */
     destroy(options?: WriteOptions, callback?: Callback): Promise<void>
     destroy(callback: ExpressCallback): this
-    destroy(first?: WriteOptions | ExpressCallback, callback?: Callback): Promise<void>
+    destroy(first?: OptionsOrCallback<WriteOptions>, callback?: Callback): Promise<void>
     /** Ends the session and starts a new one, which keeps the listed fields. */
     regenerate(keep?: readonly string[], callback?: Callback): Promise<void>
-    regenerate(callback: ExpressCallback): this
-    regenerate(first?: readonly string[] | ExpressCallback, callback?: Callback): Promise<void>
   }
 }
 

@@ -146,7 +146,6 @@ for (const name of ['save', 'reload', 'destroy'] as const) session[name]((error)
 session.save.call(session, (error: unknown) => error)
 session.reload.call(session, (error) => error.message)
 session.destroy.apply(session, [() => {}])
-session.regenerate.call(session, () => {})
 await promisify(session.save).call(session)
 const own = session as Session & { flash?: string[]; remember?: boolean }
 own.flash = ['saved']
@@ -155,6 +154,8 @@ own.remember = true`,
 import 'sojourn/express'
 export const shown = (passed: Session) => passed.flash('info').map((text) => text.trim())
 session.save.call(session, { write: 'all' }).catch((error) => error)
+export const timeoutOf = ([options]: Parameters<Session['save' | 'reload' | 'destroy']>): unknown => options?.timeout
+export const keepsCart = ([keep]: Parameters<Session['regenerate']>) => keep?.includes('cart')
 session.remember = (duration) => void duration`,
   'stays that of express-session with SojournStore': `export { SojournStore } from 'sojourn'
 // @ts-expect-error
