@@ -81,6 +81,24 @@ it.each([
   },
 )
 
+it('[WEB-43] after a dropped login, the callback of save() confirms no further dropped change', async () => {
+  const { held } = await openSocket()
+  await saveByCallback(Object.assign(held, { user: 'ada' }))
+  delete held.user
+  held.cart.push('milk')
+  expect(await saveByCallback(held)).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+})
+
+it('[WEB-12] without `subject`, a long poll stores the session that it has regenerated', async () => {
+  await using regions = await openRegions(['eu'])
+  const headers = { cookie: `__Host-sid=${(await regions.eu.create({})).id}` }
+  const request: AnyData = { ...LONG_POLL, method: 'GET', headers }
+  await new Promise((resolve) => session({ sessions: regions.eu })(request, {} as ServerResponse, resolve))
+  await request.session.regenerate()
+  await Object.assign(request.session, { user: 'ada' }).save()
+  expect((await regions.eu.get(request.session.id))?.data).toEqual({ user: 'ada' })
+})
+
 it('[WEB-3] a long poll can log in while its response is open', async () => {
   const { held, dropped } = await openSocket(new ServerResponse({ method: 'GET' } as IncomingMessage), false, LONG_POLL)
   expect([await saveByCallback(Object.assign(held, { user: 'ada' })), dropped]).toEqual([undefined, []])

@@ -13,11 +13,11 @@ export const isSocket = (request: IncomingMessage, response: Partial<ServerRespo
   isUpgrade(request) || isHandshake(request, response) || '_query' in request
 
 /**
- * True if no response will carry a cookie. Socket.IO's `io.use` runs after the first long poll has been answered, and
- * apps pass that finished response or a stub.
+ * True for a long poll that can no longer get a cookie. Socket.IO's `io.use` runs after the first one has been
+ * answered, and apps pass that finished response or a stub.
  */
-export const lacksResponse = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
-  isUpgrade(request) || isHandshake(request, response) || ('_query' in request && response.headersSent !== false)
+export const isAnsweredPoll = (request: IncomingMessage, response: Partial<ServerResponse>): boolean =>
+  '_query' in request && response.headersSent !== false
 
 /**
  * Returns a function that sends a cookie through Socket.IO's stub. If there are several, it sends none, because the

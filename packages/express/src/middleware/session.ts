@@ -2,9 +2,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type AnyData, refuseOption, rejectOnThrow, SojournError } from '@sojourn/core/internal'
-import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
+import {
+  holdResponse,
+  isUpgrade,
+  type MiddlewareOptions,
+  type RequestSession,
+  SessionMiddleware,
+} from '@sojourn/middleware'
 import { useDictionaryMode } from '../dictionary-mode.js'
-import { isHandshake, isSocket, lacksResponse, sendByStub } from '../handshake.js'
+import { isAnsweredPoll, isHandshake, isSocket, sendByStub } from '../handshake.js'
 import type { SojournStoreOptions } from '../options.js'
 import { SojournStore } from '../store/sojourn-store.js'
 import { defineSessionId, ExpressSession } from './members.js'
@@ -100,7 +106,9 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       sessionRequest.sessionStore = sessionStore
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
-      if (lacksResponse(request, response)) requestSession.withoutResponse()
+      // Only with `subject` can a save change the id, and so take the session away from the browser.
+      if (isStub || isUpgrade(request) || (options.subject && isAnsweredPoll(request, response)))
+        requestSession.withoutResponse()
       if (!isStub)
         holdResponse(
           response,

@@ -213,12 +213,12 @@ export class Saver {
       )
   }
 
-  /** @throws SESSION_NOT_FOUND if the data has a user whose login came too late for a new cookie */
+  /** @throws SESSION_NOT_FOUND if a login came too late for a new cookie, which also drops all later changes */
   checkLogin(): void {
-    if (this.#hasDroppedLogin && !this.live && this.userIn(this.base.data) !== undefined)
+    if (this.#hasDroppedLogin && !this.live && !isEmpty(this.base.data))
       throw new SojournError(
         'SESSION_NOT_FOUND',
-        'save: the login was not saved, because it needs a new cookie. Log in over HTTP, before the response begins',
+        'save: nothing was saved, because a login needs a new cookie. Log in over HTTP, before the response begins',
       )
   }
 
