@@ -125,3 +125,11 @@ it.each([
 ])('[WEB-61] %s: %s is sent as %j', async (name, value, expected) => {
   expect(await sentHeader(APPS.Fetch, name, value)).toEqual(expected)
 })
+
+it.each([
+  [ESI, 'private, s-maxage=0'],
+  [`no-store, ${ESI}`, 'private'],
+])('[WEB-61] beside Surrogate-Control: %s, a page is kept out of Varnish by %j', async (value, expected) => {
+  const start: Start = (options) => APPS.Express(options, { 'surrogate-control': value })
+  expect(await sentHeader(start, 'cache-control')).toEqual([expected, expected])
+})

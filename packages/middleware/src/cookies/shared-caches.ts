@@ -116,6 +116,8 @@ export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheContro
   const kept = directives.filter(
     (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
+  // Beside any Surrogate-Control, Varnish ignores `private` and `no-store` in this header, but it still obeys the age.
+  if (headers.get('surrogate-control')?.includes('no-store') === false) kept.push('s-maxage=0')
   headers.set(
     'cache-control',
     (kept.some((directive) => PRIVATE_DIRECTIVE.test(directive)) ? kept : ['private', ...kept]).join(', '),
