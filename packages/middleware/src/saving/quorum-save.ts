@@ -57,6 +57,9 @@ export const saveAtQuorum = async (
       }
     }
   }
-  await save(() => andThen(open(), (sessions) => new Proxy(sessions, { get })))
+  // The app's store may be frozen, and a proxy cannot replace the methods of a frozen target.
+  const viewOf = (sessions: ResilientSessions): ResilientSessions =>
+    new Proxy(Object.create(sessions), { get: (_, name) => get(sessions, name) })
+  await save(() => andThen(open(), viewOf))
   if (unmet) throw unmet
 }

@@ -1,5 +1,6 @@
 /** A handler chooses the quorum of `save`, `destroy` and `reload`. The adapter contract repeats this in each framework. */
 import type { AnyData, SessionApi } from '@sojourn/core'
+import { CALLS } from '@sojourn/core/internal'
 import { SojournStore } from 'sojourn/express'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { createSojournSessionStorage } from 'sojourn/react-router'
@@ -219,4 +220,14 @@ describe('in a partition, with a default write quorum', () => {
     })
     expect([response.status, await eu.count()]).toEqual([503, 0])
   })
+})
+
+it('[WEB-55] a login works through a frozen wrapper of the store', async () => {
+  await using regions = await openRegions(['eu'])
+  const { eu } = regions
+  const methods = Object.keys(CALLS).map((name) => [name, Reflect.get(eu, name)?.bind(eu)])
+  const frozen = Object.freeze(Object.fromEntries(methods))
+  const visitor = await eu.create({ views: 1 })
+  const { id } = await request(frozen, visitor.id, (session) => Object.assign(session, { user: 'ada' }))
+  expect((await eu.get(id))?.subject).toBe('ada')
 })
