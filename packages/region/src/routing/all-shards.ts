@@ -16,6 +16,7 @@ import {
   isUnanswered,
   joinRecentEnds,
   notFound,
+  optionalDuration,
   type ReadOptions,
   type RecentEnds,
   type RecentEndsOptions,
@@ -28,6 +29,9 @@ import { shardOf } from '@sojourn/wire'
 import type { Shards } from '../shards/shards.js'
 import type { Router } from './router.js'
 import type { SubjectLimit } from './subject-limit.js'
+
+/** Limits the `timeout` of `endOthers` for the quorum read of its session, which delays all later calls. */
+const MAX_LOOKUP_MS = 2_000
 
 export class AllShards {
   readonly #shards: Shards
@@ -149,38 +153,52 @@ export class AllShards {
     yield* sessions.sort((a, b) => loginTimeOf(a) - loginTimeOf(b) || (a.handle < b.handle ? -1 : 1))
   }
 
-  /** Looks up the session's subject, and ends its other sessions in every shard. Later calls wait for the lookup. */
-  async #endOthers(call: Call): Promise<EndReceipt> {
+  /**
+   * Looks up the session's subject, and ends its other sessions in every shard. All later calls wait for the lookup. So
+   * if the id is unknown here, the call gives up its place in the order before it asks the peers.
+   */
+  async #endOthers(call: Call, mayAskPeers = true): Promise<EndReceipt> {
     const { options, key } = call
     checkCall('endOthers', options)
-    const toEndSubjectCall = async () => {
-      const session = await this.#readForWrite(call)
+    const prepared = this.#readForWrite(call).then((session) => {
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
         refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
       return new Call('endSubject', [session.subject, { ...options, except: [key] }])
+    })
+    try {
+      return mergeReceipts(
+        await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
+      )
+    } catch (error) {
+      if (mayAskPeers && isSojournError(error, 'SESSION_NOT_FOUND') && (await this.#readFromPeers(call, ASK_PEERS)))
+        return this.#endOthers(call, false)
+      throw error
     }
-    const prepared = toEndSubjectCall()
-    return mergeReceipts(
-      await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
-    )
   }
 
-  /** Reads the session of a call as its shard would for a write. If too few regions answer, the local state decides. */
-  async #readForWrite({ args: [id], key, options }: Call): Promise<Session | undefined> {
-    const local = (await this.dispatch(new Call('get', [id, { read: 'local' }]))) as Session | undefined
-    // The call already has its place in the order, so an ordered read would wait for it for ever.
-    const get = (readOptions: ReadOptions) =>
-      this.#router.routeUnordered(shardOf(key!, this.#shards.count), new Call('get', [id, readOptions])) as Promise<
-        Session | undefined
-      >
+  /** Reads the session of a call from a quorum if its shard would do so for a write, and otherwise locally. */
+  async #readForWrite(call: Call): Promise<Session | undefined> {
+    const local = (await this.dispatch(new Call('get', [call.args[0], { read: 'local' }]))) as Session | undefined
     const { levels } = this.#router
-    const { write = levels.write, timeout } = (options ?? {}) as WriteOptions
+    const { write = levels.write, timeout } = (call.options ?? {}) as WriteOptions
+    if (!isAboveLocal(levels.read) || !isAboveLocal(write)) return local
+    const timeoutMs = optionalDuration(timeout, 'timeout')
+    return this.#readFromPeers(call, { timeout: timeoutMs && Math.min(timeoutMs, MAX_LOOKUP_MS) }, local)
+  }
+
+  /** @param fallback the result if too few regions answer */
+  async #readFromPeers(
+    { args: [id], key }: Call,
+    options: ReadOptions,
+    fallback?: Session,
+  ): Promise<Session | undefined> {
+    const get = new Call('get', [id, options])
     try {
-      const found = isAboveLocal(levels.read) && isAboveLocal(write) ? await get({ timeout }) : local
-      return found ?? (await get(ASK_PEERS))
+      // If the call has its place in the order, an ordered read would wait for it for ever.
+      return (await this.#router.routeUnordered(shardOf(key!, this.#shards.count), get)) as Session | undefined
     } catch (error) {
-      if (isUnanswered(error)) return local
+      if (isUnanswered(error)) return fallback
       throw error
     }
   }

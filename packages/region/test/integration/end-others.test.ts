@@ -2,29 +2,48 @@
 import { openRegion } from '@sojourn/region'
 import { expect, it } from 'vitest'
 import { openProxy } from '#support/regions/proxy.js'
+import { temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
 
-it.each([
-  ['[QUO-12] at local, endOthers finds a session that another region has just created', 'local', 'done'],
-  ['[QUO-10] at a quorum, endOthers refuses an id that another region has just ended', 'all', 'SESSION_NOT_FOUND'],
-] as const)('%s', async (_, level, outcome) => {
+/** Opens two linked regions. They use directories, because a region in memory has only one shard. */
+const openPair = async (level: 'local' | 'all') => {
+  const opened = new Opened()
   const consistency = { read: level, write: level, timeout: '1m' } as const
-  const common = { location: ':memory:', shards: 2, secret: 'a secret of the tests', consistency }
-  await using eu = await openRegion({ ...common, region: 'eu', listen: { port: 0 }, peers: { us: null } })
-  const proxy = await openProxy(() => eu.address!)
-  await using _proxy = { [Symbol.asyncDispose]: () => proxy.close() }
-  await using us = await openRegion({ ...common, region: 'us', peers: { eu: proxy.url } })
+  const common = { shards: 2, secret: 'a secret of the tests', consistency }
+  const eu = opened.add(
+    await openRegion({
+      ...common,
+      location: await temporary(),
+      region: 'eu',
+      listen: { port: 0 },
+      peers: { us: null },
+    }),
+  )
+  const proxy = opened.add(await openProxy(() => eu.address!))
+  const us = opened.add(
+    await openRegion({ ...common, location: await temporary(), region: 'us', peers: { eu: proxy.url } }),
+  )
   // This reaches every shard, so it waits for all links.
   await us.endSubject('bob', { write: 'all' })
-  if (level === 'local') proxy.stall()
+  return { eu, us, proxy, [Symbol.asyncDispose]: () => opened.close() }
+}
+
+it('[QUO-12] at local, endOthers fetches a new session from another region, and delays no other call', async () => {
+  await using pair = await openPair('local')
+  const { eu, us, proxy } = pair
+  proxy.stall()
   const { id } = await eu.create({}, { subject: 'ada' })
-  if (level === 'all') {
-    proxy.stall()
-    await eu.end(id, { write: 'local' })
-  }
-  const ending = us.endOthers(id).then(
-    () => 'done',
-    ({ code }) => code,
-  )
+  const [receipt] = await Promise.all([us.endOthers(id), us.create({}).then(() => proxy.flow())])
+  expect(receipt.ended).toBe(0)
+})
+
+it('[QUO-10] at a quorum, endOthers refuses an id that another region has just ended', async () => {
+  await using pair = await openPair('all')
+  const { eu, us, proxy } = pair
+  const { id } = await eu.create({}, { subject: 'ada' })
+  proxy.stall()
+  await eu.end(id, { write: 'local' })
+  const ending = us.endOthers(id)
   proxy.flow()
-  expect(await ending).toBe(outcome)
+  await expect(ending).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
 })
