@@ -120,6 +120,13 @@ export class Calls {
     return this.#queues.isBlocked(id)
   }
 
+  /** While an answer is being handled: true if a logout waits for the answered call. */
+  get isLogoutWaiting(): boolean {
+    return (
+      this.#answered !== undefined && this.#queues.behind(this.#answered).some((next) => isLogout(callOf(next.request)))
+    )
+  }
+
   /** Starts a call. It is sent once there is a server, and no earlier call for the session blocks it. */
   begin<T>(request: ClientRequest, deadline: number, finish: AnswerHandler<T>, timing: CallTiming): Promise<T> {
     return new Promise((resolve, reject) => {

@@ -238,7 +238,10 @@ export class SocketTransport implements CallTransport {
   }
 
   reread(id: string, options: ReadOptions, deadline: number, write: WriteUpdate): Promise<Session<object>> {
-    const wireOptions = OPTION_CODECS.get.encode(options)
+    // In a partition, each update would wait for its read, and a logout behind them would time out before it is sent.
+    const wireOptions = OPTION_CODECS.get.encode(
+      this.#calls.isLogoutWaiting && !options.after ? { ...options, read: 'local' } : options,
+    )
     return this.#read<unknown>(id, wireOptions, deadline, write, { step: 'middle' }) as Promise<Session<object>>
   }
 

@@ -96,6 +96,16 @@ it('[NET-16] an update that reads again keeps its place before later calls', asy
   expect(sessions.map(({ data }) => data.credit)).toEqual([0, 5])
 })
 
+it('[NET-22] updates whose functions throw do not read from a quorum while a logout waits behind them', async () => {
+  await using cluster = await openSlowCluster({ ...LOCAL, read: 'all', write: 'all', way: 'socket' })
+  const eu = cluster.apps[0]!
+  const { id } = await eu.create({ credit: 0 })
+  const startedAt = cluster.now()
+  const updates = Array.from({ length: 5 }, () => expect(eu.update(id, spend)).rejects.toThrow('no credit'))
+  await Promise.all([...updates, eu.end(id, { write: 'local' })])
+  expect(cluster.now() - startedAt).toBeLessThan(3 * ROUND_TRIP_MS)
+})
+
 describe('behind one address for all regions', () => {
   it('[QUO-12] a login keeps its data', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, way: 'balancer' })

@@ -155,7 +155,7 @@ export class Changes {
     }
     const reorder = (order: KeyOrder, data: Data) => orderAfterWrite(order, data, write.base, write.next)
     const writeOptions = this.#commits.fetchForWrite(key, options)
-    return this.#commits.order.runInOrder(key, () =>
+    const answer = this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
         writeOptions,
@@ -179,6 +179,8 @@ export class Changes {
         notFound,
       ),
     )
+    if (unlessAfter) this.#commits.priorReads.share(key, writeOptions, answer)
+    return answer
   }
 
   /** Applies a merge patch, or a function that edits a draft. */

@@ -70,7 +70,7 @@ export class Commits {
   readonly ids: IdCache
   readonly catchUp: CatchUp
   readonly unknownIds: UnknownIds
-  readonly #priorReads: PriorReads
+  readonly priorReads: PriorReads
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
 
@@ -80,7 +80,7 @@ export class Commits {
     this.ids = new IdCache(limits.maxCacheEntries, ports.clock)
     this.catchUp = new CatchUp(runtime)
     this.unknownIds = new UnknownIds(runtime, this.catchUp)
-    this.#priorReads = new PriorReads(runtime, this.order)
+    this.priorReads = new PriorReads(runtime, this.order)
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
@@ -97,7 +97,7 @@ export class Commits {
    */
   fetchForWrite<O extends WriteOptions>(key: SessionKey, options: O): O {
     this.fetchIfCatchingUp(key, options)
-    return this.#priorReads.start(key, options)
+    return this.priorReads.start(key, options)
   }
 
   /** True if a write must ask the peers about its id. After a missed prior read, it does not wait for them again. */
@@ -119,7 +119,7 @@ export class Commits {
 
   /** Runs `close` after the calls that are fetching their session have continued. */
   close(close: () => Promise<void>): Promise<void> {
-    return this.#priorReads.close(() => this.catchUp.close(close))
+    return this.priorReads.close(() => this.catchUp.close(close))
   }
 
   /**
@@ -249,7 +249,7 @@ export class Commits {
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const timeoutMs = callTimeoutMs(settings, options.timeout)
     const missed = contextOf(options).priorRead?.missed
-    if (missed) return this.#priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
+    if (missed) return this.priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
     if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, contextOf(options).caller)
     const committing = commit()
     return committing instanceof Promise

@@ -12,6 +12,7 @@ import type { MaybePromise, MissedRead, PriorRead, QuorumTally, SessionKey, Writ
 import {
   contextOf,
   deferred,
+  isAboveLocal,
   isSojournError,
   NO_SESSION,
   parseWritePosition,
@@ -28,11 +29,18 @@ import type { Runtime } from '../runtime.js'
 import type { CallOrder } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
 
+/** The longest wait for a record in a prior read, whatever the call's timeout, because a logout may be waiting behind it. */
+const MAX_READ_MS = 2_000
+/** How long a missed read is still shared after the answer to its update, which can follow the commit at once. */
+const SHARED_MISS_MS = 1_000
+
 export class PriorReads {
   readonly #runtime: Runtime
   readonly #order: CallOrder
   /** Ends each pending read early. `limits.maxPendingQuorums` bounds their number. */
   readonly #cancels = new Set<() => void>()
+  /** For each client, the reads of its unanswered updates. See {@link share}. */
+  readonly #shared = new WeakMap<object, Map<SessionKey, PriorRead>>()
 
   constructor(runtime: Runtime, order: CallOrder) {
     this.#runtime = runtime
@@ -44,9 +52,14 @@ export class PriorReads {
     if (!this.#isNeeded(options)) return options
     const { settings, clock } = this.#runtime
     const timeoutMs = callTimeoutMs(settings, options.timeout)
+    const shared = this.#sharedReadsFor(options)?.get(key)
+    if (shared) {
+      const { missed } = shared
+      return withContext(options, { priorRead: missed ? { missed: { ...missed, remainingMs: timeoutMs } } : shared })
+    }
     const deadline = clock.monotonic() + timeoutMs
     const priorRead: PriorRead = { missed: undefined }
-    const reading = this.#read(key, timeoutMs, options).then((tally) => {
+    const reading = this.#read(key, Math.min(timeoutMs, MAX_READ_MS), options).then((tally) => {
       if (verdictOf(tally) !== 'met')
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
@@ -54,28 +67,60 @@ export class PriorReads {
     return withContext(options, { priorRead })
   }
 
+  /**
+   * Lets the read of a client's update also serve its next updates of that session, until the first has its answer.
+   *
+   * A client sends an update with a function only once the previous one has committed. If each made its own read, their
+   * waits would add up, and a logout behind them would time out before it is sent.
+   */
+  share(key: SessionKey, options: WriteOptions, answer: MaybePromise<unknown>): void {
+    const { priorRead } = contextOf(options)
+    if (priorRead === undefined) return
+    const reads = this.#sharedReadsFor(options)
+    if (reads === undefined || reads.has(key)) return
+    reads.set(key, priorRead)
+    const forget = () => void reads.delete(key)
+    const onAnswered = () => (priorRead.missed ? this.#runtime.clock.after(SHARED_MISS_MS, forget) : forget())
+    Promise.resolve(answer).then(onAnswered, onAnswered)
+  }
+
+  /** Returns undefined for any write other than a client's update with a function. */
+  #sharedReadsFor(options: WriteOptions): Map<SessionKey, PriorRead> | undefined {
+    const { caller, unlessAfter } = contextOf(options)
+    if (caller === undefined || unlessAfter === undefined) return undefined
+    if (!this.#shared.has(caller)) this.#shared.set(caller, new Map())
+    return this.#shared.get(caller)
+  }
+
   #isNeeded(options: WriteOptions): boolean {
-    const { settings, store } = this.#runtime
-    if (this.#need === 1 || regionsNeeded(options.write ?? settings.write, settings.members, 'write') === 1)
-      return false
+    const { store } = this.#runtime
+    if (this.#needOf(options) === 1) return false
     const { readAt, isNewId } = contextOf(options)
     // A read in another region has not updated this one.
     return !isNewId && (readAt === undefined || parseWritePosition(readAt).feed !== store.actor)
   }
 
-  /** The number of regions that a read needs. */
-  get #need(): number {
-    const { read, members } = this.#runtime.settings
-    return regionsNeeded(read, members, 'read')
+  /**
+   * Returns the number of regions that a prior read needs. It exceeds a majority only to overlap with the write quorum.
+   * Otherwise, `read: 'all'` would make every write fail while one region is down.
+   */
+  #needOf(options: WriteOptions): number {
+    const { read, write, members } = this.#runtime.settings
+    const readers = regionsNeeded(read, members, 'read')
+    const writers = readers === 1 ? 1 : regionsNeeded(options.write ?? write, members, 'write')
+    if (writers === 1) return 1
+    const fewestWriters = isAboveLocal(write) ? Math.min(writers, regionsNeeded(write, members, 'write')) : writers
+    return Math.min(readers, Math.max(regionsNeeded('majority', members, 'read'), members - fewestWriters + 1))
   }
 
   /** Never rejects: a read that fails, as with OVERLOADED, counts as answered by this region only. */
   #read(key: SessionKey, timeoutMs: number, options: WriteOptions): Promise<QuorumTally> {
     const { settings, reportFault } = this.#runtime
     const { promise, resolve } = deferred<QuorumTally>()
-    const cancel = () => resolve(startTally(this.#need, settings.members, settings.region))
+    const need = this.#needOf(options)
+    const cancel = () => resolve(startTally(need, settings.members, settings.region))
     this.#cancels.add(cancel)
-    fetchFromQuorum(this.#runtime, key, this.#need, timeoutMs, contextOf(options).caller).then(resolve, (error) => {
+    fetchFromQuorum(this.#runtime, key, need, timeoutMs, contextOf(options).caller).then(resolve, (error) => {
       if (!isSojournError(error)) reportFault(error)
       cancel()
     })

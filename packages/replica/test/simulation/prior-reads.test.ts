@@ -1,4 +1,5 @@
 /** What a write fetches from other regions before it is decided, and what happens if they do not answer. */
+import { withContext } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
@@ -91,3 +92,55 @@ it.each(['rotate', 'elevate', 'endSubject'] as const)(
     expect([await us.get(id), await eu.count()]).toEqual([undefined, call === 'endSubject' ? 0 : 1])
   },
 )
+
+it.each([
+  ['majority', 'cut'],
+  ['majority', 'stall'],
+  ['all', 'cut'],
+] as const)('[QUO-10] with reads at all, writes at %s succeed without one link (%s)', async (write, fault) => {
+  await using regions = await openRegions(['eu', 'us', 'ap'], { consistency: { read: 'all', write, timeout: '5s' } })
+  const { eu } = regions
+  const { id } = await eu.create({ n: 0 })
+  await regions[fault]('eu', 'ap')
+  expect((await eu.increment(id, '/n')).data).toEqual({ n: 1 })
+  expect(await eu.end(id)).toBe(true)
+})
+
+it('[QUO-11] a write with a long timeout delays a logout by two seconds at most', async () => {
+  await using regions = await openRegions(['eu', 'us'], ALL)
+  const { eu } = regions
+  const { id } = await eu.create({})
+  regions.stall('eu', 'us')
+  const startedAt = eu.now()
+  eu.update(id, { n: 1 }, { timeout: '1m' }).catch(() => {})
+  await eu.end(id, { write: 'local' })
+  expect(eu.now() - startedAt).toBeLessThan(2_100)
+})
+
+it.each([
+  ['a slow link', false],
+  ['a silent link', true],
+])("[QUO-10] over %s, a client's overlapping updates wait for one read", async (_, isSilent) => {
+  await using regions = await openRegions(['eu', 'us'], ALL, { latencyMs: () => 50 })
+  const { eu } = regions
+  const { id } = await eu.create({ n: 0 })
+  if (isSilent) regions.stall('eu', 'us')
+  const caller = {}
+  const startedAt = eu.now()
+  const answers: Promise<unknown>[] = []
+  // Like a client, this sends each update once the previous one has committed, and its link has taken a moment.
+  for (let n = 1; n <= 5; n++) {
+    const { written } = (await eu.get(id, LOCAL_READ))!
+    await eu.create({}, { timeout: '5ms' }).catch(() => {})
+    const options = withContext({ timeout: '150ms' } as const, { caller, unlessAfter: written })
+    answers.push(
+      eu.replace(id, { n }, options).then(
+        () => 'done',
+        ({ code }) => code,
+      ),
+    )
+  }
+  expect((await eu.get(id, LOCAL_READ))!.data).toEqual({ n: 5 })
+  expect(eu.now() - startedAt).toBeLessThan(250)
+  expect(await Promise.all(answers)).toEqual(Array(5).fill(isSilent ? 'QUORUM_UNMET' : 'done'))
+})
