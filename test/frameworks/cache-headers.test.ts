@@ -133,3 +133,13 @@ it.each([
   const start: Start = (options) => APPS.Express(options, { 'surrogate-control': value })
   expect(await sentHeader(start, 'cache-control')).toEqual([expected, expected])
 })
+
+it.each([
+  [undefined, 'Cookie'],
+  ['Accept, Origin', 'Accept, Origin, Cookie'],
+  ['cookie', 'cookie'],
+  ['*', '*'],
+])('[WEB-61] beside Surrogate-Control, Vary: %s becomes %s', async (own, expected) => {
+  const start: Start = (options, headers) => APPS.Express(options, { ...headers, 'surrogate-control': ESI })
+  expect(await sentHeader(start, 'vary', own)).toEqual([expected, expected])
+})

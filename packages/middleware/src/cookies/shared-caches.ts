@@ -117,7 +117,12 @@ export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheContro
     (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
   // Beside any Surrogate-Control, Varnish ignores `private` and `no-store` in this header, but it still obeys the age.
-  if (headers.get('surrogate-control')?.includes('no-store') === false) kept.push('s-maxage=0')
+  // If its configuration forces an age, `Vary` keeps the page from other users.
+  if (headers.get('surrogate-control')?.includes('no-store') === false) {
+    kept.push('s-maxage=0')
+    const varied = directivesOf(headers, 'vary')
+    if (!varied.some((name) => /^(?:cookie|\*)$/i.test(name))) headers.set('vary', [...varied, 'Cookie'].join(', '))
+  }
   headers.set(
     'cache-control',
     (kept.some((directive) => PRIVATE_DIRECTIVE.test(directive)) ? kept : ['private', ...kept]).join(', '),
