@@ -41,8 +41,13 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
     Object.fromEntries(list.map(({ page, line, code }) => [`${basename(page)}-${line}.ts`, annotated(code)]))
   const options = annotated(filesOf('docs/reference/frameworks.md')['session.mjs']!)
   const others = asFiles([...apps.filter(({ page }) => !page.endsWith('moving.md')), ...grown])
+  // As with express-session, an app declares its fields. The apps of the guides to servers count views.
+  const fields =
+    "import 'express-session'\ndeclare module 'express-session' { interface SessionData { views: number } }"
   // Nest needs the flag.
-  expect(await errorsOf({ ...others, 'session.mts': options }, '--experimentalDecorators')).toBe('')
+  expect(await errorsOf({ ...others, 'session.mts': options, 'fields.ts': fields }, '--experimentalDecorators')).toBe(
+    '',
+  )
 
   // The app that moves keeps express-session, and has its own type of user.
   const moving = asFiles(apps.filter(({ code }) => /syncWith|SessionData/.test(code)))
