@@ -67,7 +67,10 @@ const instrument = (paths) => {
 
 const describe = ({ fileName, location: { start, end }, replacement }) => {
   const line = readFileSync(fileName, 'utf8').split('\n')[start.line]
-  const original = line.slice(start.column, end.line === start.line ? end.column : undefined)
+  const original =
+    end.line === start.line
+      ? line.slice(start.column, end.column)
+      : `${line.slice(start.column)} … (to line ${end.line + 1})`
   return `${fileName}:${start.line + 1}:${start.column + 1}  ${original}  →  ${replacement.replace(/\s+/g, ' ')}`
 }
 

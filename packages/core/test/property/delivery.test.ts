@@ -252,6 +252,24 @@ describe('readiness of received changes', () => {
     },
   )
 
+  test('[CONV-2] a change waits for the earlier changes of its author, and for every map that it edits', () => {
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 2, max: 3 }),
+        fc.array(fc.integer({ min: 8, max: 10 }), { maxLength: 3 }),
+        (seq, maps) => {
+          const ops = maps.map(
+            (counter): Op => ({ action: 'set', obj: { actor: a, counter }, key: 'k', value: 1, pred: [] }),
+          )
+          expect(readinessOf(fold, { actor: b, seq, ops }, [])).toBe(
+            seq === 2 && !maps.includes(10) ? 'ready' : 'missing',
+          )
+        },
+      ),
+      { numRuns: runs(200) },
+    )
+  })
+
   // The creation of a counter depends on its map, not on a change.
   test.each([
     ['a map that the same change creates', { actor: c, counter: 1 }, 'ready'],

@@ -22,6 +22,7 @@ import fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds, dataOf, MAX_DEPTH, RECORD_LIMITS, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
+import { joinFolds } from '../../src/document/fold.js'
 import { decodeCompactRecord } from '../../src/record/compact-record.js'
 import { orderOf } from '../../src/record/order-part.js'
 import { documentFormatOf } from '../../src/record/record.js'
@@ -218,7 +219,9 @@ test('[DOC-3] [DOC-5] an increment after concurrent assignments is added to the 
       })
       const { document } = assignments.map(({ item }) => item).reduce(receive, created({}))
       const { fold } = mutate(document, authors[0]!, incrementEdits(dataOf(document), '/views', 1))!
-      assert.equal(dataOf(fold).views, assignments.reduce((a, b) => (a.rank > b.rank ? a : b)).views + 1)
+      const other = mutate(document, authors[1]!, incrementEdits(dataOf(document), '/clicks', 1))!.fold
+      for (const merged of [fold, joinFolds(fold, other), joinFolds(other, fold)])
+        assert.equal(dataOf(merged).views, assignments.reduce((a, b) => (a.rank > b.rank ? a : b)).views + 1)
     }),
     { numRuns: runs(200) },
   )

@@ -1,6 +1,6 @@
 /** The arithmetic of quorums, compared with sets of regions. */
 import assert from 'node:assert/strict'
-import { regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
+import { isAboveLocal, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
@@ -15,6 +15,8 @@ test('[QUO-1] a majority is the smallest quorum that overlaps every other, and n
       (members, level) => {
         const majority = regionsNeeded('majority', members, 'write')
         assert(2 * majority > members && 2 * (majority - 1) <= members)
+        for (const each of ['local', 'majority', members] as const)
+          assert.equal(isAboveLocal(each), regionsNeeded(each, 7, 'read') > 1)
         const needed = () => regionsNeeded(level, members, 'write')
         if (Array.from({ length: members }, (_, index) => index + 1).includes(level)) assert.equal(needed(), level)
         else assert.throws(needed, { code: 'INVALID_OPTION' })

@@ -18,7 +18,7 @@ import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import type { UnknownParts } from '../../src/record/record.js'
+import { type UnknownParts, withPart } from '../../src/record/record.js'
 
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)
@@ -67,6 +67,9 @@ describe('record parts from a newer version', () => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
         expect(joinRecords(joinRecords(a, b), c)).toEqual(joinRecords(a, joinRecords(b, c)))
         expect(joinRecords(a, a)).toEqual(a)
+        // A part that a write adds has the place that a merge gives it.
+        const bytes = Uint8Array.of(1)
+        expect([...withPart(a.others, 7, bytes)]).toEqual([[7, bytes], ...(a.others ?? [])])
         if (a.kind !== b.kind) return
         // The tags stay in order, and each keeps its larger bytes.
         const all = [...(a.others ?? []), ...(b.others ?? [])].sort(([x, p], [y, q]) => x - y || Buffer.compare(p, q))
