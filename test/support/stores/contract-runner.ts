@@ -21,6 +21,9 @@ export type FixturePart = keyof typeof CASES_NEEDING
 export const runnerWithout = (...parts: readonly FixturePart[]): ContractRunner => ({
   describe,
   test(title, body) {
-    if (!parts.some((part) => CASES_NEEDING[part].test(title))) test(title, body)
+    const missing = parts.find((part) => CASES_NEEDING[part].test(title))
+    if (missing === undefined) test(title, body)
+    // The erasure cases skip only at their end, after they have checked that the remaining data is intact.
+    else if (missing === 'holds') test(`${title} (without a search of the files)`, () => body({ skip() {} }))
   },
 })
