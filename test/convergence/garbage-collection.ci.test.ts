@@ -141,3 +141,76 @@ test('[CLOCK-3] [EXP-4] a clock that jumps ahead for a moment costs no session a
     }),
     { numRuns: runs(20) },
   ))
+
+const lifetimes = fc.array(fc.integer({ min: 1, max: MAX_LIFETIME }), { minLength: 1, maxLength: 4 })
+
+test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its session could be live, and is then purged', () =>
+  fc.assert(
+    fc.asyncProperty(fc.nat(), fc.nat(MAX_LIFETIME - 1), fc.boolean(), (seed, downSeconds, losesIndex) =>
+      withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
+        const disk = disks.get('eu')!
+        const retentionMs = 2 * MAX_LIFETIME * SECOND
+        const { id } = await regions.eu.create({}, { idleTimeout: MAX_LIFETIME * SECOND })
+        await regions.eu.end(id)
+        await regions.shut('eu')
+        assert(disk.corruptRow())
+        if (losesIndex) disk.corruptIndex()
+        await time.sleep(downSeconds * SECOND)
+        await regions.reopen('eu')
+        await assert.rejects(regions.eu.get(id), { code: 'STORE_CORRUPT' })
+
+        await time.sleep(retentionMs - TOLERANCE_MS - time.now)
+        await assert.rejects(regions.eu.get(id), { code: 'STORE_CORRUPT' })
+        // Its deadline is unreadable, so its retention starts again when the damage is found.
+        await time.sleep((downSeconds + PURGE_GRACE + 1) * SECOND)
+        assert.equal(await regions.eu.get(id), undefined)
+        await regions.shut('eu')
+        assert.equal(disk.corruptRow(), undefined, 'a row is left')
+      }),
+    ),
+    { numRuns: runs(20) },
+  ))
+
+test('[CLOCK-4] [EXP-1] a region that starts with its clock ahead expires nothing while it waits for a peer', () =>
+  fc.assert(
+    fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 15 }), (days, seconds) =>
+      withRegions(['eu', 'us'], { seed: 0, session: { idleTimeout: '12h' } }, async (regions, { time }) => {
+        const { id } = await regions.eu.create({})
+        await regions.cut('eu', 'us')
+        const clock: SteppedClock = Object.assign(steppedClock(), {
+          now: () => clock.base.now() + days * 86_400 * SECOND,
+        })
+        const eu = await regions.reopen('eu', { ports: { clock } })
+        await time.sleep(seconds * SECOND)
+        assert.equal(eu.status().expired, 0)
+        regions.heal('eu', 'us')
+        await regions.until(async () => (await eu.get(id)) !== undefined, "the peer's time")
+      }),
+    ),
+    { numRuns: runs(10) },
+  ))
+
+test('[EXP-1] a region reports each expiry once, also if it was down at that time or has lost its index', () =>
+  fc.assert(
+    fc.asyncProperty(lifetimes, fc.nat(MAX_LIFETIME), fc.boolean(), (timeouts, upSeconds, losesIndex) =>
+      // The region waits for its peer's clock, so it reports nothing before the test listens.
+      withRegions(['eu', 'us'], { ...OPTIONS, purgeGrace: '1m', seed: 0 }, async (regions, { time, disks }) => {
+        const reported: string[] = []
+        const listen = (region: Replica) => region.on('expired', ({ key, origin }) => reported.push(`${key} ${origin}`))
+        listen(regions.eu)
+        const all = await Promise.all(
+          timeouts.map((seconds) => regions.eu.create({}, { idleTimeout: seconds * SECOND })),
+        )
+        await time.sleep(upSeconds * SECOND + TOLERANCE_MS)
+        await regions.cut('eu', 'us')
+        await regions.shut('eu')
+        if (losesIndex) disks.get('eu')!.corruptIndex()
+        await time.sleep(2 * SECOND)
+        listen(await regions.reopen('eu'))
+        regions.heal('eu', 'us')
+        await time.sleep(2 * MAX_LIFETIME * SECOND)
+        assert.deepEqual(reported.sort(), all.map(({ handle }) => `${handle} local`).sort())
+      }),
+    ),
+    { numRuns: runs(20) },
+  ))

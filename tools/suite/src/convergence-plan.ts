@@ -27,7 +27,7 @@ export const GROUPS = [
     title: 'Quorums',
     files: [
       ...ofCore('quorum-tally'),
-      ...ofReplica('write-quorum', 'quorum-reads'),
+      ...ofReplica('write-quorum', 'quorum-reads', 'search'),
       ...ofClusters('racing-quorums', 'quorums'),
     ],
   },

@@ -147,6 +147,33 @@ test('[EXP-6] the latest change of the idle timeout wins, whatever other regions
   )
 })
 
+test('[EXP-3] [EXP-6] a change of the idle timeout or a renewal counts even in the millisecond of the previous write', () => {
+  const timeouts = fc.constantFrom(500, 2_000)
+  fc.assert(
+    fc.property(
+      actorIds,
+      timeouts,
+      fc.nat(1),
+      duration,
+      fc.nat(2),
+      ([here, peer], idleTimeoutMs, age, lagMs, pauseMs) => {
+        const exact = { granularityMs: 0 }
+        const created = newIdleDeadline(1_000, CREATED_AT, here!)
+        const changed = renewIdleDeadline(created, CREATED_AT + age, here!, { ...exact, idleTimeoutMs })
+        const peerUsedAt = CREATED_AT + age + lagMs
+        const merged = joinIdleDeadlines(changed, renewIdleDeadline(created, peerUsedAt, peer!, exact))
+        const restored = joinIdleDeadlines(merged, restoreIdleTimeout(changed, merged, here!) ?? merged)
+        assert.equal(restored.idleTimeoutMs, idleTimeoutMs)
+
+        const now = peerUsedAt + pauseMs
+        const renewed = renewIdleDeadline(restored, now, here!, exact)
+        assert.equal(joinIdleDeadlines(restored, renewed).deadline, now + idleTimeoutMs)
+      },
+    ),
+    { numRuns: runs(200) },
+  )
+})
+
 test('[CLOCK-2] a write follows the times that it has seen, unless they are more than a day ahead', () => {
   const lead = fc.constantFrom(-DAY, -1, 0, 1, DAY - 1, DAY, DAY + 1, 2 * DAY)
   const counts = fc.constantFrom(0, 1, MAX_TIMESTAMP_COUNT - 1, MAX_TIMESTAMP_COUNT)

@@ -2,6 +2,7 @@
 import { type IdleDeadline, joinIdleDeadlines, renewIdleDeadline } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { runs } from '#support/runs.js'
 
 const ACTORS = ['a'.repeat(32), 'b'.repeat(32)] as never[]
 const HOUR = 3_600_000
@@ -24,5 +25,6 @@ it('[EXP-3] a renewal with an unverified clock never shortens a session, and win
       expect(joinIdleDeadlines(idle, renewed)).toEqual(renewed)
       expect(joinIdleDeadlines(renewed, idle)).toEqual(renewed)
     }),
+    { numRuns: runs(500) },
   )
 })

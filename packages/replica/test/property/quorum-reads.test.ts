@@ -1,4 +1,4 @@
-/** One read of several regions, with responses, lost links and corrupt records in any order. */
+/** Reads of several regions, with responses, merges, lost links and corrupt records in any order. */
 import assert from 'node:assert/strict'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { decodeRecord, type EndedRecord, encodeRecord, type QuorumTally } from '@sojourn/core/internal'
@@ -50,7 +50,7 @@ const cases = fc.record({
 type Case = typeof cases extends fc.Arbitrary<infer T> ? T : never
 
 /** A region with one record, whose links only note the types of their messages. */
-const regionOf = ({ local, peers }: Case) => {
+const regionOf = ({ local, peers }: Pick<Case, 'local' | 'peers'>, journalWrite = async () => {}) => {
   const clock = Object.assign(manualClock(), { soon: queueMicrotask })
   const stored = { ...local }
   const links = peers.map((each, index) => {
@@ -60,6 +60,7 @@ const regionOf = ({ local, peers }: Case) => {
     return { ...each, peer: { region: String(index) } as Peer, sent, send, can, phase: 'unasked' }
   })
   const mergeRecords = async ([{ record }]: [{ record: Uint8Array }]) => {
+    await journalWrite()
     stored.revision = Math.max(stored.revision, (decodeRecord(record, limits) as EndedRecord).end.retainUntil)
     if (stored.state === 'corrupt') stored.state = 'sound'
   }
@@ -154,3 +155,34 @@ const play = async (given: Case) => {
 
 test('[QUO-1] [QUO-3] [QUO-4] a read counts only regions whose records it has merged and can trust, and repairs the stale ones', () =>
   fc.assert(fc.asyncProperty(fc.noBias(cases), play), { numRuns: runs(800) }))
+
+test('[QUO-1] [QUO-3] a read whose merges overlap counts each region once its record is stored, and never if that fails', () => {
+  // A peer's first turn is its response, and its second the end of the merge.
+  const turns = fc.shuffledSubarray([0, 0, 1, 1, 2, 2], { minLength: 6 })
+  return fc.assert(
+    fc.asyncProperty(turns, fc.integer({ min: 2, max: 4 }), fc.subarray([0, 1, 2]), async (order, need, failing) => {
+      const peers = [2, 3, 4].map((revision) => ({ state: 'sound' as const, revision, capabilities: [] }))
+      const endMerge = new Map<number, () => void>()
+      let turn = 0
+      const journalWrite = () =>
+        new Promise<void>((resolve, reject) => endMerge.set(turn, failing.includes(turn) ? reject : resolve))
+      const { reads, links } = regionOf({ local: { state: 'sound', revision: 1 }, peers }, journalWrite)
+      const reading = reads.askRegions(KEY, need, 1)
+      const answered = ['here']
+      let possible = peers.length + 1
+      for (turn of order) {
+        assert.equal(reads.pending, 1)
+        const end = endMerge.get(turn)
+        if (end) end()
+        else reads.handleResponse(links[turn]!.peer, responseOf(links[turn]!)).catch(() => {})
+        await nextTick()
+        if (!end || answered.length === need || possible < need) continue
+        if (failing.includes(turn)) possible--
+        else answered.push(String(turn))
+      }
+      assert.equal(reads.pending, 0)
+      assert.deepEqual((await reading).answered.toSorted(), answered.sort())
+    }),
+    { numRuns: runs(200) },
+  )
+})
