@@ -18,6 +18,8 @@ export const checkStarts: Checker = function* (history) {
   if (history.moves || history.maxHealthyDelayMs > MAX_DELAY_MS) return
   for (const op of history.operations) {
     if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
+    // A call uses the local state after its own timeout, which can be shorter than a healthy link's delay.
+    if (op.timeoutMs < MAX_DELAY_MS && op.returnedAt! - op.invokedAt >= op.timeoutMs) continue
     const startedAt = lastStartTimeOf(history, op)
     if (op.invokedAt > startedAt + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, startedAt)) continue
     const description = describeMissedWrite(history, op, startedAt)
