@@ -171,6 +171,24 @@ test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its 
     { numRuns: runs(20) },
   ))
 
+test('[EXP-4] [ROT-1] a tombstone also stays if garbage collection is the first to find it corrupt', () =>
+  fc.assert(
+    fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: MAX_LIFETIME }), (seed, idleSeconds) =>
+      withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
+        const { id } = await regions.eu.create({}, { idleTimeout: idleSeconds * SECOND })
+        await regions.eu.end(id)
+        await regions.shut('eu')
+        assert(disks.get('eu')!.corruptRow())
+        await regions.reopen('eu')
+        await time.sleep(2 * MAX_LIFETIME * SECOND - TOLERANCE_MS - time.now)
+        await assert.rejects(regions.eu.get(id), { code: 'STORE_CORRUPT' })
+        await time.sleep((2 * MAX_LIFETIME + PURGE_GRACE) * SECOND)
+        assert.equal(await regions.eu.get(id), undefined)
+      }),
+    ),
+    { numRuns: runs(20) },
+  ))
+
 test('[CLOCK-4] [EXP-1] a region that starts with its clock ahead expires nothing while it waits for a peer', () =>
   fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 15 }), (days, seconds) =>

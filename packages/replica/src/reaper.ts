@@ -91,8 +91,11 @@ export class Reaper {
     for (let count = 1; !this.#task.isClosed; count++) {
       const key = store.index.firstDue(now)
       if (key === undefined) break
-      const reading = store.read(key, 'scan')
-      this.#processRecord(key, reading instanceof Promise ? await reading : reading, now)
+      const wasCorrupt = store.index.isCorrupt(key)
+      const loading = store.read(key, 'scan')
+      const reading = loading instanceof Promise ? await loading : loading
+      // If this read has found the damage, the store has postponed the purge, because the record may be a tombstone.
+      if (wasCorrupt || reading.state !== 'corrupt') this.#processRecord(key, reading, now)
       if (count % RECORDS_PER_TICK > 0) continue
       await yieldToLoop(clock)
       if (this.#expiryWrites.size > 0) await this.#awaitExpiryWrites()
