@@ -1,5 +1,5 @@
 name: Something is wrong
-description: Sojourn does something else than a page, a rule of SPEC.md or a docstring says
+description: Sojourn does not behave as the manual, the specification or a docstring says
 labels: [bug]
 body:
   - type: markdown
@@ -18,7 +18,7 @@ body:
     id: expected
     attributes:
       label: What should have happened
-      description: The page, or the ID of the rule (SPEC.md), that says so.
+      description: The page, or the ID of the rule (SPEC.md or docs/internals/rules), that says so.
     validations:
       required: true
   - type: textarea

@@ -8,7 +8,10 @@ import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const FOLDERS = ['docs/guide', 'docs/reference', 'docs/reference/frameworks', 'docs/internals', 'docs/pictures']
+
+/** The rest of the specification. SPEC.md lists these pages, and the sidebar and the search leave them out. */
+const RULES = 'docs/internals/rules'
+const FOLDERS = ['docs/guide', 'docs/reference', 'docs/reference/frameworks', 'docs/internals', RULES, 'docs/pictures']
 
 /**
  * The files outside docs/ that the site shows, with their names there. The search leaves them out, so that it leads to
@@ -93,7 +96,7 @@ export const manualSources = () => [
 export const manualFiles = () => {
   const files = listFiles()
   const pages = files.filter(isPage)
-  const searchedRoutes = pages.filter((path) => !(path in APPENDICES)).map(routeOf)
+  const searchedRoutes = pages.filter((path) => !(path in APPENDICES || path.startsWith(RULES))).map(routeOf)
   const hash = createHash('sha256').update(pages.map(read).join()).digest('hex')
   return {
     name: 'manual-files',

@@ -65,7 +65,7 @@ describe('[README-7] docs/reference/security.md', () => {
     },
   )
 
-  it('docs/reference/security.md cites only rules that SPEC.md states and that appear in a test title', () => {
+  it('docs/reference/security.md cites only rules that are stated and that appear in a test title', () => {
     const [carried, stated] = [carriedRules(), new Set(statedRules())]
     const named = [...new Set(rulesIn(page))]
     expect(named.length).toBeGreaterThan(30)

@@ -1,6 +1,7 @@
 /** Every rule of the specification has a test, and every test names a known rule. */
+import { posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { carriedRules, rulesIn, statedRules } from '#support/pages/rules.js'
+import { carriedRules, rulesIn, rulesStatedIn, SPEC_PAGES, statedRules } from '#support/pages/rules.js'
 import { readSource } from '#support/sources.js'
 
 const stated = statedRules()
@@ -16,8 +17,15 @@ describe('[SPEC-1] rule IDs', () => {
     expect(stated.filter((rule) => !carried.has(rule))).toEqual([])
   })
 
-  it('the invariants and rules cite only rules that are stated', () => {
-    expect(rulesIn(readSource('SPEC.md').text).filter((rule) => !stated.includes(rule))).toEqual([])
+  it.each(SPEC_PAGES)('%s cites only rules that are stated', (page) => {
+    expect(rulesIn(readSource(page).text).filter((rule) => !stated.includes(rule))).toEqual([])
+  })
+
+  it.each(SPEC_PAGES)('a link to a rule in %s leads to the page that states it', (page) => {
+    const wrong = [...readSource(page).text.matchAll(/\[([A-Z]+-\d+)\]\(([^)#]+)/g)].filter(
+      ([, rule, path]) => !rulesStatedIn(posix.join(posix.dirname(page), path!)).includes(rule!),
+    )
+    expect(wrong.map(([link]) => link)).toEqual([])
   })
 
   it('every rule in a test title is stated in the specification', () => {

@@ -1,14 +1,21 @@
-/** The rules of SPEC.md and CONTRIBUTING.md, and the tests that cover them. */
-import { readSource, testFiles } from '../sources.js'
+/** The rules of the specification and of CONTRIBUTING.md, and the tests that cover them. */
+import { filesBelow, readSource, testFiles } from '../sources.js'
 
 const RULE = /\[([A-Z]+-\d+)\]/g
 
 /** The rules in a text, in brackets: `[END-1]`. */
 export const rulesIn = (text: string): string[] => [...text.matchAll(RULE)].map((match) => match[1]!)
 
-/** SPEC.md states promises in bold, and CONTRIBUTING.md has a table of rules. */
+/** SPEC.md has the central rules, and each area has a page with the others. */
+export const SPEC_PAGES = ['SPEC.md', ...filesBelow('docs/internals/rules', '.md')]
+
+/** A page of the specification states a rule as a list item that begins with its ID in bold. */
+export const rulesStatedIn = (page: string): string[] =>
+  [...readSource(page).text.matchAll(/^- \*\*\[([A-Z]+-\d+)\]\*\* /gm)].map(([, rule]) => rule!)
+
+/** The rules of the specification, and those in the table of CONTRIBUTING.md. */
 export const statedRules = (): string[] => [
-  ...[...readSource('SPEC.md').text.matchAll(/^- \*\*(\[[A-Z]+-\d+\])\*\* /gm)].flatMap(([, rule]) => rulesIn(rule!)),
+  ...SPEC_PAGES.flatMap(rulesStatedIn),
   ...[...readSource('CONTRIBUTING.md').text.matchAll(/^\| ((?:\[[A-Z]+-\d+\] )+)\| /gm)].flatMap(([, rules]) =>
     rulesIn(rules!),
   ),

@@ -38,9 +38,12 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
   })
 })
 
-it("[DEMO-5] the manual's sidebar, and so the README, lists every page once, and each is served", () => {
+it('[DEMO-5] each page is served, and listed once: by the README and the sidebar, or by the specification', () => {
   const read = (name: string) => (pageAnswer(`/manual/${name}.md`, 'br') as { text: string }).text
-  const listed = [...read('_sidebar').matchAll(/\]\(\/(.*)\)/g)].map(([, name]) => name!)
+  const listed = [
+    ...read('_sidebar').matchAll(/\]\(\/(.*)\)/g),
+    ...read('specification').matchAll(/href="#\/(rules-[\w-]+)"/g),
+  ].map(([, name]) => name!)
   const pages = ['docs/guide', 'docs/reference', 'docs/internals'].flatMap((folder) =>
     filesBelow(folder, '.md').map((path) => path.slice(folder.length + 1, -'.md'.length).replace('/', '-')),
   )
