@@ -1,6 +1,6 @@
 /**
  * Bundles the ES modules of `lib` into shared chunks, because Node.js spends more time on finding and linking hundreds
- * of files than on running them (ADR 130). Each module is in exactly one chunk, so all entry points share its classes
+ * of files than on running them (ADR 112). Each module is in exactly one chunk, so all entry points share its classes
  * and its state. A chunk has only modules that the same entry points need, which keeps Node's modules out of the edge.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'

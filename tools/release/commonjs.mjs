@@ -1,6 +1,6 @@
 /**
  * Bundles the entry points of `sojourn` as CommonJS, into its dist/commonjs, for loaders that cannot require ES modules,
- * such as Jest. Node.js and bundlers do not load these files (ADR 38).
+ * such as Jest. Node.js and bundlers do not load these files (ADR 112).
  */
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

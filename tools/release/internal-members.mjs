@@ -1,6 +1,6 @@
 /**
  * Removes the members that are marked `@internal` from the published declarations, so that editors do not offer them.
- * The compiler's `stripInternal` cannot do that, because the workspaces need those members of each other (ADR 118).
+ * The compiler's `stripInternal` cannot do that, because the workspaces need those members of each other (ADR 112).
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 

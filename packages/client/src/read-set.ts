@@ -1,5 +1,5 @@
 /**
- * Finds the *read set* of an update's function: the top-level fields that it reads or writes (ADR 124).
+ * Finds the *read set* of an update's function: the top-level fields that it reads or writes (ADR 41).
  *
  * An update first requires that its whole session is unchanged, which costs nothing. But if another field changes during
  * every round trip, such as a counter of views, it would never succeed. So a rerun requires that only of its read set.

@@ -1,5 +1,5 @@
 /**
- * Lets a client repeat a call at another server, after the first one may have applied it (ADR 124).
+ * Lets a client repeat a call at another server, after the first one may have applied it (ADR 41).
  *
  * A write gets an id, which its shard stores with the commit, so every server of the region recognizes a retry. Ids are
  * not replicated, so another region gets only the calls that are harmless to apply twice.

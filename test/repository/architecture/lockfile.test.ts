@@ -1,4 +1,4 @@
-/** The lockfile installs anywhere, and without warnings (ADR 130). */
+/** The lockfile installs anywhere, and without warnings (ADR 112). */
 import { createRequire } from 'node:module'
 import { expect, it } from 'vitest'
 import { readSource } from '#support/sources.js'

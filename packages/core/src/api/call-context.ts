@@ -31,7 +31,7 @@ export interface SentContext {
   readonly reopens?: boolean | undefined
   /**
    * For `create`: the session is a copy of an entry that a previous store may have for this many milliseconds. Its
-   * record is kept that long, even if it expires, so that the outdated entry cannot be copied again (ADR 106).
+   * record is kept that long, even if it expires, so that the outdated entry cannot be copied again (ADR 105).
    */
   readonly keptForMs?: number | undefined
   /**

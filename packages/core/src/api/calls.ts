@@ -1,5 +1,5 @@
 /**
- * The table of session calls. A call's row is its only declaration (ADR 24, ADR 91):
+ * The table of session calls. A call's row is its only declaration (ADR 24):
  * - Clients, servers, budgets and metrics look up its parameters, required scope and retry rule.
  * - The types, the validation and the manual's tables of its options follow from its fields (ADR 17).
  * - So do the encoding of those options in both client protocols, and the versions that can receive them.

@@ -1,5 +1,5 @@
 /**
- * Lets the caller of a login or rotation choose the session's next id (ADR 91).
+ * Lets the caller of a login or rotation choose the session's next id (ADR 41).
  *
  * A store keeps only the hash of a secret. So if the store chose the new id, and its answer is lost, nobody can tell the
  * id any more, and the user has lost the session. A caller that chose the id can instead repeat the call at any server:

@@ -1,5 +1,5 @@
 /**
- * Identifies a write that a client or a process sends to the owner of a shard (ADR 41, 124). The shard stores the id
+ * Identifies a write that a client or a process sends to the owner of a shard (ADR 41). The shard stores the id
  * with the commit, so a write that is retried after a failure or a handover is applied only once.
  */
 

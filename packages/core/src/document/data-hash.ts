@@ -1,4 +1,4 @@
-/** Names one state of a session's data in the same way in every region, which a write position cannot do (ADR 124). */
+/** Names one state of a session's data in the same way in every region, which a write position cannot do (ADR 41). */
 import { sha256Of } from '../ports/platform.js'
 import { tokensOf } from './token-lists.js'
 import { type Data, dataToJson } from './value.js'

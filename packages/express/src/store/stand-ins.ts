@@ -1,5 +1,5 @@
 /**
- * Gives a browser a *stand-in* session while its own has not arrived from a region that is out of reach (ADR 120).
+ * Gives a browser a *stand-in* session while its own has not arrived from a region that is out of reach (ADR 9).
  *
  * express-session would start a new session, and its cookie would log the user out in every region. Failing the request,
  * or saving nothing, would keep the user from logging in for as long as that region is down. So the cookie stays, and a

@@ -1,6 +1,6 @@
 /**
  * Checks the version of an adapter's framework at run time. A version range in `peerDependencies` would block the
- * install for apps that have an older framework but do not use its adapter (ADR 38).
+ * install for apps that have an older framework but do not use its adapter (ADR 112).
  */
 import { node, warnOnce } from '@sojourn/core/internal'
 

@@ -1,5 +1,5 @@
 /**
- * Decides when a read lists all sessions of a key, although it has found the first one (ADR 111).
+ * Decides when a read lists all sessions of a key, although it has found the first one (ADR 109).
  *
  * Version 0.4 gives every session of a key a random id. If it deletes or sets a key whose first session has not reached
  * its region yet, only the listing shows that. So every read lists while that version may run, and afterwards each older

@@ -3,7 +3,7 @@
  * `SUBJECT:DEVICE`, because `sessionsOf` lists devices but no ids.
  *
  * The *first session* has a fixed device, so one lookup finds it, and peers can be asked for it. It serves until it is
- * ended, because it is reopened at the end of its lifetime (ADR 110). An ended id cannot be reused, so a key that is
+ * ended, because it is reopened at the end of its lifetime (ADR 109). An ended id cannot be reused, so a key that is
  * set after a deletion gets a later session, which only a listing finds.
  */
 import {

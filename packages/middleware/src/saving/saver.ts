@@ -1,5 +1,5 @@
 /**
- * Saves one request's data to its session, and follows that session through logins and logouts (ADR 37, ADR 90).
+ * Saves one request's data to its session, and follows that session through logins and logouts (ADR 90).
  *
  * Sojourn's middleware and `SojournStore` both save through this class, so a login is carried out only here:
  * 1. `login-change.ts` tells whether the data has a new user.

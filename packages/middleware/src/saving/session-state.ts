@@ -1,5 +1,5 @@
 /**
- * The states in which a request's session can be (ADR 37). A `Saver` has one of them, and its writes lead to the next.
+ * The states in which a request's session can be (ADR 90). A `Saver` has one of them, and its writes lead to the next.
  */
 import type { MaybePromise, Session } from '@sojourn/core/internal'
 

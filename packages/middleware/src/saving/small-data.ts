@@ -1,6 +1,6 @@
 /**
  * Estimates whether a store will accept a login's data. `elevate` changes the id before the data is written, so a login
- * whose data might be refused copies the session instead (ADR 37).
+ * whose data might be refused copies the session instead (ADR 90).
  */
 import type { Data } from '@sojourn/core/internal'
 

@@ -1,5 +1,5 @@
 /**
- * Decides which write saves a request's data: a change, a new session, a login or a logout (ADR 37, ADR 90).
+ * Decides which write saves a request's data: a change, a new session, a login or a logout (ADR 90).
  *
  * The decision is one pure table, for Sojourn's middleware and for `SojournStore`. Three facts select a cell: the
  * session's state and the change of its user select the row, and the possible change of id selects the column. `Saver`

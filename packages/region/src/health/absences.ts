@@ -1,5 +1,5 @@
 /**
- * Notices that a running process has been *away*, so that its region may have missed logouts (ADR 120): its storage or
+ * Notices that a running process has been *away*, so that its region may have missed logouts (ADR 9): its storage or
  * all owners were gone, its machine was suspended, or it was frozen. It has no timer, because a health check can come
  * before any timer fires. Call {@link Absences.notice} before each use of the region's phase.
  */

@@ -1,5 +1,5 @@
 /**
- * The whole rule of `health()`, as one pure function (ADR 120).
+ * The whole rule of `health()`, as one pure function (ADR 9).
  *
  * A process is unhealthy only if it cannot serve its users correctly, or is leaving. A sick peer, an overload and a full
  * storage that has all sessions are no reasons. They hit all processes at once, so a load balancer would cause an outage.

@@ -1,5 +1,5 @@
 /**
- * Records when the region last served users, and which peers were absent then (ADR 120). A return learns from it for how
+ * Records when the region last served users, and which peers were absent then (ADR 9). A return learns from it for how
  * long to wait, and for whom. It is a metadata entry of the location, because it must outlast a crash.
  */
 import type { Clock, SharedStorage } from '@sojourn/core/internal'

@@ -76,7 +76,7 @@ export class Coordinator {
     // our links, so the catch-up cannot end before the switch.
     if (!hasSplitPeer && progress.some(({ isStarting }) => isStarting)) reasons.push('the region is catching up')
     const isReady = reasons.length === 0 && readyShards.size === shards.count
-    // Two regions can link only if they have the same number of shards, so linked regions split together (ADR 53).
+    // Two regions can link only if they have the same number of shards, so linked regions split together (ADR 52).
     if (target.destination.shards > shards.count) {
       const { split } = firstShard.replica.runtime.links
       split.announce(target.destination.shards, isReady)

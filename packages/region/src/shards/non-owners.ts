@@ -150,7 +150,7 @@ export class NonOwners implements FormatHost {
   /**
    * @param storedRoster the roster as stored, with fingerprints
    * @param isDraining true if this process drains
-   * @param isLeaving true for a process whose settings give way to those of any process that can replace it (ADR 89)
+   * @param isLeaving true for a process whose settings give way to those of any process that can replace it (ADR 102)
    */
   read(storedRoster: Roster, isDraining: boolean, isLeaving: (id: string) => boolean): Eligibility {
     // A process publishes its settings only once, so they are parsed only once.
@@ -256,7 +256,7 @@ export class NonOwners implements FormatHost {
     this.#onError(new SojournError('OPTIONS_DIFFER', text))
   }
 
-  /** Warns a job that lacks the app's idle timeout. That difference does not make it a non-owner (ADR 122). */
+  /** Warns a job that lacks the app's idle timeout. That difference does not make it a non-owner (ADR 44). */
   #warnOfMissingTimeout(): void {
     const option = 'session.idleTimeout'
     if (this.#hasWarnedOfTimeout || this.fingerprints.role !== 'app' || option in this.fingerprints) return

@@ -1,5 +1,5 @@
 /**
- * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 53).
+ * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 52).
  * Events are stored in the annotations of journal entries, and an entry without an annotation is a *gap*: events are
  * missing there.
  *

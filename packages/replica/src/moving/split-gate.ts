@@ -1,6 +1,6 @@
 /**
  * Coordinates a split (an increase of the number of shards) with the other regions, which must all switch together. It
- * sends them this region's readiness, and reports which of them delay the split (ADR 53).
+ * sends them this region's readiness, and reports which of them delay the split (ADR 52).
  */
 import { quoted } from '@sojourn/core/internal'
 import type { Message } from '@sojourn/wire'

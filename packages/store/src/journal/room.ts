@@ -7,7 +7,7 @@
  * deletions of fields.
  *
  * Commits of peers also get a small *reserve*, because a region that refuses one must ask that peer about every call
- * (ADR 108). Regions of equal size fill up together, so without it, the writes on their way would slow them all.
+ * (ADR 100). Regions of equal size fill up together, so without it, the writes on their way would slow them all.
  */
 import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'

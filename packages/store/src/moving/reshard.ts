@@ -1,5 +1,5 @@
 /**
- * Restores a backup into a region with a different number of shards, by splitting or joining shards (ADR 53).
+ * Restores a backup into a region with a different number of shards, by splitting or joining shards (ADR 52).
  *
  * A session goes to the shard of its key. Two kinds of records belong to a user instead: a *cutoff*, which ends the
  * user's earlier sessions, goes to every new shard of the range; the record of a *provider session* (an OpenID Connect

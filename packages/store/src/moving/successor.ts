@@ -1,5 +1,5 @@
 /**
- * A *successor* is a shard that replaces another one when a region moves or splits (ADR 53). `StoreCopy` fills it while
+ * A *successor* is a shard that replaces another one when a region moves or splits (ADR 52). `StoreCopy` fills it while
  * the old shard keeps running. A move marker in its state row keeps it from being opened as an ordinary store.
  */
 import {

@@ -1,5 +1,5 @@
 /**
- * The facts that pass on with a shard, so that a handover is no start (ADR 94). Without them, each deploy would wait
+ * The facts that pass on with a shard, so that a handover is no start (ADR 9). Without them, each deploy would wait
  * again for a dead peer, doubt a verified clock, and take a serving region out of its balancer.
  *
  * The owner leaves its *handoff state* in the store when it closes the shard. After a crash there is none, and the new

@@ -1,5 +1,5 @@
 /**
- * The wait of a shard that *returns*, after a stop or an outage, for peers from which nothing arrives (ADR 120).
+ * The wait of a shard that *returns*, after a stop or an outage, for peers from which nothing arrives (ADR 9).
  *
  * The longer a region was away, the more logouts it lacks, and the less it is missed. So the region chooses the length
  * of this wait by its absence (`returnWaitMs`). It counts from a peer's last progress, so that a gap in a long catch-up

@@ -1,6 +1,6 @@
 /**
- * The *sync state* of a shard with one peer, as a pure state machine (ADR 9). It says whether calls must ask that peer,
- * and whether anything may wait for it.
+ * The *sync state* of a shard with one peer, as a pure state machine (ADR 95). It says whether calls must ask that
+ * peer, and whether anything may wait for it.
  *
  *                 linked            reached
  *     expected ───────────▶ behind ─────────▶ level

@@ -1,5 +1,5 @@
 /**
- * Knows whether this replica lags behind its peers (ADR 9).
+ * Knows whether this replica lags behind its peers (ADR 95).
  *
  * A replica answers from its own store. After a start or a network partition, that store may lack logouts, and
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
