@@ -1,7 +1,7 @@
 /**
  * Copies the records of a running shard to its *successors*, the shards that replace it after a move or split
- * (ADR 52). The replica calls `step` until the copy has caught up, then `blockWrites`, `finish` and `writeMoveMarker`, and
- * finally `retire` if the region has moved, or `unblockWrites` if it stays.
+ * (ADR 52). The replica calls `step` until the copy has caught up, then `blockWrites`, `finish` and `writeMoveMarker`,
+ * and finally `retire` if the region has moved, or `unblockWrites` if it stays.
  *
  * A cursor walks the *feed* (the records in commit order). A record that changes moves to the end, so the same loop
  * first copies and then follows new writes. Expiries and purges are not in the feed, so they are mirrored when a
