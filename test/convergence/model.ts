@@ -1,7 +1,7 @@
 /**
  * The model of one session, which shares no code with the product. It keeps every write for ever, and knows the regions
- * that have received each. A region's state follows from those writes and the time, by the rules of SPEC.md. All times
- * are in minutes.
+ * that have received each. A region's state follows from those writes and the time, by the rules of the specification.
+ * All times are in minutes.
  */
 import type { Name } from './histories.js'
 

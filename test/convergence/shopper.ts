@@ -112,7 +112,7 @@ export class Shopper {
       await update({ removed: item }, ({ cart }) => void cart.splice(cart.indexOf(item), 1))
   }
 
-  /** The timeout changes only while there is no partition: SPEC.md gives no exact deadline for concurrent changes. */
+  /** The timeout changes only while there is no partition: no rule gives an exact deadline for concurrent changes. */
   async #renew(call: Call, before: LivePrediction): Promise<void> {
     const isChange = call.action === 'changes the idle timeout' && this.#cluster.sides.length === 1
     const renewal = this.#renewal(before, isChange ? call.minutes : undefined)

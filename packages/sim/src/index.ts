@@ -1,7 +1,7 @@
 /**
  * The entry point of `@sojourn/sim`, the deterministic simulator. A *world* is one simulated run of real regions, a
- * *plan* is its script of calls and faults, and *checkers* test its history against SPEC.md. Tests of other packages
- * and the nemesis, which tests real processes, import these parts.
+ * *plan* is its script of calls and faults, and *checkers* test its history against the specification. Tests of other
+ * packages and the nemesis, which tests real processes, import these parts.
  */
 export { AIMED_BUGS, aimedAt } from './bugs/aims.js'
 export { describeDetection, isCaught, MUTATION_LOADER, tryMutation } from './bugs/mutants.js'

@@ -1,7 +1,7 @@
 /**
  * The command `npm run sim`. It runs many worlds (simulated runs, one for each seed) on worker threads. When one breaks
- * a rule of SPEC.md, it shrinks the world's plan of calls and faults, and prints a transcript. The same file is the
- * entry point of the workers.
+ * a rule of the specification, it shrinks the world's plan of calls and faults, and prints a transcript. The same file
+ * is the entry point of the workers.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'

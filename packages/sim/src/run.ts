@@ -3,7 +3,7 @@
  * 1. Play the plan.
  * 2. Repair all faults, and wait until the regions agree. Their sessions are then the *settled* state.
  * 3. Let all sessions expire, to see if anything is left behind.
- * 4. Check the recorded history against the rules of SPEC.md.
+ * 4. Check the recorded history against the specification.
  */
 
 import { MoveWorld } from './moves/world.js'

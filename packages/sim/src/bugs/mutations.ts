@@ -22,7 +22,7 @@ export interface SeededBug {
   readonly header: string
   /** The header's first paragraph, which says what the product does wrong. */
   readonly what: string
-  /** The rule of SPEC.md that a checker must report, or `crash` for an unhandled error. */
+  /** The rule of the specification that a checker must report, or `crash` for an unhandled error. */
   readonly breaks: string | undefined
   /** Random worlds must show the bug with one of the seeds from 1 to this number. */
   readonly within: number

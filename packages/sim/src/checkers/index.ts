@@ -1,6 +1,6 @@
 /**
- * The list of all checkers. A checker is a function that tests the history of a simulated run against rules of SPEC.md,
- * and yields each violation.
+ * The list of all checkers. A checker is a function that tests the history of a simulated run against rules of the
+ * specification, and yields each violation.
  */
 import type { Checker } from '../world/history.js'
 import { checkAccounts } from './accounts.js'

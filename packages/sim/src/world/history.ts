@@ -1,6 +1,6 @@
 /**
  * The history of a world (one simulated run): every call with its answer, every fault and data loss, and samples of the
- * regions' state. It is the only input of the checkers, the functions that test a run against the rules of SPEC.md.
+ * regions' state. It is the only input of the checkers, the functions that test a run against the specification.
  * Times are simulated milliseconds since the start of the run, unless they belong to a wall clock.
  */
 import type { Level } from '@sojourn/core/internal'
@@ -427,11 +427,11 @@ export interface History {
 
 /** A broken rule. */
 export interface Violation {
-  /** An ID of SPEC.md, or `crash`. */
+  /** The ID of a rule, or `crash`. */
   readonly rule: string
   /** A message that describes the violation. */
   readonly what: string
 }
 
-/** Tests a history against some rules of SPEC.md, and yields each violation. */
+/** Tests a history against some rules of the specification, and yields each violation. */
 export type Checker = (history: History) => Iterable<Violation>

@@ -1,4 +1,4 @@
-/** The result of a world (one simulated run), and the function that checks its history against SPEC.md. */
+/** The result of a world (one simulated run), and the function that checks its history against the specification. */
 import { CHECKERS } from '../checkers/index.js'
 import type { ProcessFaultKind } from '../processes/plan.js'
 import type { History, Violation } from './history.js'

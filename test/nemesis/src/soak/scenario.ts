@@ -16,7 +16,7 @@ import { Shoppers, THINK_MS } from './shoppers.js'
 
 const ABOUT = `Runs examples/production in three regions of two instances, on a private PostgreSQL, all on 127.0.0.1.
 Users log in, shop and log out, while instances are restarted and killed, and links are cut.
-A run fails if an answer broke a promise of SPEC.md. A request that fails or times out is only counted.
+A run fails if an answer broke a promise of the specification. A request that fails or times out is only counted.
 
   npm run soak -- --days 120 --plot months.svg
 
