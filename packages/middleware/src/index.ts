@@ -30,7 +30,7 @@ export {
   withMarker,
 } from './adoption/sync-markers.js'
 export { describeTypedValue, foreignTypeOf, type TypedValue, typedValuesIn } from './adoption/typed-values.js'
-export { isRenewal } from './cookies/browser-cookies.js'
+export { isRenewal } from './cookies/cookie-purpose.js'
 export {
   type FollowCookieScope,
   formatFollowCookie,

@@ -14,6 +14,7 @@ import { type CookieValue, standInMarker } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
+import { setPurpose } from './cookie-purpose.js'
 import { warnIfDiscarded } from './discarded-cookies.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 
@@ -32,20 +33,6 @@ const LASTING_MARKER = 1
  * respects that when it gives the session a new cookie (ADR 86).
  */
 const BROWSER_END_MARKER = 2
-
-export const NO_COOKIES: readonly string[] = []
-
-/** Stands for no cookies, in a response that may show a session's data. It is recognized by its identity. */
-export const ONLY_PRIVATE: readonly string[] = []
-
-/** Marks the `Set-Cookie` lists that only extend the expiry. The value is true if that renewal is overdue. */
-const renewalCookies = new WeakMap<readonly string[], boolean>()
-
-/** Returns true for cookies that only extend the expiry, which a later response can do just as well. */
-export const isRenewal = (cookies: readonly string[]): boolean => renewalCookies.has(cookies)
-
-/** Returns true if the session has been in use for half its idle timeout without getting a new cookie. */
-export const isOverdueRenewal = (cookies: readonly string[]): boolean => renewalCookies.get(cookies) === true
 
 /** The session fields that a cookie is made from. `written` identifies its last write, for the option `follow`. */
 export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
@@ -201,7 +188,7 @@ export class BrowserCookies {
   /** Returns the `Set-Cookie` headers that bring the browser up to date with the request's session. */
   headersFor(state: RequestSessionState, use: SessionUse): readonly string[] {
     if (state.name === 'live') return this.issue(state.stored, use)
-    if (state.name !== 'ended') return NO_COOKIES
+    if (state.name !== 'ended') return []
     const cookies = [...(this.#hasMainCookie ? this.#settings.cookie.clearAll() : []), ...this.#clearSpare()]
     this.#hasMainCookie = false
     return cookies
@@ -216,7 +203,7 @@ export class BrowserCookies {
     const writePosition = follow ? session.written : undefined
     // If neither the id nor the write position has changed, the cookie is at most a renewal.
     const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
-    if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
+    if (!hasChanged && !this.needsUpdate(session)) return []
     if (!hasChanged) this.#reportStaleSpare(session.id)
     const spare = this.#chooseSpare(isLogin)
     const standIn = spare ? this.#spareStandsInFor : undefined
@@ -230,7 +217,8 @@ export class BrowserCookies {
     if (session.id !== this.#lastSent?.id) warnIfDiscarded(sessionCookies.at(-1)!, this.#request)
     // The session's cookie comes first, because some clients keep only one.
     const cookies = spare ? sessionCookies : [...sessionCookies, ...this.#clearSpare()]
-    if (!hasChanged) renewalCookies.set(cookies, !this.#endsWithBrowser && this.#isRenewalOverdue)
+    if (!hasChanged)
+      setPurpose(cookies, !this.#endsWithBrowser && this.#isRenewalOverdue ? 'overdue-renewal' : 'renewal')
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session
@@ -255,7 +243,7 @@ export class BrowserCookies {
 
   /** Returns the header that deletes the spare cookie, if the browser has one. */
   #clearSpare(): readonly string[] {
-    if (this.#spareId === undefined) return NO_COOKIES
+    if (this.#spareId === undefined) return []
     this.#spareId = undefined
     return [this.#settings.cookie.serialize({ id: 'none', expiresAt: 0 }, { spare: true })]
   }

@@ -5,7 +5,7 @@
  * session.
  */
 import { warnOnce } from '@sojourn/core/internal'
-import { isOverdueRenewal, isRenewal, ONLY_PRIVATE } from './browser-cookies.js'
+import { ONLY_PRIVATE, purposeOf } from './cookie-purpose.js'
 
 /** The headers of a response, of Node.js or of the Fetch standard. */
 export interface ResponseHeaders {
@@ -84,12 +84,14 @@ export const cookiesToSend = (
   cookies: readonly string[],
   cacheControl?: CacheControl,
 ): readonly string[] | undefined => {
-  if (cookies !== ONLY_PRIVATE && !isRenewal(cookies)) return cookies.length > 0 ? cookies : undefined
+  const purpose = purposeOf(cookies)
+  if (purpose === 'none') return undefined
+  if (purpose === 'change') return cookies
   if (!isPublic(headers)) {
-    if (cookies !== ONLY_PRIVATE && !isSetByApp(headers, cookies)) return cookies
+    if (purpose !== 'privacy' && !isSetByApp(headers, cookies)) return cookies
     return cacheControl === false ? undefined : ONLY_PRIVATE
   }
-  if (isOverdueRenewal(cookies))
+  if (purpose === 'overdue-renewal')
     warnOnce(
       'SOJOURN_ONLY_PUBLIC',
       "an active user's cookie is about to expire, because all responses were public, and those cannot renew it. Send Cache-Control: private with pages that use the session",

@@ -21,14 +21,8 @@ import {
   type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
-import {
-  BrowserCookies,
-  isRenewal,
-  NO_COOKIES,
-  ONLY_PRIVATE,
-  type SentCookies,
-  type SessionUse,
-} from '../cookies/browser-cookies.js'
+import { BrowserCookies, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
+import { isRenewal, ONLY_PRIVATE } from '../cookies/cookie-purpose.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
 import { writeUnderLock } from '../locks/locked-write.js'
@@ -515,9 +509,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     isLate = false,
     quorum?: WriteOptions,
   ): MaybePromise<readonly string[]> {
-    return andThen(this.#saveAndUnlock(sessionObject, isLate, quorum), () =>
-      isLate ? NO_COOKIES : this.#responseCookies(),
-    )
+    return andThen(this.#saveAndUnlock(sessionObject, isLate, quorum), () => (isLate ? [] : this.#responseCookies()))
   }
 
   /** Returns the cookies for an error response: a logout or a new id, but no renewal, as that id may have ended. */
@@ -527,7 +519,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       return isRenewal(cookies) ? ONLY_PRIVATE : cookies
     } catch {
       // The app's `subject` has thrown again. The request already fails with that error.
-      return NO_COOKIES
+      return []
     }
   }
 
@@ -544,7 +536,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     // A login got no answer, so either id may be the one that opens the session.
     if (live && live.id === inDoubt?.id) return this.#browserCookies.issueBoth(inDoubt.nextId, live)
     // A shortcut for most responses, which set no cookie.
-    if (live && !hasWritten && !this.#browserCookies.needsUpdate(live)) return NO_COOKIES
+    if (live && !hasWritten && !this.#browserCookies.needsUpdate(live)) return []
     return this.#browserCookies.headersFor(state, this.#sessionUseFor(base.data))
   }
 
@@ -562,7 +554,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
     const stored = this.#saver.live
-    return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
+    return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : []
   }
 
   /** Like {@link renew}, but also prepares the request for {@link closeAhead}. */

@@ -8,7 +8,7 @@
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { type MaybePromise, rejectOnThrow } from '@sojourn/core/internal'
-import { ONLY_PRIVATE } from '../cookies/browser-cookies.js'
+import { purposeOf } from '../cookies/cookie-purpose.js'
 import {
   type CacheControl,
   cookiesToSend,
@@ -203,7 +203,7 @@ class ResponseHold {
     this.#state = state
     const response = this.#response
     if (state === STREAMING && name !== 'end') this.#saveIfAborted()
-    if ((cookies.length === 0 && cookies !== ONLY_PRIVATE) || response.headersSent) return this.intercept(name, args)
+    if (purposeOf(cookies) === 'none' || response.headersSent) return this.intercept(name, args)
     const remainingArgs = name === 'writeHead' ? applyWriteHeadHeaders(response, args) : args
     addCookies(response, cookies, this.#options.cacheControl)
     return this.intercept(name, remainingArgs)
@@ -347,7 +347,11 @@ export const addCookies = (
   cacheControl: CacheControl = 'private',
 ): void => {
   // A shortcut for most responses to users.
-  if (offered === ONLY_PRIVATE && cacheControl === 'private' && !response.getHeaderNames().some(isCacheHeader)) {
+  if (
+    purposeOf(offered) === 'privacy' &&
+    cacheControl === 'private' &&
+    !response.getHeaderNames().some(isCacheHeader)
+  ) {
     response.setHeader('cache-control', 'private')
     return
   }
