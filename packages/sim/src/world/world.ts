@@ -271,10 +271,9 @@ export const describeDifference = (replicas: readonly LinkedReplica[]): string |
       if (link.state !== 'live') return `the link from ${region} to ${peer} is ${link.state}`
       if (link.unacked > 0) return `${region} owes ${peer} ${link.unacked} commits`
       // `replica` names the region's feed (its numbered commits), and the vector counts how many of them the peer has.
-      const oldFormatRegions = peerStatus.vector[ownStatus.replica] ?? 0
+      const heldCommits = peerStatus.vector[ownStatus.replica] ?? 0
       if (ownStatus.pending.commits > 0) return `${region} has commits under way`
-      if (oldFormatRegions < ownStatus.head)
-        return `${peer} holds ${oldFormatRegions} of ${ownStatus.head} commits of ${region}`
+      if (heldCommits < ownStatus.head) return `${peer} holds ${heldCommits} of ${ownStatus.head} commits of ${region}`
     }
   return undefined
 }
