@@ -26,7 +26,7 @@ import type { Probe } from '@sojourn/wire'
 import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
 import { HealthCheck } from './health/health-check.js'
-import { OwnerReports } from './health/owner-reports.js'
+import { type OwnerReport, OwnerReports } from './health/owner-reports.js'
 import { probeShards } from './health/probe-shards.js'
 import { ReadPacer } from './health/read-pacer.js'
 import { waitingReasons } from './health/reasons.js'
@@ -195,6 +195,15 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
     return this.#observe(new Call('replace', [id, next, options], isAssigned)) as MaybePromise<Session<T>>
+  }
+
+  /** @internal The health and options of this process, for processes without shards. */
+  get ownReport(): OwnerReport {
+    const reasons = this.readiness.shardReasons()
+    // A process that has just got its first shard still gives the reasons that it adopted from the previous owner.
+    const ofStorage = [...this.readiness.storageReasons(), ...this.#parts.ownerReports.storageReasons]
+    const storageReasons = reasons.filter((reason) => ofStorage.includes(reason))
+    return { reasons, options: this.#settings.ownerOptions, storageReasons }
   }
 
   /** @internal The progress of a move, without the cost of {@link status}. */

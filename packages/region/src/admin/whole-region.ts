@@ -2,7 +2,7 @@
 import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { endsBackup } from '@sojourn/store'
-import { askForReports, type OwnerReport, REPORT_REQUEST } from '../health/owner-reports.js'
+import { askForReports, REPORT_REQUEST } from '../health/owner-reports.js'
 import { unmatchedOptions } from '../owner-options.js'
 import type { Region } from '../region.js'
 import { type AskOwner, askOwners } from '../routing/ask-owners.js'
@@ -81,13 +81,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
     const received = request as Request
     if ('server' in received) yield encodeJson(await findCall(this.#processCalls, received.server)(...received.args))
-    else if ('call' in received && received.call === REPORT_REQUEST.call) yield encodeJson(this.#ownReport)
+    else if ('call' in received && received.call === REPORT_REQUEST.call) yield encodeJson(this.#region.ownReport)
     else if ('call' in received) yield encodeJson(await this.#callLocally(received))
     else for await (const rows of this.#localRows(received.rowsOf, received.of)) yield encodeRows(rows)
-  }
-
-  get #ownReport(): OwnerReport {
-    return { reasons: this.#region.readiness.shardReasons(), options: this.#region.settings.ownerOptions }
   }
 
   /** Returns the options with which other processes run their shards, and which this one lacks or sets differently. */

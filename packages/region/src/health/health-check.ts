@@ -1,7 +1,7 @@
 /** Collects the facts from which `health-table.ts` decides whether a process should get users, for apps and servers. */
 import type { ReplicaStatus } from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
-import { type HealthFacts, unhealthyReasons } from './health-table.js'
+import { type HealthFacts, storageReasons, unhealthyReasons } from './health-table.js'
 
 /** The result of `Region.health`. */
 export type Health = { readonly isHealthy: true } | { readonly isHealthy: false; readonly reason: string }
@@ -50,6 +50,11 @@ export class HealthCheck {
   /** @internal Returns those reasons that also concern the processes which call this one's shards. */
   shardReasons(): string[] {
     return unhealthyReasons(this.#shardFacts)
+  }
+
+  /** @internal Returns the reasons that concern the storage of this process's shards. */
+  storageReasons(): string[] {
+    return storageReasons(this.#options.storage?.() ?? {})
   }
 
   get #shardFacts(): HealthFacts {

@@ -32,12 +32,23 @@ export interface HealthFacts {
 }
 
 const REMOVED = 'this region was removed from the others'
-/** The beginning of each reason that concerns the storage, and so all processes of the region. */
+/** Version 0.6 recognizes the storage's reasons in an owner's report by this beginning, so it must stay. */
 export const REFUSING_STORAGE = 'its storage refuses writes'
+
+/** Returns the reasons that concern the storage, and therefore all processes of the region. */
+export const storageReasons = ({ isStorageBroken, pausedPeers = [] }: HealthFacts): string[] => {
+  const reasons = isStorageBroken ? [`${REFUSING_STORAGE}, even renewals and logouts`] : []
+  // A peer whose commits we refuse has newer logins than we do. If it refuses ours, too, both regions keep their users.
+  const betterPeer = pausedPeers
+    .flatMap(({ byUs }) => byUs)
+    .find((peer) => !pausedPeers.some(({ byThem }) => byThem.includes(peer)))
+  if (betterPeer) reasons.push(`${REFUSING_STORAGE}, so it lacks the newest sessions of ${quoted(betterPeer)}`)
+  return reasons
+}
 
 /** Returns the reasons why a process should get no users, or an empty list if it is healthy. */
 export const unhealthyReasons = (facts: HealthFacts): string[] => {
-  const { openingError, ownerFaults = [], pausedPeers = [], peersOfClone = [], catchUpReasons = [] } = facts
+  const { openingError, ownerFaults = [], peersOfClone = [], catchUpReasons = [] } = facts
   const { clock, links = {}, vector = {} } = facts.shards ?? {}
 
   // Each of these hides the later reasons, which would only be its symptoms.
@@ -47,13 +58,7 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
   if (facts.isStorageAway) return ['the storage of the region does not answer']
   if (openingError) return [`it cannot open the shards: ${openingError.message}`]
 
-  const reasons = [...ownerFaults]
-  if (facts.isStorageBroken) reasons.push(`${REFUSING_STORAGE}, even renewals and logouts`)
-  // Only that peer has the newest logins. If it is full, too, no region is better, and both keep their users.
-  const betterPeer = pausedPeers
-    .flatMap(({ byUs }) => byUs)
-    .find((peer) => !pausedPeers.some(({ byThem }) => byThem.includes(peer)))
-  if (betterPeer) reasons.push(`${REFUSING_STORAGE}, so it lacks the newest sessions of ${quoted(betterPeer)}`)
+  const reasons = [...ownerFaults, ...storageReasons(facts)]
   if (peersOfClone.length > 0)
     reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   if (clock && !clock.isTrusted && !clock.isDisputed) {

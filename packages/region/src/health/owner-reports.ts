@@ -18,7 +18,20 @@ import { REFUSING_STORAGE } from './health-table.js'
 export interface OwnerReport {
   /** Why its shards should get no users. Its own stop is no reason, because it hands them over. */
   readonly reasons: readonly string[]
-  readonly options: OwnerOptions
+  /** Those of `reasons` that concern the storage, which all processes share. */
+  readonly storageReasons: readonly string[]
+  /** Missing if its version is too old to send reports. */
+  readonly options?: OwnerOptions
+}
+
+const HEALTHY: OwnerReport = { reasons: [], storageReasons: [] }
+const NO_REPORT: OwnerReport = { ...HEALTHY, reasons: ['the processes that run the shards have not answered yet'] }
+
+/** Decodes a report. Version 0.6 sends no `storageReasons`, so they are recognized by their text. */
+const reportIn = (reply: unknown): OwnerReport => {
+  const report = reply as Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>
+  const { reasons, storageReasons = reasons.filter((reason) => reason.startsWith(REFUSING_STORAGE)) } = report
+  return { ...report, storageReasons }
 }
 
 /** It has the form of a call to shards, so that earlier versions refuse it with LINK_VERSION. */
@@ -39,25 +52,24 @@ export const askForReports = (
   { shards, processes, nonOwners }: Membership,
   signal?: AbortSignal,
   maxOwners = Infinity,
-) => {
+): Promise<OwnerReport | undefined>[] => {
   const { members, owners } = shards.roster
   const ask = (owner: Member) =>
     processes
       .askOnce(owner, REPORT_REQUEST, signal)
-      .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? { reasons: [] } : undefined))
+      .then(reportIn)
+      .catch((error: unknown) => (isSojournError(error, 'LINK_VERSION') ? HEALTHY : undefined))
   const isAsked = (id: string) =>
     owners.some(Boolean) ? owners.some((owner) => owner?.id === id) : nonOwners.roleOf(id) === 'app'
   return members
     .filter(({ id }) => id !== shards.member.id && isAsked(id))
     .slice(0, maxOwners)
-    .map(ask) as Promise<(Pick<OwnerReport, 'reasons'> & Partial<OwnerReport>) | undefined>[]
+    .map(ask)
 }
 
-const NO_REPORT = ['the processes that run the shards have not answered yet']
-
 export class OwnerReports {
-  /** The owners' reasons. They stay as they are while no owner answers, as during a takeover. */
-  #reasons: readonly string[] = NO_REPORT
+  /** The report that this process has adopted. It stays while no owner answers, as during a takeover. */
+  #report = NO_REPORT
   /** Counts the polls, so that a late answer to an earlier one is ignored. */
   #pollCount = 0
   readonly #settings: RegionSettings
@@ -77,7 +89,11 @@ export class OwnerReports {
 
   /** The reasons for the health check. */
   get reasons(): readonly string[] {
-    return this.#mayRunShards ? this.#reasons.filter((reason) => reason.startsWith(REFUSING_STORAGE)) : this.#reasons
+    return this.#mayRunShards ? this.storageReasons : this.#report.reasons
+  }
+
+  get storageReasons(): readonly string[] {
+    return this.#report.storageReasons
   }
 
   get #mayRunShards(): boolean {
@@ -94,7 +110,7 @@ export class OwnerReports {
 
   /** Forgets the reports, and asks again. Call it when the region may have been away since the last ones. */
   renew(): void {
-    this.#reasons = NO_REPORT
+    this.#report = NO_REPORT
     this.#task.after(0, () => this.#poll(1))
   }
 
@@ -102,27 +118,27 @@ export class OwnerReports {
     const poll = ++this.#pollCount
     const membership = this.#membership()
     const hasShards = membership.shards.all.length > 0
-    if (hasShards) this.#adopt([])
+    if (hasShards) this.#adopt(HEALTHY)
     const maxOwners = this.#mayRunShards ? Number(!hasShards) : Infinity
     const reports = await Promise.all(
       askForReports(membership, this.#task.signal, maxOwners).map(async (asking) => {
         const report = await asking
         if (poll !== this.#pollCount) return []
         // A healthy owner counts at once, because another one may be frozen.
-        if (report?.reasons.length === 0) this.#adopt([])
+        if (report?.reasons.length === 0) this.#adopt(HEALTHY)
         if (report?.options && this.#checksOptions) this.#checkOptions(report.options)
         return report ?? []
       }),
     )
     if (poll !== this.#pollCount) return
-    const faults = reports.flat().map(({ reasons }) => reasons)
-    if (faults.length > 0 && faults.every(({ length }) => length > 0)) this.#adopt(faults[0]!)
+    const received = reports.flat()
+    if (received.length > 0 && received.every(({ reasons }) => reasons.length > 0)) this.#adopt(received[0]!)
     if (this.reasons.length === 0) this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     else this.#task.after(backoffMs(attempt, MIN_POLL_MS, MAX_POLL_MS), () => this.#poll(attempt + 1))
   }
 
-  #adopt(reasons: readonly string[]): void {
-    this.#reasons = reasons
+  #adopt(report: OwnerReport): void {
+    this.#report = report
     this.#task.wake()
   }
 
