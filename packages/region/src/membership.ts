@@ -22,7 +22,7 @@ import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
-import type { HandshakeRequest } from './routing/handshake.js'
+import { type HandshakeRequest, handshakeIn, toWireAnswer } from './routing/handshake.js'
 import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import { type AnswerRequest, encodeJson } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
@@ -149,23 +149,23 @@ export class Membership {
   }
 
   async *#answer(request: unknown): AsyncGenerator<Uint8Array> {
-    const { linkPort, lists } = Object(request) as Partial<PortRequest & HandshakeRequest>
+    const { linkPort } = Object(request) as Partial<PortRequest>
+    const handshake = handshakeIn(request)
     this.#context.phase.notice()
     if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
-    else if (lists !== undefined) yield encodeJson(await this.#answerHandshake(request as HandshakeRequest))
+    else if (handshake) yield encodeJson(await this.#answerHandshake(handshake))
     else yield* this.#context.answer(request)
   }
 
   async #answerHandshake(handshake: HandshakeRequest): Promise<unknown> {
     const { shards, processes, candidacy } = this
-    const isIn = ({ members }: Roster) => members.some(({ id }) => id === handshake.lists)
+    const isIn = ({ members }: Roster) => members.some(({ id }) => id === handshake.senderId)
     const wasListed = isIn(shards.roster)
     // An error would look like the answer of an earlier version.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
     if (isListed && (!wasListed || handshake.hasFreeShard)) shards.requestStep()
-    processes.onCalledBy(handshake.lists)
-    const answer = candidacy.contacts.answer(handshake, isListed)
-    return handshake.greets ? answer : isListed
+    processes.onCalledBy(handshake.senderId)
+    return toWireAnswer(candidacy.contacts.answer(handshake, isListed), handshake)
   }
 
   #makeCandidacy(id: string, { leaseMs }: SharedStorage): Candidacy {

@@ -4,7 +4,7 @@
  * blame, so our own overload never counts against the other process.
  */
 import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn/core/internal'
-import { TAINTS, type Taint } from '../shards/ranking.js'
+import type { Taint } from '../shards/ranking.js'
 import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
 import type { Stalls } from '../shards/stalls.js'
 import {
@@ -112,7 +112,7 @@ export class Contact implements OtherProcess {
 
   /** Its taint by its own account. */
   get ownTaint(): Taint | undefined {
-    return this.#notice ? this.#notice.handicap : this.answer?.isReady === false ? 'new' : undefined
+    return this.#notice ? this.#notice.taint : this.answer?.isReady === false ? 'new' : undefined
   }
 
   /** Its taint in our ranking. */
@@ -210,9 +210,9 @@ export class Contact implements OtherProcess {
   }
 
   /** Records a handshake from the process. */
-  onHandshake({ notice, isDraining, wantsCall }: HandshakeRequest): void {
+  onHandshake({ notice, wantsCall }: HandshakeRequest): void {
     const before = this.#summary
-    this.#recordNotice(notice ?? (isDraining === true ? { handicap: 'draining', revision: 0 } : undefined))
+    this.#recordNotice(notice)
     if (!this.isReached) this.#calledUsAt ??= this.#now
     if (wantsCall) this.check()
     if (before !== this.#summary) this.#options.onChange()
@@ -264,7 +264,7 @@ export class Contact implements OtherProcess {
     const { id, leaseMs, own, clock, isCaller, sendHandshake, onChange } = this.#options
     const { notice } = own
     const task = this.#task
-    const handshake = { lists: id, greets: true, notice, isDraining: notice.handicap === 'draining', ...this.#hints }
+    const handshake = { senderId: id, wantsFullAnswer: true, notice, ...this.#hints }
     this.#hints = undefined
     this.#sentRevision = notice.revision
     this.handshakeAt = clock.monotonic()
@@ -326,9 +326,7 @@ export class Contact implements OtherProcess {
 
   #recordNotice(notice: TaintNotice | undefined): void {
     if (!notice || notice.revision < (this.#notice?.revision ?? 0)) return
-    // A later version may have further taints. As with a new process, nobody then frees a shard for it.
-    const taint = notice.handicap && (TAINTS.includes(notice.handicap) ? notice.handicap : 'new')
-    this.#notice = { handicap: taint, revision: notice.revision }
+    this.#notice = notice
   }
 
   close(): void {

@@ -88,11 +88,11 @@ export class Contacts {
     const { id, clock, own } = this.#options
     const { notice, isReady } = own
     const stalledMs = own.stalls.totalMs
-    const contact = this.get(handshake.lists)
-    this.wasCalled ||= isListed && handshake.lists !== id
+    const contact = this.get(handshake.senderId)
+    this.wasCalled ||= isListed && handshake.senderId !== id
     contact?.onHandshake(handshake)
     // A process whose lease was late has no contact until our next roster.
-    const reaches = this.#formerAnswers.get(handshake.lists) !== undefined
+    const reaches = this.#formerAnswers.get(handshake.senderId) !== undefined
     return { id, isListed, reaches, ...contact?.reach, notice, isReady, stalledMs, time: clock.now() }
   }
 

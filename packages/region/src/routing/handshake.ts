@@ -1,11 +1,13 @@
-/** The messages of the handshake between two processes of a region, and their forms in earlier versions. */
+/**
+ * The messages of the handshake between two processes of a region, and their codec. They travel as JSON, so the names
+ * of their fields on the wire are fixed. Only this file knows those that differ from the names in the code.
+ */
 import { isSojournError } from '@sojourn/core/internal'
-import type { Taint } from '../shards/ranking.js'
+import { TAINTS, type Taint } from '../shards/ranking.js'
 
-/** The taint of a process, by its own account. */
+/** The taint that a process announces to the others. */
 export interface TaintNotice {
-  /** The taint. All versions send it under this name. */
-  readonly handicap?: Taint | undefined
+  readonly taint?: Taint | undefined
   /** Counts the changes of the taint, because a handshake can overtake an earlier answer. */
   readonly revision: number
 }
@@ -20,15 +22,10 @@ export interface HandshakeHints {
 
 /** A request that asks another process whether its roster lists the sender. */
 export interface HandshakeRequest extends HandshakeHints {
-  /** The id of the sender. The name asks: does your roster list this id? */
-  readonly lists: string
-  /**
-   * Asks for a full {@link HandshakeAnswer}. Earlier versions omit it, and answer only whether they list the sender.
-   */
-  readonly greets?: boolean
-  readonly notice?: TaintNotice
-  /** Stands in for `notice` in earlier versions. */
-  readonly isDraining?: boolean
+  readonly senderId: string
+  /** False if the sender is an earlier version, which expects only `isListed` instead of a {@link HandshakeAnswer}. */
+  readonly wantsFullAnswer: boolean
+  readonly notice: TaintNotice | undefined
 }
 
 /** The view that the answering process has of itself and of the sender. Earlier versions omit the optional fields. */
@@ -44,7 +41,7 @@ export interface HandshakeAnswer {
   readonly failure?: string | undefined
   /** Stands in for `failingMs` in earlier versions: true if that exceeds `CUT_OFF_LEASES`. */
   readonly isCutOff?: boolean
-  readonly notice?: TaintNotice
+  readonly notice?: TaintNotice | undefined
   /** Stands in for `notice` in earlier versions: true if it may be given shards. */
   readonly isReady: boolean
   /** The length of its recent stalls (`shards/stalls.ts`). */
@@ -55,12 +52,60 @@ export interface HandshakeAnswer {
   readonly isRefusal?: boolean
 }
 
+interface WireNotice {
+  readonly handicap?: Taint | undefined
+  readonly revision: number
+}
+
+interface WireRequest extends HandshakeHints {
+  readonly lists: string
+  readonly greets?: boolean
+  readonly notice?: WireNotice | undefined
+  /** Stands in for `notice` in earlier versions. */
+  readonly isDraining?: boolean
+}
+
+type WireAnswer = Omit<HandshakeAnswer, 'notice'> & { readonly notice?: WireNotice | undefined }
+
+const toWireNotice = ({ taint, revision }: TaintNotice): WireNotice => ({ handicap: taint, revision })
+
+/** A later version may have further taints. They count as `new`, so nobody frees a shard for such a process. */
+const fromWireNotice = ({ handicap, revision }: WireNotice): TaintNotice => ({
+  taint: handicap && (TAINTS.includes(handicap) ? handicap : 'new'),
+  revision,
+})
+
+export const toWireHandshake = ({ senderId, wantsFullAnswer, notice, ...hints }: HandshakeRequest): WireRequest => ({
+  lists: senderId,
+  greets: wantsFullAnswer,
+  notice: notice && toWireNotice(notice),
+  isDraining: notice?.taint === 'draining',
+  ...hints,
+})
+
+/** Decodes a request of another process. Returns undefined if it is not a handshake. */
+export const handshakeIn = (request: unknown): HandshakeRequest | undefined => {
+  const { lists, greets = false, notice, isDraining, ...hints } = Object(request) as Partial<WireRequest>
+  if (lists === undefined) return undefined
+  const impliedNotice = isDraining === true ? ({ taint: 'draining', revision: 0 } as const) : undefined
+  return { ...hints, senderId: lists, wantsFullAnswer: greets, notice: notice ? fromWireNotice(notice) : impliedNotice }
+}
+
+/** Returns the reply to a handshake, in the form that its sender understands. */
+export const toWireAnswer = (answer: HandshakeAnswer, { wantsFullAnswer }: HandshakeRequest): WireAnswer | boolean =>
+  wantsFullAnswer ? { ...answer, notice: answer.notice && toWireNotice(answer.notice) } : answer.isListed
+
+const fromWireAnswer = (answer: WireAnswer): HandshakeAnswer => ({
+  ...answer,
+  notice: answer.notice && fromWireNotice(answer.notice),
+})
+
 /** Interprets the reply to a handshake, or its error. Returns undefined if the process was not reached. */
 export const answerIn = (id: string, reply: unknown): HandshakeAnswer | undefined => {
   const ofEarlierVersion = (isListed: boolean) => ({ id, isListed, reaches: true, isReady: true })
   if (typeof reply === 'boolean') return ofEarlierVersion(reply)
   // Check the id, because another process may listen at that address by now.
-  if (!(reply instanceof Error)) return Object(reply).id === id ? (reply as HandshakeAnswer) : undefined
+  if (!(reply instanceof Error)) return Object(reply).id === id ? fromWireAnswer(reply as WireAnswer) : undefined
   if (!isSojournError(reply) || /^(CONNECTION_LOST|LINK_)/.test(reply.code)) return undefined
   // The process has another secret. Let our calls through: it refuses them with an error that names the cause.
   if (reply.code === 'TOKEN_REFUSED') return { id, isListed: true, reaches: false, isReady: false, isRefusal: true }

@@ -13,6 +13,7 @@ import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
 import { MAX_LEASE_FACTOR } from '../shards/lease-length.js'
 import type { Contacts } from './contacts.js'
+import { type HandshakeRequest, toWireHandshake } from './handshake.js'
 import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
 
@@ -143,9 +144,9 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /** Sends a handshake (`contacts.ts`), and returns its answer. */
-  async sendHandshake(member: Member, handshake: unknown, signal: AbortSignal): Promise<unknown> {
-    return firstValue(this.#ask(member, handshake, signal))
+  /** Sends a handshake (`contacts.ts`), and returns the reply for `answerIn` to decode. */
+  async sendHandshake(member: Member, handshake: HandshakeRequest, signal: AbortSignal): Promise<unknown> {
+    return firstValue(this.#ask(member, toWireHandshake(handshake), signal))
   }
 
   /**

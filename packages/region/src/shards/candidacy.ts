@@ -73,7 +73,7 @@ export class Candidacy {
     this.#options = options
     this.stalls = new Stalls(clock, () => this.#askIfInDoubt())
     this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
-    this.notice = { handicap: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
+    this.notice = { taint: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
     this.contacts = new Contacts({ ...options, own: this, isCaller: (id) => options.nonOwners.roleOf(id) === 'caller' })
   }
 
@@ -84,7 +84,7 @@ export class Candidacy {
 
   /** True if this process may be given shards. */
   get isReady(): boolean {
-    const taint = this.notice.handicap
+    const { taint } = this.notice
     return taint === undefined || (taint !== 'new' && this.#takerIds.has(this.#options.id))
   }
 
@@ -99,7 +99,7 @@ export class Candidacy {
     const rivals = contacts.all.filter((contact) => eligibleIds.has(contact.id))
     const separation = this.#separation
     if (!this.#isCaller) this.#judgeSelf(rivals, separation)
-    const taint = this.notice.handicap
+    const { taint } = this.notice
     contacts.sendHandshakes(taint === 'wrong-clock')
     const candidates = isNonOwner ? rivals : [{ id, taint }, ...rivals]
     const { takerIds, wants } = rank(id, candidates)
@@ -168,7 +168,7 @@ export class Candidacy {
       unreachable: mustYield,
     }
     const taint = TAINTS.findLast((name) => applies[name])
-    if (taint !== this.notice.handicap) this.notice = { handicap: taint, revision: this.notice.revision + 1 }
+    if (taint !== this.notice.taint) this.notice = { taint, revision: this.notice.revision + 1 }
   }
 
   /** Returns true if this process keeps stalling while at least half of all are calmer, or is on probation for that. */
@@ -236,7 +236,7 @@ export class Candidacy {
   /** Returns the reason why a process is given no shards, or undefined if it gets its share. */
   passedOverReason(id: string): PassedOverReason | undefined {
     if (this.#takerIds.has(id)) return undefined
-    const taint = id === this.#options.id ? this.notice.handicap : this.contacts.get(id)?.taint
+    const taint = id === this.#options.id ? this.notice.taint : this.contacts.get(id)?.taint
     if (this.#candidateIds.has(id)) return taint
     const role = this.#options.nonOwners.roleOf(id)
     if (role === 'caller' || role === 'command') return role
@@ -255,7 +255,7 @@ export class Candidacy {
       hasSuccessor && other.answer !== undefined && !other.isReached && !isDeadlocked(other)
     const contact = apart.find((other) => (mustYield ? !other.isNew && !mayYield(other) : isDeadlocked(other)))
     // While the process has shards, they report the clock themselves.
-    const isClockBlamed = !this.#hasShards && this.notice.handicap === 'wrong-clock' && this.#clockVerdict?.isCertain
+    const isClockBlamed = !this.#hasShards && this.notice.taint === 'wrong-clock' && this.#clockVerdict?.isCertain
     return contact?.obstacle ?? (isClockBlamed ? WRONG_CLOCK_TEXT : undefined)
   }
 

@@ -31,9 +31,9 @@ export interface HandoffState {
   /** The peers that have linked or refused since the region's start, and so may have sessions. */
   readonly seenRunning: readonly string[]
   /** The peers with which the shard has been in sync since then. */
-  readonly levelWith: readonly string[]
+  readonly inSyncWith: readonly string[]
   /** The sync states once the links have closed. Their times count from the handoff. */
-  readonly standings: readonly (readonly [peer: string, state: SyncState])[]
+  readonly syncStates: readonly (readonly [peer: string, state: SyncState])[]
 }
 
 /** @internal The knowledge of a region's process when it opens a shard. */
@@ -57,11 +57,15 @@ export const FILLED_WITH_NOTHING = [{ feed: '0'.repeat(32), through: 0 }]
 
 const COLD_START: ShardStart = { phase: 'starting', past: 'empty', isHandover: false, siblings: [] }
 
-export const encodeHandoffState = (handoffState: HandoffState): string => JSON.stringify([VERSION, handoffState])
+/** The stored JSON has other names for two fields. They are fixed, because other versions read it. */
+export const encodeHandoffState = ({ inSyncWith, syncStates, ...rest }: HandoffState): string =>
+  JSON.stringify([VERSION, { ...rest, levelWith: inSyncWith, standings: syncStates }])
 
-const decodeHandoffState = (text: string | undefined): HandoffState | undefined => {
-  const [version, handoffState] = text === undefined ? [] : JSON.parse(text)
-  return version === VERSION ? handoffState : undefined
+export const decodeHandoffState = (text: string | undefined): HandoffState | undefined => {
+  const [version, stored] = text === undefined ? [] : JSON.parse(text)
+  if (version !== VERSION) return undefined
+  const { levelWith, standings, ...rest } = stored
+  return { ...rest, inSyncWith: levelWith, syncStates: standings }
 }
 
 /** Returns the facts with which a shard begins. A peer without a sync state in them is expected, as at any start. */
@@ -77,12 +81,12 @@ export const initialHandoffState = (
   const predatesReturn = start.awayMs !== undefined && closedMs > start.awayMs / 2
   const left = isHandover && phase !== 'restored' && !predatesReturn ? stored : undefined
   if (left) {
-    const levelWith = left.levelWith.filter((peer) => peers.includes(peer))
-    return { ...left, levelWith, phase: phaseWithPeers(left, peers) }
+    const inSyncWith = left.inSyncWith.filter((peer) => peers.includes(peer))
+    return { ...left, inSyncWith, phase: phaseWithPeers(left, peers) }
   }
   const wasFilled = store.recovered.progress.vector.length > 0 || store.index.size > 0
-  const isAbsentIn = (peer: string, { standings }: HandoffState) =>
-    standings.some(([name, state]) => name === peer && absentFrom(state) <= 0)
+  const isAbsentIn = (peer: string, { syncStates }: HandoffState) =>
+    syncStates.some(([name, state]) => name === peer && absentFrom(state) <= 0)
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
     waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, closedMs > MAX_RESTART_MS ? ms : ms + closedMs]),
@@ -90,8 +94,8 @@ export const initialHandoffState = (
     // A half-filled store has records and progress, which prove nothing.
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
     seenRunning: siblings.flatMap(({ seenRunning }) => seenRunning),
-    levelWith: [],
-    standings: siblings[0]?.standings.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
+    inSyncWith: [],
+    syncStates: siblings[0]?.syncStates.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
   }
 }
 
@@ -103,8 +107,8 @@ const unfinishedWaitsIn = (previous: HandoffState | undefined): WaitedTimes => {
 }
 
 /** Returns the phase of a handoff state for this owner's peers. A deploy may have changed them. */
-const phaseWithPeers = ({ phase, standings }: HandoffState, peers: readonly string[]): Phase => {
-  const previous = standings.map(([peer]) => peer)
+const phaseWithPeers = ({ phase, syncStates }: HandoffState, peers: readonly string[]): Phase => {
+  const previous = syncStates.map(([peer]) => peer)
   const added = peers.filter((peer) => !previous.includes(peer)).map((peer) => ({ name: 'added', peer }) as const)
   const removed = previous
     .filter((peer) => !peers.includes(peer))

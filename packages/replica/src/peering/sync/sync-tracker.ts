@@ -76,7 +76,7 @@ export class SyncTracker {
     this.#phase = handoffState.phase
     this.#past = handoffState.past
     this.#seenRunning = new Set(handoffState.seenRunning)
-    this.#inSyncWith = new Set(handoffState.levelWith)
+    this.#inSyncWith = new Set(handoffState.inSyncWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
     this.#returnWait = new ReturnWait(context, handoffState.waitedMs)
@@ -84,7 +84,7 @@ export class SyncTracker {
       peers: () => (links.isIsolated ? [] : this.#peers.values()),
       noticePause: () => this.noticePause(),
     })
-    const syncStates = new Map(handoffState.standings)
+    const syncStates = new Map(handoffState.syncStates)
     for (const region of settings.peers.keys()) {
       const peer = this.#addState(region, syncStates.get(region))
       // Calls wait only for the rest of the time, if the previous owner had lost the link already.
@@ -463,7 +463,7 @@ export class SyncTracker {
     const now = this.#now
     const unlinked = (syncState: SyncState) =>
       nextSyncState(shifted(syncState, -now), { name: 'lost' }, 0, this.#timeoutMs)
-    const standings = [...this.#peers].map(([region, { syncState }]) => [region, unlinked(syncState)] as const)
+    const syncStates = [...this.#peers].map(([region, { syncState }]) => [region, unlinked(syncState)] as const)
     return {
       verifiedTime: clock.verifiedTime,
       // A command has not waited for any peer on behalf of users.
@@ -472,8 +472,8 @@ export class SyncTracker {
       phase: this.#phase,
       past: this.#past,
       seenRunning: [...this.#seenRunning],
-      levelWith: [...this.#inSyncWith],
-      standings,
+      inSyncWith: [...this.#inSyncWith],
+      syncStates,
     }
   }
 

@@ -1,0 +1,25 @@
+/** The JSON of the handshake between processes, which other versions read and write. */
+import { expect, it } from 'vitest'
+import { answerIn, handshakeIn, toWireAnswer, toWireHandshake } from '../../src/routing/handshake.js'
+
+const notice = { taint: 'draining', revision: 2 } as const
+const REQUEST = { senderId: 'a', wantsFullAnswer: true, notice, wantsCall: true }
+const ANSWER = { id: 'b', isListed: true, reaches: true, notice, isReady: false }
+
+it('[UPGRADE-1] a handshake and its answer keep their names on the wire', () => {
+  const wireNotice = '"notice":{"handicap":"draining","revision":2}'
+  const request = `{"lists":"a","greets":true,${wireNotice},"isDraining":true,"wantsCall":true}`
+  const answer = `{"id":"b","isListed":true,"reaches":true,${wireNotice},"isReady":false}`
+  expect(JSON.stringify(toWireHandshake(REQUEST))).toBe(request)
+  expect(JSON.stringify(toWireAnswer(ANSWER, REQUEST))).toBe(answer)
+  expect([handshakeIn(JSON.parse(request)), answerIn('b', JSON.parse(answer))]).toEqual([REQUEST, ANSWER])
+})
+
+it('[UPGRADE-1] the handshake of an earlier version is understood, and answered with a boolean', () => {
+  const handshake = handshakeIn({ lists: 'a', isDraining: true })!
+  expect([handshake.notice?.taint, toWireAnswer(ANSWER, handshake)]).toEqual(['draining', true])
+})
+
+it('[UPGRADE-1] an unknown taint of a later version counts as `new`', () => {
+  expect(handshakeIn({ lists: 'a', notice: { handicap: 'unknown', revision: 1 } })!.notice?.taint).toBe('new')
+})
