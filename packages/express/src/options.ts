@@ -35,8 +35,8 @@ export type { FollowOptions, LockOptions, SojournStoreOptions } from './options.
 
 const MIN_TIMEOUT_MS = 5_000
 /**
- * The time by which a call's default timeout exceeds that of the region or client, so that their more precise error
- * wins.
+ * The store's default timeout is this much longer than the timeout of its region or client. Theirs then expires first,
+ * and the app gets their more precise error.
  */
 const MARGIN_MS = 1_000
 /** How long a call waits while the region or client is still being opened. */

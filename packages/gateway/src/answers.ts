@@ -15,7 +15,7 @@ import {
   type WireLogin,
 } from '@sojourn/wire'
 
-/** The capabilities that add to a session in an answer, the latest first. Each includes the earlier ones. */
+/** The capabilities that add fields to the sessions in answers, the newest first. Each implies the older ones. */
 export const SESSION_DETAILS = ['firstHandles', 'documents', 'storedLogins', 'timeouts', 'identity'] as const
 
 /** The latest of those that a client understands. */

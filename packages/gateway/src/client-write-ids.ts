@@ -11,7 +11,10 @@ const MAX_NUMBER = 2 ** 48 - 1
 
 export class ClientWriteIds {
   readonly #token: string
-  /** The latest caller as the client named it, and as shards know it. A client always names the same one. */
+  /**
+   * The caller id that the client last sent, and the hash under which shards store it. One pair is enough, because a
+   * client keeps its id.
+   */
   #namedCaller = ''
   #storedCaller = ''
 
@@ -19,7 +22,11 @@ export class ClientWriteIds {
     this.#token = token
   }
 
-  /** Replaces the caller in a request's write id with one that every server derives alike. @throws FRAME_INVALID */
+  /**
+   * Replaces the caller in a request's write id with a hash of that caller and the token. Every server computes the
+   * same hash, so a retry is recognized anywhere.
+   * @throws FRAME_INVALID
+   */
   confine(request: ClientRequest): void {
     const { writeId, id } = wireOptionsIn(request)
     if (writeId === undefined) return

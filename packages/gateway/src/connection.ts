@@ -164,7 +164,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       case 'leave':
         this.#scans?.cancel(message.scan)
         break
-      // Only the owners of earlier versions wait for this.
+      // The client confirms an invalidation. Only earlier versions wait for that, so it is ignored.
       case 'dropped':
         break
       default:

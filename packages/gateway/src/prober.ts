@@ -18,7 +18,10 @@ const HINT_MS = 1_000
 /** How long a probe waits for shards, and for writes that are on their way. Under load, some always are. */
 const MAX_WAIT_MS = 1_000
 const POLL_MS = 25
-/** Further probes are answered without asking the shards, so their clients stay where they are, and ask again. */
+/**
+ * The most probes that ask the shards at once. Further ones are answered as "lagging", so their clients keep their
+ * present server, and ask again later.
+ */
 const MAX_OPEN_PROBES = 64
 
 export class Prober {

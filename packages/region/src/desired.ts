@@ -118,7 +118,7 @@ export class DesiredSettings {
             new SojournError('STORE_FAILED', `the owner of shard ${shard} reports: ${failure}`),
           )
       const { active } = this.replicaOptions.encryption!
-      // An owner may have restarted since its own call, and then does not know of it.
+      // An owner that has restarted since the app called `rekey` there has forgotten that call, so ask it to resume.
       if (others.some(([, status]) => needsRekey(status, active)))
         await askOwners({ call: 'resumeRekey', args: [active] })
       else if (![...statuses.values()].some(({ encryption }) => encryption?.isRekeying)) return

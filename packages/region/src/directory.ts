@@ -221,13 +221,18 @@ class SharedDirectory implements SharedStorage {
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
     const ownerIds = Array.from({ length: this.shards }, (_, shard) => readIfExists(this.#ownerFile(shard)) ?? '')
     const owners = ownerIds.map((id) => byId.get(id))
-    // Seen from another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
+    // Only a process that runs a shard removes stale files. To a process on another machine, which never gets a shard,
+    // all sockets would look dead.
     if (this.#openShards.size > 0) this.#removeStaleFiles(files, byId, ownerIds)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()].filter((other) => owners.includes(other) || !this.#isStarting(other)), owners }
   }
 
-  /** @param owners the ids in the owner files. Their generations stay, for the next owner to invalidate caches */
+  /**
+   * Removes the files of dead processes.
+   * @param owners the ids in the owner files. Their generation files stay, because the next owner needs them to
+   * invalidate caches
+   */
   #removeStaleFiles(files: readonly string[], byId: ReadonlyMap<string, Member>, owners: readonly string[]): void {
     const isGone = (id: string) => !existsSync(this.#fileOf(id, 'sock'))
     for (const id of idsWith('sock', files))
@@ -236,7 +241,10 @@ class SharedDirectory implements SharedStorage {
     for (const id of idsWith('marks', files)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
-  /** True until a new process has published its settings. They may bar it from running shards, so none moves to it. */
+  /**
+   * True for a new process that has not published its settings yet. No shard is handed to it meanwhile, because those
+   * settings may forbid it to run shards.
+   */
   #isStarting({ id }: Member): boolean {
     return id !== this.#member.id && !this.#knownMembers.has(id) && this.#ageOfSocket(id) < STARTING_MS
   }

@@ -4,7 +4,10 @@ import type { Encryption, KeyProvider, RingKey } from '@sojourn/replica'
 import { Ring, ringKeyBytes } from '@sojourn/store/keys'
 
 const FIRST_KEY_TIMEOUT_MS = 10_000
-/** A shard's calls wait for an older key. The shard must come back soon enough for its last owner to pause handovers. */
+/**
+ * The timeout for each key after the active one. It is short, because a shard's calls wait meanwhile. Also, if the
+ * opening fails, the previous owner pauses its handovers only if it gets the shard back soon.
+ */
 const LATER_KEY_TIMEOUT_MS = 3_000
 
 /**

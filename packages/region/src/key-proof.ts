@@ -1,6 +1,7 @@
 /**
- * Proves a starting process's encryption keys against the shards that others run. It would otherwise look healthy until
- * it got a shard, and by then a rolling deploy may have replaced every process that has the right key.
+ * Checks at the start that this process's encryption keys fit the shards that others run. With a wrong key, it would
+ * otherwise look healthy until it got a shard. By then, a rolling deploy may have replaced every process that has the
+ * right key.
  */
 import { type Clock, type Member, Task } from '@sojourn/core/internal'
 import { checkRing, type Encryption, Ring } from '@sojourn/store/keys'

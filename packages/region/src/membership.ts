@@ -161,7 +161,8 @@ export class Membership {
     const { shards, processes, candidacy } = this
     const isIn = ({ members }: Roster) => members.some(({ id }) => id === handshake.senderId)
     const wasListed = isIn(shards.roster)
-    // An error would look like the answer of an earlier version.
+    // If the roster cannot be read, answer "not listed". The sender would take an error for the reply of an earlier
+    // version, and assume that it is listed.
     const isListed = wasListed || (await shards.storage.renew().then(isIn, () => false))
     if (isListed && (!wasListed || handshake.hasFreeShard)) shards.requestStep()
     processes.onCalledBy(handshake.senderId)
@@ -284,7 +285,7 @@ export class Membership {
     }
     if (nonOwners.refusal) throw nonOwners.refusal
     await shards.waitUntilServed(deadline + crashExpiryMs)
-    // Otherwise, the first requests would wait for these connections.
+    // Connect to the other owners now, so that the first requests need not wait for that.
     for (const owner of shards.otherOwners)
       if (this.processes.contacts?.mayCall(owner.id)) this.processes.clientFor(owner)
   }

@@ -24,8 +24,8 @@ import type { ProcessSockets } from './process-sockets.js'
 const MB = 1024 * 1024
 
 /**
- * The two defaults of `processes.timeout`: with a reason to expect an owner, and without one
- * (`routing/timeout-policy.ts`).
+ * The two defaults of `processes.timeout`. The longer one applies while a shard's owner is busy or being replaced, and
+ * the shorter one when no answer is expected (`routing/timeout-policy.ts`).
  */
 export const DEFAULT_MAX_WAIT_MS = 30_000
 export const DEFAULT_TIMEOUT_MS = 5_000

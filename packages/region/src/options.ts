@@ -47,7 +47,7 @@ export interface RegionSettings {
   /** True if the app has given `ports.shared`. */
   readonly hasCustomEngine: boolean
   readonly leaseMs: number
-  /** How long a call waits without a reason to expect an owner, as in an outage of the database. */
+  /** How long a call waits if no owner is expected to answer, as in an outage of the database. */
   readonly timeoutMs: number
   /** How long a call waits for an owner that is busy or being replaced. Equal to `timeoutMs` if the app sets that. */
   readonly maxWaitMs: number
@@ -62,7 +62,10 @@ export interface RegionSettings {
   /** The latest data format that this process's options allow. */
   readonly maxFormat: number
   readonly lifetimes: Lifetimes
-  /** The options that travel with each `create`. A command, or a caller that sets none, uses those of the owner. */
+  /**
+   * This process's idle timeout, which is sent with each `create`. Undefined for a command, and for a process with
+   * `runsShards: false` that sets none. The owner's idle timeout then applies.
+   */
   readonly createOptions: { readonly idleTimeout: Duration } | undefined
   readonly session: ParsedOptions['session']
   readonly levels: { readonly read: Level; readonly write: Level }

@@ -43,7 +43,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   }
 
   override now(): number {
-    // Each read of a key asks for the time, and listing all shards would cost more than that read.
+    // This avoids building the list of all own shards, because every read of a key-value adapter asks for the time.
     for (let shard = 0; shard < this.#shards.count; shard++) {
       const own = this.#shards.own(shard)
       if (own) return own.replica.now()

@@ -1,9 +1,11 @@
 /**
- * Carries a change of a user to logins that had not reached its region (KV-8).
+ * Applies a change of a user, such as a new role, to sessions that had not yet reached the region in which the change
+ * was made (KV-8).
  *
  * Better Auth copies the user's row into each session, and after a change it rewrites only the sessions that it finds.
- * So a changed row also gets a key, and a read prefers it to an older copy. That key has a field for each `updatedAt`:
- * if regions write it concurrently, both rows stay, and a late renewal cannot displace the newer one.
+ * So we also store a changed row under a separate key, and a read prefers that row to an older copy in the session. The
+ * key has a field for each `updatedAt`: if regions write it concurrently, both rows stay, and a late renewal cannot
+ * displace the newer one.
  */
 import type { KeyValues } from '@sojourn/middleware'
 
@@ -25,7 +27,10 @@ const timeOf = (date: string | undefined): number => Date.parse(date ?? '')
 const readRows = async (store: KeyValues, userId: UserId): Promise<Rows> =>
   JSON.parse((await store.get(keyOf(userId), 'remember')) ?? '{}')
 
-/** The rows outlast every older copy, because a renewal stores the row that it has read. */
+/**
+ * Stores a user's rows for the maximum lifetime of a session. No outdated copy lives longer, because renewing a session
+ * also stores the newest row in it.
+ */
 const writeRows = async (store: KeyValues, userId: UserId, rows: Rows): Promise<void> => {
   const { maxLifetimeMs } = (await store.source.get()).lifetimes()
   await store.set(keyOf(userId), JSON.stringify(rows), Math.floor(maxLifetimeMs / 1_000))
@@ -69,7 +74,10 @@ export const forgetUser = async (store: KeyValues, userId: UserId): Promise<void
   if (Object.keys(await readRows(store, userId)).length > 0) await writeRows(store, userId, {})
 }
 
-/** Returns a token's value with the newest row of its user. A login has read all earlier changes from the database. */
+/**
+ * Returns a token's value with the newest row of its user. Rows from before the session's creation are ignored, because
+ * the login has read the user from the database.
+ */
 export const readLogin = async (store: KeyValues, token: string): Promise<string | null> => {
   const { text: stored, fields } = await store.getContent(token, 'ask')
   const login = fields ? asLogin(fields) : parseLogin(stored)

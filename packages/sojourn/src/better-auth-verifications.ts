@@ -6,7 +6,7 @@
  */
 import type { KeyValues } from '@sojourn/middleware'
 
-/** A code that allows several attempts ends with their number. */
+/** Matches the count of attempts at the end of a stored code. Only codes that allow several attempts have one. */
 const ATTEMPTS = /:\d+$/
 
 /** Returns the key and ttl of a code's counter, or undefined for other verifications. A copy keeps its `createdAt`. */

@@ -28,7 +28,10 @@ interface ListEntry {
   readonly expiresAt: number
 }
 
-/** Sessions are asked for, because a browser can be faster than a link. */
+/**
+ * Chooses how a read goes on if this region lacks the key. For a session token, it asks the peers, because a browser
+ * can arrive before its session has been replicated.
+ */
 const onMissOf = (key: string): OnMiss => {
   if (TOKEN.test(key)) return 'ask'
   return key.startsWith(REVOCATION_PREFIX) ? 'remember' : 'accept'
@@ -69,7 +72,8 @@ const write = async (store: KeyValues, key: string, value: string, ttl: number):
   // A merge of two rows could keep a role that the later one has taken away.
   await store.set(key, value, ttl, login && ['/user'])
   if (login) await saveUser(store, login)
-  // No login needs the row after a revocation, which is also how Better Auth deletes a user.
+  // Once all sessions of a user are revoked, none needs the stored row. Better Auth also revokes them when it deletes a
+  // user, so this erases the row then, too.
   if (key.startsWith(REVOCATION_PREFIX)) await forgetUser(store, key.slice(REVOCATION_PREFIX.length))
 }
 
@@ -101,7 +105,10 @@ export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) =
     getAndDelete: (key: string) =>
       key.startsWith(VERIFICATION_PREFIX) ? takeVerification(store, key) : store.take(key, onMissOf(key)),
     increment: (key: string, ttl: number) => store.increment(key, ttl),
-    /** For Better Auth's option of this name. They carry a change of a user to logins that have not arrived here. */
+    /**
+     * Pass this as Better Auth's option `databaseHooks`. A change of a user then also applies to sessions that have not
+     * reached this region yet.
+     */
     databaseHooks: { user: { update: { after: (user: UserRow) => saveChangedUser(store, user) } } },
   })
 }

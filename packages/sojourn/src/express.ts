@@ -40,7 +40,8 @@ type UnlessField<Member> = keyof Member extends keyof AppFields ? object : Membe
  * keeps express-session imports `SojournStore` from `sojourn`, which adds nothing.
  */
 declare module 'express-session' {
-  // A method with options has our form, express-session's, and one for both: `call` and `apply` see only the last.
+  // Each method with options has three overloads: ours, express-session's, and one that accepts both. The third is for
+  // `call` and `apply`, for which TypeScript uses only the last overload.
   interface Session extends UnlessField<HandleMember>, UnlessField<RememberMember>, UnlessField<FlashMember> {
     /** Saves now, instead of with the response. With `write`, it waits until a quorum of regions holds the session. */
     save(options?: WriteOptions, callback?: Callback): Promise<void>

@@ -113,7 +113,8 @@ const createSaveHook = (
       done(error as Error | undefined)
     }
     const sendAfter = (saved: unknown) => (types.isPromise(saved) ? saved.then(send, send) : send())
-    // Without the wait, any other payload would have ended `reply.raw` by now, so `saveNow` makes that look ended.
+    // Unless the payload is a stream, Fastify would normally have ended `reply.raw` by now. Given `send`, `saveNow`
+    // makes the response look ended while it waits for the save.
     const sending = isStream ? sendAfter(saveNow()) : saveNow(send)
     if (!sending) return
     restore = pretendSent(reply)

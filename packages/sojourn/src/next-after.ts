@@ -16,7 +16,7 @@ interface AfterContext {
   readonly callbackQueue?: { onIdle?(): Promise<void> }
 }
 
-/** The tasks that wait for a save, and for which a save must therefore not wait. */
+/** Sojourn's own `after` tasks. They wait for a save, so a save that waited for them would deadlock. */
 const ownTasks = new WeakSet<object>()
 
 /** Makes Next.js wait for a promise of Sojourn's. */

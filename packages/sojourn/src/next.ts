@@ -31,7 +31,10 @@ interface Cookies {
 }
 
 export interface NextSessions<T extends object> extends Omit<RegionAccess, 'drain'> {
-  /** Needed only with a custom server. It is always there, and optional only for objects that stand in for this one. */
+  /**
+   * Drains the region, which only an app with a custom server needs to do. It is always defined. The type is optional
+   * so that a mock of this object can leave it out.
+   */
   readonly drain?: RegionAccess['drain']
   /**
    * Returns the session of this request, the same object at each call. After a change, call `session.save()` in
@@ -64,7 +67,7 @@ const isOwnServer = (): boolean => globalThis.process?.title?.startsWith('next-s
 /** The names of the session cookies of this process, each with the option `cacheControl` of its middleware. */
 const cacheControlByCookie = new Map<string, CacheControl>()
 
-/** False for the request that makes Next.js load the app's module. */
+/** True once a response has been intercepted. We miss that of the request which makes Next.js load the app's module. */
 let seesResponses = false
 
 function writePrivateHead(this: ServerResponse, writeHead: ServerResponse['writeHead'], ...args: unknown[]) {

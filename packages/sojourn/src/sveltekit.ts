@@ -16,7 +16,7 @@ import { withRegion } from './region-access.js'
 
 export type * from './adapter-types.js'
 
-/** The part of SvelteKit's `SvelteKitEvent` that is used here. */
+/** The part of SvelteKit's `RequestEvent` that is used here. */
 export interface SvelteKitEvent {
   readonly request: Request
   readonly locals: object
@@ -44,7 +44,10 @@ const isAnswer = (thrown: unknown): boolean => {
   return !(thrown instanceof Error) && typeof status === 'number' && (location ?? body) !== undefined
 }
 
-/** SvelteKit adds `event.cookies` to a thrown redirect, but nothing to an error, so this answers in its place. */
+/**
+ * Sends the session's cookies when the app has thrown `redirect()` or `error()`. SvelteKit adds `event.cookies` to a
+ * redirect, but not to an error, so this builds the error's response itself.
+ */
 const sendCookies = (
   event: SvelteKitEvent,
   cookies: readonly string[],

@@ -15,7 +15,7 @@ type Fields = { readonly [name: string]: unknown }
  * app.
  */
 const JITTER_MS = { least: 10, most: 1_000 }
-/** A lifetime divided by this is the 5 % of it that counts as jitter. */
+/** Up to one twentieth (5 %) of a lifetime counts as jitter. */
 const JITTER_DIVISOR = 20
 
 /**
@@ -33,7 +33,7 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
   const { originalMaxAge, expires = null } = plain
   if (typeof originalMaxAge === 'number') stored.originalMaxAge = withoutJitter(originalMaxAge, previous)
   else if (expires !== null) stored.expires = expires
-  // The app does not see the marker of a session that has moved, and must not remove it.
+  // A session from a previous store has a sync marker in its stored cookie. The app never sees it, so carry it over.
   return Object.assign(stored, markerOf({ cookie: previous }))
 }
 

@@ -1,8 +1,9 @@
 /**
  * Implements `store.follow`, with which a browser reads its own writes in every region (ADR 107).
  *
- * The position of its last write travels in a second cookie. The store's `get` is not told the request, so the wrapper
- * of express-session leaves it here, and the `get` that follows in the same tick takes it.
+ * A second cookie carries the position of the browser's last write. The store's `get` needs that cookie, but is not
+ * given the request. So our wrapper around express-session records the request here, and the `get` that follows in the
+ * same tick picks it up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Clock, refuseOption } from '@sojourn/core/internal'
@@ -49,7 +50,10 @@ export class StoreFollowing {
   readonly #onStandIn: (standIn: StandIn) => void
   readonly #clock: Clock
   readonly #requests = new WeakMap<object, FollowedRequest>()
-  /** The ids that this process has ended. A request without a session object may only have dropped that object. */
+  /**
+   * The ids that this process has ended recently. They tell a logout from a request that has merely dropped its session
+   * object, because both are left without one.
+   */
   #endedIds: RecentIds<true> | undefined
   /** The request that is entering express-session at this moment. */
   #entering: IncomingMessage | undefined
@@ -114,7 +118,7 @@ export class StoreFollowing {
     this.#endedIds?.set(sid, true)
   }
 
-  /** Returns the cookies for the response of a request whose saves are done. One that has only read gets none. */
+  /** Returns the cookies to send once a request's saves are done. A request that has only read gets no new position. */
   cookiesFor(request: SessionRequest): readonly string[] {
     const followed = this.#requests.get(request)
     const scope = request.session?.cookie ?? followed?.scope
@@ -137,8 +141,10 @@ export class StoreFollowing {
   }
 
   /**
-   * True if a stand-in may hold a login or logout. It must then replace the cookie, or the previous user would return
-   * with the missing session. Without `subject`, any field may be a login. A cleared one may be a logout.
+   * Returns true if the app may have logged a user in or out in a stand-in session. The stand-in must then replace the
+   * browser's session cookie, or the previous user would be back when the missing session arrives.
+   *
+   * Without `subject`, any field may be a login. With it, a field that is null, false or empty may be a logout.
    */
   #mayHaveChangedUser({ session, sessionID }: SessionRequest): boolean {
     if (!session) return false

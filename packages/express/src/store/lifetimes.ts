@@ -25,7 +25,7 @@ export const idleTimeoutFor = (settings: StoreSettings, cookie: unknown, koaMaxA
     return lifetimes?.idleTimeoutMs
   }
   const isWithinKnownLimit = lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs
-  // A timeout must be whole milliseconds. One that is over is not stored, and only tells the caller to end the session.
+  // A stored timeout must be whole milliseconds. Zero or less is never stored: it tells the caller to end the session.
   if (isWithinKnownLimit) return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
   settings.warnings.emitOnce('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)
   return lifetimes.maxLifetimeMs

@@ -41,8 +41,8 @@ export const requestOf = (session: { readonly req?: AnyRequest }): AnyRequest | 
 const EXPRESS_SESSION_COOKIE = /(?:^|[; ])connect\.sid=s%3A|=s%3A[\w-]{32}\./
 
 /**
- * Returns true if a request has a cookie of express-session, which has found no id in it. The store is told neither of
- * a wrong signature nor of the cookie's name.
+ * Returns true if express-session has probably rejected the signature of the request's cookie. The store is told
+ * neither that nor the cookie's name, so it looks for a cookie of the usual form on a request that has got no id.
  */
 export const hasRejectedSignature = ({ sessionID, headers }: AnyRequest & { readonly sessionID?: string }): boolean =>
   !sessionID && EXPRESS_SESSION_COOKIE.test(headers?.cookie ?? '')

@@ -100,13 +100,19 @@ export class SojournStore extends session.Store {
   readonly sync: Readonly<SyncCounts> | undefined
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
-  /** By the id of a new session: the unknown id in the cookie that it replaces. A logout ends both. */
+  /**
+   * Maps the id of a new session to the unknown id in the cookie that it replaces. A logout ends both, because another
+   * region may know the old one.
+   */
   readonly #unknownIds = new RecentIds<string>()
   /** The ids of new sessions that were neither saved nor presented. No other region can know them. */
   readonly #unusedIds = new RecentIds<true>()
-  /** By the context of koa-session: the id in its cookie, if that has opened nothing. */
+  /** Maps the context of a koa-session request to the id in its cookie, if no session was found for that id. */
   readonly #unknownKoaIds = new WeakMap<object, string>()
-  /** With `auth`, by id: the logins that requests have read. `destroy` gets only an id, which a step-up may replace. */
+  /**
+   * With `auth`, maps the ids that requests have read to their logins. `destroy` is given only an id, and needs the
+   * login to find the session if a concurrent step-up has changed that id.
+   */
   readonly #readLogins = new RecentIds<DeviceLogin>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
   #generate: GenerateSession | undefined
@@ -265,7 +271,7 @@ export class SojournStore extends session.Store {
     return sessionObject
   }
 
-  /** Keeps what a logout needs to follow this session through a step-up, but not the session with its data. */
+  /** Remembers a session's user and handles, with which a logout finds it after a step-up. Its data is not kept. */
   #rememberLogin(found: StoredSession): void {
     const { subject, handle, firstHandle }: DeviceLogin = found
     if (subject !== undefined) this.#readLogins.set(found.id, { subject, handle, firstHandle })
@@ -438,12 +444,15 @@ export class SojournStore extends session.Store {
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
     const koaContext = koaContextIn(callback)
-    // koa-session passes only the id of its request. If the request has neither read nor saved that, it is new.
+    // koa-session destroys only the session of the current request. If that request has neither read nor saved this id,
+    // koa-session has just generated it.
     if (koaContext && !this.#tracker.find(sid, {}, koaContext)) {
       this.#onNewId(sid, this.#unknownKoaIds.get(koaContext))
       this.#unknownKoaIds.delete(koaContext)
     }
-    // Both also call this in `regenerate`. @fastify/session does not say so, and unlike express-session sets no `generate`.
+    // koa-session and @fastify/session also call `destroy` from `regenerate`, so this may be part of a login. In Koa, a
+    // logout sets `ctx.session` to null. @fastify/session gives no such sign, so any of its calls may be a login. It is
+    // recognized by not setting `generate`, which express-session does.
     const mayBeLogin = koaContext
       ? Reflect.get(koaContext, 'session') !== null
       : typeof callback === 'function' && this.#generate === undefined
@@ -454,14 +463,20 @@ export class SojournStore extends session.Store {
     return this.#runAndDeliver(callback, () => andThen(this.#tracker.pendingIds.storedIdOf(sid), end))
   }
 
-  /** Returns true, and reports it, if the region has no room for the end of an unknown id. That must stop no login. */
+  /**
+   * Returns true for an error that must not fail a login: the region has refused to end an unknown id, because it has
+   * reached its limit for those. The skipped logout is reported as dropped.
+   */
   #excuse(error: unknown): boolean {
     if (!isUnknownEndRefusal(error)) return false
     reportDrop('logout', this.#settings.onDropped)
     return true
   }
 
-  /** A read that finds nothing would count as an unknown cookie, so this asks by the handle. The oldest servers know none. */
+  /**
+   * Returns false if no live session has this id. It calls `isLive` instead of `get`, because a read that finds nothing
+   * would be counted as an unknown cookie. With a server that is too old for `isLive`, it returns true.
+   */
   #mayBeStored(sid: string): Promise<boolean> {
     return this.#sessions
       .isLive(sessionKey(sid))

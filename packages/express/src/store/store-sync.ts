@@ -62,7 +62,10 @@ export type StoreSource = Pick<SessionsSource, 'get' | 'store'>
 
 type SyncSettings = LoginOptions & { readonly clock: Clock; readonly adoptTimeout: number }
 
-/** How often a read starts, if other requests keep changing its session. The last attempt overwrites the copy anyway. */
+/**
+ * A read starts over if another request changes its session meanwhile, up to this many attempts. The last attempt
+ * overwrites the copy anyway.
+ */
 const MAX_READ_ATTEMPTS = 4
 
 export class StoreSync implements StoreSource {
@@ -187,8 +190,9 @@ export class StoreSync implements StoreSource {
   }
 
   /**
-   * Stores a new session. No request knows its id yet, so the copy comes first, and a session that Sojourn refuses
-   * leaves no entry. The copy is attached only once the entry is there, or `sojourn import` could end it.
+   * Stores a new session. Unlike other writes, this goes to Sojourn first, so a session that Sojourn refuses leaves no
+   * entry behind. That order is safe because no other request knows the id yet. The copy is marked as attached only
+   * once the entry exists. Otherwise, `sojourn import` could take the missing entry for a logout.
    */
   async #create(data: Data, options: CreateOptions): Promise<Session> {
     const detached = withMarker(data)
@@ -226,10 +230,14 @@ export class StoreSync implements StoreSource {
     }
   }
 
-  /** Ends a session. The read gives its entry a copy, because Sojourn records the end only of a session that it has. */
+  /**
+   * Ends a session in both stores. If it has an entry, a read first copies that to Sojourn, which records the end only
+   * of a session that it has.
+   */
   async #end(id: string, options: EndOptions): Promise<boolean> {
     if ((await this.previous.get(id)).stored) await this.#read(id)
-    // A login has copied this session. A concurrent read would take the missing entry for a logout, which undoes a step-up.
+    // After a login has copied this session, end it in Sojourn before deleting its entry. Otherwise, a concurrent read
+    // could take the missing entry for a logout, which would undo a step-up.
     if (options.reason === 'rotated') return this.#sessions.end(id, options).finally(() => this.previous.destroy(id))
     await this.previous.destroy(id)
     return this.#sessions.end(id, options)

@@ -75,7 +75,7 @@ export class TrackedRequest implements SaverContext {
   onIdInUse(error: SojournError): void {
     const { warnings } = this.settings
     const { state = 'ended' } = error
-    // The saver then replaces the data of that session, as other stores would.
+    // If the id belongs to a live session, only warn. The saver then replaces that session's data, as other stores do.
     if (state === 'live') return void warnings.emitOnce('SOJOURN_UNREAD_SAVE')
     warnings.emitOnce('SOJOURN_ENDED_ID')
     const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
@@ -117,7 +117,7 @@ export class TrackedRequest implements SaverContext {
       this.#device = userAgentOf(session, koaContext)
       this.found = this.owner.foundSessionOf(session)
     }
-    // A new session's id has just been made, and nobody else can know it, so a login needs no other.
+    // A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it.
     const isUnusedId = state.name === 'guest' && !ids.hasReserved
     if (!isUnusedId) {
       const newId = changeRequestId(session)

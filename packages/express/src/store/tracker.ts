@@ -77,9 +77,9 @@ const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
 export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
- * One store's tracked requests. It finds that of a save by the saved object, by the context of a koa-session request,
- * or by the session's cookie object (which a shallow copy shares). The id must match too, because a regenerated session
- * may carry objects of the previous one.
+ * Keeps the tracked requests of one store, and finds the request to which a save belongs. It tries three links in
+ * order: the saved object itself, the context of a koa-session request, and the session's `cookie` object, which a
+ * shallow copy shares. The id must match too, because a regenerated session may carry objects of the previous one.
  */
 export class RequestTracker implements Tracker {
   readonly settings: StoreSettings

@@ -131,7 +131,8 @@ const storeAdopted = async (
   if (idleTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes?.())
   const data = dataOf(former.data)
   const options = { id: former.id, idleTimeout, ...loginIn(data, { ...loginOptions, clock }) }
-  // The entry stays as it is now, for a time that only its store knows. It must not be adopted a second time.
+  // The entry stays in the previous store for an unknown time. Keep our record for at least the maximum lifetime, so
+  // that the entry is not adopted again after the session has ended or expired here.
   const keptForMs = Math.max(idleTimeout ?? 0, sessions.lifetimes?.().maxLifetimeMs ?? 0)
   return createFromEntry(sessions, data, withContext(options, { keptForMs }))
 }

@@ -24,12 +24,12 @@ export const createFromEntry = (sessions: SessionApi, data: Data, options: Creat
 }
 
 /**
- * The time for which most stores keep a session whose cookie has no lifetime. If the region's idle timeout is shorter,
- * the expired copy may have changes that its entry lacks.
+ * The time for which most stores keep a session whose cookie has no lifetime. Sojourn keeps the copy's record as long,
+ * even if it expires sooner, because it may have changes that the entry lacks.
  */
 const USUAL_TTL_MS = 86_400_000
 
-/** Returns the options of `create` for a copy. Its record then lasts as long as a new entry does. */
+/** Extends the options of `create` so that a copy's record is kept as long as its entry in the previous store. */
 export const keptWithEntry = (options: CreateOptions, { cookie }: Data): CreateOptions =>
   typeof (cookie as Data).originalMaxAge === 'number' ? options : withContext(options, { keptForMs: USUAL_TTL_MS })
 

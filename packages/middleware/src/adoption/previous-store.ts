@@ -137,7 +137,8 @@ export class PreviousStore {
       return await promise
     } catch (cause) {
       const reason = reasonOf(cause)
-      // File-based stores report a missing session as ENOENT. A driver says the same of a server's missing socket.
+      // File-based stores report a missing session as ENOENT. From `connect`, that code means that the server's Unix
+      // socket is missing, which is a real failure.
       if (reason === 'ENOENT' && (cause as NodeJS.ErrnoException).syscall !== 'connect' && method !== 'set')
         return undefined
       if (reason === 'SyntaxError' && isAdopting) return this.skip(cause)

@@ -114,7 +114,10 @@ export const checksumOf = (data: Data): string => {
   return createHash('sha256').update(text).digest('base64url').slice(0, CHECKSUM_CHARS)
 }
 
-/** Returns the cookie attribute that tags an entry. It names the data, so it is void once another writer changes that. */
+/**
+ * Returns the cookie attribute that tags an entry. It includes the data's checksum, so it becomes invalid when another
+ * writer changes the data.
+ */
 export const tagFor = (data: Data, tag: EntryTag) => ({ sojournTag: `${tag} ${checksumOf(data)}` })
 
 /** Returns true if an app with `syncWith` has written this entry. */
@@ -130,7 +133,8 @@ export const versionOfEntry = (entry: Data): EntryVersion => {
 export const isEntryAhead = (marker: SyncMarker, { checksum, tag }: EntryVersion): boolean => {
   if (isEmptied(marker)) return true
   if (checksum === marker.sojournChecksum) return false
-  // A save that has reached only the entry is still running, has failed, or has overlapped another. It must not undo
-  // the later writes of an instance without `syncWith`. A repair never has anything new.
+  // An entry without a tag comes from an old instance, and wins. The tag `save` means that a save of ours has reached
+  // only the entry: it is still running, has failed, or has overlapped another. It wins unless the copy is detached,
+  // because an instance without `syncWith` may have written since. A `repair` only repeats data that the copy had.
   return tag === undefined || (tag === 'save' && isAttached(marker))
 }

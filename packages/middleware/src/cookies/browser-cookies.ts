@@ -50,7 +50,7 @@ export interface SentCookies {
   readonly values: readonly CookieValue[]
   /** True if the store has confirmed that none of them can stand for a login. */
   readonly areDead?: boolean | undefined
-  /** Set for lasting cookies: the source of the store, whose maximum lifetime they get. */
+  /** Set if the cookies are lasting ones. It provides the store, whose maximum session lifetime they get. */
   readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
 }
 
@@ -66,8 +66,8 @@ export class BrowserCookies {
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
   /**
-   * A short hash of the id in the main cookie, which opened nothing when the spare cookie was issued. If that id opens
-   * a session later, the session was only away. Undefined if no main cookie was sent.
+   * A short hash of the main cookie's id, for which no session was found when the spare cookie was issued. If that id
+   * opens a session later, we know that the session was only unavailable. Undefined if no main cookie was sent.
    */
   readonly #spareStandsInFor: string | undefined
   /** The session as the browser's cookie describes it: as the request read it, or as the cookie was last set. */
@@ -165,7 +165,7 @@ export class BrowserCookies {
     const lastSent = this.#lastSent
     if (id !== lastSent?.id || this.#hasStaleSpare) return true
     if (this.#endsWithBrowser) return false
-    // A cookie that expires with its session, as from another framework, is replaced once.
+    // A lasting cookie needs no renewal. An ordinary one, as another framework's adapter sets it, is replaced once.
     if (this.#lastingIn) return this.#renewedAt !== LASTING_MARKER
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
@@ -208,7 +208,7 @@ export class BrowserCookies {
     const spare = this.#chooseSpare(isLogin)
     const standIn = spare ? this.#spareStandsInFor : undefined
     const sessionCookies = cookie.serializeAll(session, {
-      // The stand-in has no field in the cookie's value. It goes before the position, where earlier versions ignore it.
+      // The cookie's format has no field for this hash, so it precedes the position, where earlier versions ignore it.
       after: standIn ? standIn + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,

@@ -27,8 +27,8 @@ const PROXY_TEXT =
   "the app is behind a proxy, and some requests look like those to http://localhost. From now on, they get a Secure session cookie, too. Set NODE_ENV=production, or give the app's address as cookie: { url }"
 
 /**
- * Decides which requests of an app get the plain cookie. A proxy may hide itself on some routes and not on others, so
- * its first sign ends plain cookies for all requests.
+ * Decides which requests of an app get the plain cookie. Once any request shows signs of a proxy, none gets it any
+ * more, because a proxy may add its headers on some routes only.
  */
 export class LocalRequests {
   #hasSeenProxy = false

@@ -15,12 +15,18 @@ export interface ResponseHeaders {
   keys(): Iterable<string>
 }
 
-/** The option `cacheControl`: the header of a private response that has none, or false to touch only those with a cookie. */
+/**
+ * The option `cacheControl`: the `Cache-Control` header for a private response on which the app has set none. With
+ * `false`, only responses that set a session cookie are made private.
+ */
 export type CacheControl = string | false
 
 /** Headers that a CDN or a proxy obeys instead of `Cache-Control`. */
 const PROXY_HEADER = /^(?:surrogate-control|edge-control|x-accel-expires|.+-cache-control)$/
-/** Those of RFC 9213. A CDN that finds one ignores `Cache-Control`, even if its own header says nothing about storing. */
+/**
+ * The targeted cache headers of RFC 9213. A CDN that finds one ignores `Cache-Control`, even if the targeted header
+ * says nothing about storing.
+ */
 const TARGETED_HEADER = /(?:cdn|akamai)-cache-control$/
 /** A directive of `Cache-Control`. Its argument may contain commas. */
 const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
@@ -76,8 +82,9 @@ const isSetByApp = (headers: ResponseHeaders, cookies: readonly string[]): boole
 }
 
 /**
- * Returns the cookies that a response sends, after it has been made private, or undefined if it stays as it is. A
- * renewal can wait, so it neither overwrites a cookie that the app has set, nor makes a public response private.
+ * Decides which of the offered cookies a response sends. A renewal can wait for a later response, so it is left out if
+ * this one is public, or if the app has set the same cookie itself.
+ * @returns undefined if the response stays as it is. Otherwise, the caller must make it private, even for an empty list
  */
 export const cookiesToSend = (
   headers: ResponseHeaders,
@@ -118,8 +125,8 @@ export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheContro
   const kept = directives.filter(
     (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
-  // Beside any Surrogate-Control, Varnish ignores `private` and `no-store` in this header, but it still obeys the age.
-  // If its configuration forces an age, `Vary` keeps the page from other users.
+  // If a response has `Surrogate-Control`, Varnish ignores `private` and `no-store` in `Cache-Control`, but still obeys
+  // `s-maxage`. In case its configuration overrides that, too, `Vary: Cookie` keeps the page from other users.
   if (headers.get('surrogate-control')?.includes('no-store') === false) {
     kept.push('s-maxage=0')
     const varied = directivesOf(headers, 'vary')

@@ -13,11 +13,13 @@ import { hasEarlierFormat, type ValueSession } from './stored-value.js'
 /** How long the earlier version is assumed to run after an upgrade has begun, and after each write that is seen. */
 const PRESENT_FOR_MS = 7 * 86_400_000
 const REFRESH_EVERY_MS = 60_000
-/** The marker is written again when it lacks this much. */
+/** The stored marker is rewritten only when it is more than this far behind the time that this process knows. */
 const MARKER_TOLERANCE_MS = 3_600_000
-/** The sessions in which a starting process looks for values of the earlier version. Their order is random. */
+/** The number of sessions that a starting process samples for values of the earlier version. Their order is random. */
 const SAMPLED_SESSIONS = 64
-/** Beyond this many listed values, the process forgets them, and lists each again. */
+/**
+ * The most values that a process remembers as listed. It then forgets them all, and lists each again at its next read.
+ */
 const MAX_LISTED_VALUES = 32_768
 
 interface Marker {

@@ -14,11 +14,14 @@ import type { ValueSession } from './stored-value.js'
 const MAX_PAGE_ENTRIES = 4_000
 /** The entries that one call adds. They fit into an empty page of 16 kB. */
 const MAX_ADDED_ENTRIES = 250
-/** The new pages that one write tries. Concurrent writers can fill one first. */
+/** The most new pages that one write tries. It may need several, because concurrent writers can fill a page first. */
 const MAX_NEW_PAGES = 3
-/** Version 0.4 wrote a page for each login. If a list has more of those, a write moves their entries. */
+/** Version 0.4 wrote a page for each login. If a list has more such pages than this, the next write merges them. */
 const MAX_EARLIER_PAGES = 4
-/** Version 0.4 ends a page when it removes the last entry. It never removes this one, which has always expired. */
+/**
+ * The name of a dummy entry that keeps a page from becoming empty, because version 0.4 ends an empty page. The entry
+ * has always expired, so no read returns it, and that version never removes it.
+ */
 const KEEPER = '-'
 const EMPTY_PAGE = { fields: { [KEEPER]: 0 }, [KEY_EXPIRY_FIELD]: null }
 

@@ -22,7 +22,7 @@ import { getSession, type ResilientSessions } from '../store/store-calls.js'
 import { EarlierWriters } from './earlier-writers.js'
 import { PLACEHOLDER, type ValueSession, type ValueSessionData } from './stored-value.js'
 
-/** The devices that all writers try in this order. */
+/** The device names for a key's sessions. All writers try them in this order, and so choose the same session. */
 const FIXED_DEVICES = Array.from({ length: 8 }, (_, digit) => KEY_DEVICE_PREFIX + digit)
 const FIRST_DEVICE = FIXED_DEVICES[0]!
 const RANDOM_DEVICE_BYTES = 12
@@ -31,7 +31,10 @@ const EARLIER_DEVICE_CHARS = 22
 /** The most attempts at a listing, which starts over if one of the key's sessions ends meanwhile. */
 const MAX_LISTINGS = 3
 const MAX_PARALLEL_CALLS = 64
-/** A session that lacks less than this of a value's life is not reopened. The write itself takes time. */
+/**
+ * A session is not reopened if its value would outlive it by less than this. The margin allows for the time that the
+ * write itself takes.
+ */
 export const LIFETIME_TOLERANCE_MS = 1_000
 
 const randomDevice = (): string => Buffer.from(systemRandom.bytes(RANDOM_DEVICE_BYTES)).toString('base64url')
@@ -87,8 +90,8 @@ export class SessionsOfKey {
   }
 
   /**
-   * Waits for a round trip to the peers, by asking for an id that none has. Nobody can ask for a later session, but on
-   * a link that keeps up, it arrives meanwhile.
+   * Waits for a round trip to the peers, by asking them for a random id. We cannot ask for a key's later session,
+   * because we do not know its id. But unless the link is lagging, that session is replicated during the round trip.
    */
   async awaitPeers(): Promise<void> {
     await readFromPeers((options) => getSession(this.sessions, this.#idOf(randomDevice()), options))
@@ -137,7 +140,11 @@ export class SessionsOfKey {
     return (await this.open(data, lifeMs, device))?.auth?.time !== auth?.time
   }
 
-  /** Opens a session that concurrent writers choose, too. @param unfit sessions that must not be chosen */
+  /**
+   * Opens the first usable session with a fixed device, so that concurrent writers share one. If none is left, it
+   * creates a session with a random device.
+   * @param unfit sessions that must not be chosen
+   */
   async openShared(data: ValueSessionData, lifeMs: number, unfit: readonly ValueSession[] = []): Promise<ValueSession> {
     for (const device of FIXED_DEVICES) {
       const opened = !unfit.some((session) => session.device === device) && (await this.open(data, lifeMs, device))

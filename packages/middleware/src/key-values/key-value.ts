@@ -20,7 +20,7 @@ import {
 
 /** The key of the marker of `earlier-writers.ts`. */
 const WRITERS_KEY = 'sojourn:sojourn-earlier-writers'
-/** How often a counter's session can end or expire during one `increment`. */
+/** The limit on how often `increment` starts over because the counter's session has ended or expired meanwhile. */
 const MAX_COUNTER_RESTARTS = 8
 
 /**
@@ -180,7 +180,10 @@ export class KeyValue {
     await key.discard(markers.filter(({ id }) => id !== key.firstId))
   }
 
-  /** Ends a value that has not arrived. The end of the first session also reaches a region that is cut off. */
+  /**
+   * Deletes a value that may exist only in other regions. The first session has a known id, so its end also takes
+   * effect in a region that is partitioned now. A later session is ended only if it arrives within a round trip.
+   */
   async #endElsewhere(mayBeSession: boolean): Promise<boolean> {
     const key = this.#key
     const { sessions, firstId } = key

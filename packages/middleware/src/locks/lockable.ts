@@ -120,7 +120,7 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     const hasConflict = !(await session.refresh(dropsEdits))
     requestLock?.forgetRejection()
     sectionLocks.delete(request)
-    // A request that was to run under the lock has lost it, so its edits must not overwrite another request's.
+    // If the whole request had the lock and has lost it, reject edits that would overwrite those of another request.
     if (hasConflict && !usesRequestLock) requestLock?.rejectConflict()
     if (!usesRequestLock) sectionLocks.set(request, lock)
     // The request's earlier edits merge as usual. They may contain a login, which can lead to another session.

@@ -270,7 +270,10 @@ const overrideMember = (session: object, key: string, value: unknown): void => {
   warnOfField(session, key, field)
 }
 
-/** The members that apps mistake for their user, and the visitors for whom each has a value. */
+/**
+ * The members that an app may mistake for its own field with the user, as in `if (session.id)`. Each maps to a phrase
+ * for the warning, which says who would pass that test.
+ */
 const VISITORS_WITH_MEMBER = new Map([
   ['id', 'every visitor'],
   ['handle', 'every visitor with any data'],

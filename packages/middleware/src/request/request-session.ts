@@ -395,13 +395,13 @@ export class RequestSession implements SessionOwner, SaverContext {
   #otherCookies(isRegenerated: boolean): SessionToEnd[] {
     const { values } = this.#options
     const foundAt = values.findIndex(({ id }) => id === this.found?.id)
-    // Passport logs out with `regenerate`, so that ends the cookies before the one that was found. They opened nothing
-    // here, but their sessions may live in another region.
+    // Passport logs out with `regenerate`, so that call also ends the sessions of the cookies that precede the matching
+    // one. They were not found here, but may be live in another region.
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
     // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
-    // If the store has too many ends of unknown ids, a login must still work, and so must the logout of the session in
-    // the first cookie.
+    // The store may refuse to end more unknown ids. These ends are optional where that refusal must not fail the
+    // request: in a login, and in a logout whose session came from the first cookie.
     return [...this.#logoutsOf(others, isRegenerated || foundAt === 0), ...this.#unusedCookies()]
   }
 
@@ -409,7 +409,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.#logoutsOf(this.#options.unusedCookie?.readAll(this.request) ?? [], /* isOptional */ true)
   }
 
-  /** Describes the logouts of cookies. An unknown id can leave a tombstone, so only the first is ended unseen. */
+  /**
+   * Returns the logouts for these cookies. Only the first id is ended without checking that its session exists, because
+   * ending an unknown id can leave a tombstone.
+   */
   #logoutsOf(cookies: readonly { readonly id: string }[], isOptional: boolean): SessionToEnd[] {
     const find = (id: string, at: number) =>
       at === 0 ? { id } : andThen(this.#options.sessions(), (store) => store.get(id))
@@ -478,7 +481,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       saved.then(
         () => onFinished(/* areCookiesFinal */ true),
         (error: unknown) => {
-          // This handler comes first, and changes the error in place.
+          // This handler runs before the caller's, so the caller gets the error with its HTTP status.
           withStatus(error)
           // The server closes without waiting for the handler of an aborted request, whose error nobody sees.
           if (isSojournError(error, 'REPLICA_CLOSED') && this.hasChanges)

@@ -183,7 +183,10 @@ export class CallQueue {
     this.#showFlag('writableEnded')
   }
 
-  /** Returns a promise if a later queue covers this one. That must close first, because it locks the headers, too. */
+  /**
+   * Returns a promise if another queue was installed on the response after this one. It resolves when that queue has
+   * closed. Our calls cannot be replayed earlier, because that queue locks the headers, too.
+   */
   whenUncovered(): Promise<void> | undefined {
     if (this.#response[QUEUE] === this) return undefined
     return new Promise((resolve) => {
@@ -196,7 +199,7 @@ export class CallQueue {
     const response = Object.assign(this.#response, this.#replaced)
     response[QUEUE] = this.#earlier
     if (this.#earlier) this.#earlier.#onUncovered?.()
-    // A `destroy()` after the end must not take the response with it. The socket is closed once that has left.
+    // If `destroy()` was called after `end()`, the queued response must still be sent. The socket is closed afterwards.
     if (this.#isComplete && this.#allowDestroy && response.socket?.destroyed === false) response.destroyed = false
     this.#allowDestroy?.(this.#isComplete)
   }

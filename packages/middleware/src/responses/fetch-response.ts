@@ -25,7 +25,10 @@ export const withCookies = (response: Response, offered: readonly string[], cach
   return copy
 }
 
-/** Saves a copy, which is slow in Hono. Returns false for immutable headers, such as those of `Response.redirect`. */
+/**
+ * Makes a response private without copying it, because a copy is slow in Hono. Returns false if its headers are
+ * immutable, like those of `Response.redirect`.
+ */
 const makePrivateInPlace = ({ headers }: Response, cacheControl: CacheControl | undefined): boolean => {
   try {
     makePrivate(headers, cacheControl, /* setsCookie */ false)

@@ -1,8 +1,8 @@
 /**
  * A save or logout at a consistency level: the store's default, or a handler's, as in `session.save({ write: 'all' })`.
  *
- * One save can take several writes: a login changes the id, and then the data. If the first write's QUORUM_UNMET ended
- * the save, the error would promise that a write is stored, of which half is missing. So the error is kept until the
+ * One save can take several writes: a login changes the id, and then the data. QUORUM_UNMET promises that the save is
+ * stored in this region, which would be untrue if that error stopped it halfway. So the error is held back until the
  * end, and the remaining writes are made locally, without another wait (ADR 114).
  */
 import { andThen, isSojournError, type SojournError, type WriteOptions } from '@sojourn/core/internal'
@@ -15,7 +15,10 @@ interface WriteCall {
   readonly unmetResult?: unknown
 }
 
-/** The writes that a save can make. An unconfirmed end counts as having found nothing, so the logout looks further. */
+/**
+ * The writes that a save can make. An end that misses its quorum is treated as if it had found no session, so the
+ * logout goes on to look for the session under a newer id.
+ */
 const WRITE_CALLS = new Map<PropertyKey, WriteCall>([
   ['create', { optionsAt: 1 }],
   ['elevate', { optionsAt: 1 }],

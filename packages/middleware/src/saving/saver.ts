@@ -183,7 +183,10 @@ export class Saver {
       : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout }))
   }
 
-  /** Adds to new options that the request has read its session, so that a quorum write does not read it again. */
+  /**
+   * Marks a write's options, in place, with the position at which the request has read its session. A quorum write then
+   * need not read the session again.
+   */
   #addReadAt<O extends object>(options: O): O {
     return addContext(options, { readAt: this.live?.written })
   }
@@ -302,7 +305,8 @@ export class Saver {
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
     const options = { idleTimeout, atomic, ...login, id }
     if (id !== undefined) addContext(options, { isNewId: true })
-    // A successor with the same user names its device, so that it counts once toward the limit, and logouts find it.
+    // If the user stays the same, the new session inherits the handle that identifies the device. Both sessions then
+    // count as one toward the user's limit, and a logout of the old one can find the new one.
     if (login && predecessor?.subject === login.subject)
       addContext(options, { firstHandle: deviceHandleOf(predecessor) })
     try {

@@ -11,7 +11,7 @@ import { endSession, type ResilientSessions, retryIfResponseLost } from './store
 /** The facts about a user's session by which {@link endDevice} finds it again after a step-up. */
 export type DeviceLogin = SessionHandles & Pick<Session, 'subject'>
 
-/** How often a logout lists the user's sessions. Each further time needs another step-up that overtakes it. */
+/** The most times that a logout lists the user's sessions. It repeats that only if another step-up has overtaken it. */
 const MAX_DEVICE_LOOKUPS = 4
 
 /** Even at `local`, `endHandle` waits for the linked regions until its timeout. */
@@ -39,7 +39,8 @@ const endDevice = async (sessions: ResilientSessions, login: DeviceLogin, option
     const successors: SessionHandles[] = []
     for await (const session of sessions.sessionsOf(login.subject!))
       if (session.firstHandle === deviceHandleOf(login)) successors.push(session)
-    // If a successor was still live, a step-up that is copying it in turn notices this logout by itself.
+    // We are done if each successor was still live when we ended it. A step-up that is copying one of them right now
+    // will notice that logout, and end its copy.
     if ((await Promise.all(successors.map(endIfLive))).every(Boolean)) return
   }
 }

@@ -85,8 +85,8 @@ const sources = new WeakMap<object, SessionsSource>()
 const unopened = new Set<SessionsSource>()
 
 /**
- * Starts those sources at any request. A standby region may get only health checks, whose route comes before the
- * middleware, and it must still open in order to replicate.
+ * Starts to open all unopened stores, at any HTTP request of the process. A standby region may get only health checks,
+ * which never reach the middleware, and it must still open in order to replicate.
  */
 const startUnopened = ({ request }: { readonly request: { readonly headers: object } }): void => {
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()

@@ -7,7 +7,7 @@ import { blameClockOf, type Clock } from '@sojourn/core/internal'
 
 interface AbsenceOptions {
   readonly clock: Clock
-  /** A shorter suspension is ordinary lag, because the peers keep their links. */
+  /** A pause counts as an absence only if it is longer than this. During a shorter one, the peers keep their links. */
   readonly linkTimeoutMs: number
   /** Returns the length of the current outage, or 0. */
   readonly outageMs: () => number
@@ -41,5 +41,8 @@ export class Absences {
   }
 }
 
-/** Grows with each freeze and each suspension, in which the monotonic clock stands still and the wall clock does not. */
+/**
+ * Returns a number that grows by the length of each pause of the process. A suspension adds to it because the wall
+ * clock runs on while the monotonic clock stands still. A freeze adds to it through `frozenMs`.
+ */
 const pauseCounterOf = (clock: Clock): number => clock.now() - clock.monotonic() + blameClockOf(clock).frozenMs

@@ -1,13 +1,14 @@
 /**
  * The whole rule of `health()`, as one pure function (ADR 9).
  *
- * A process is unhealthy only if it cannot serve its users correctly, or is leaving. A sick peer, an overload and a full
- * storage that has all sessions are no reasons. They hit all processes at once, so a load balancer would cause an outage.
+ * A process is unhealthy only if it cannot serve its users correctly, or is leaving. It stays healthy if a peer fails,
+ * if it is overloaded, or if its storage is full but has all sessions. Those faults affect all processes at once, so a
+ * load balancer would remove them all, and cause an outage.
  */
 import { quoted } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
 
-/** A missing fact is a good one. */
+/** The inputs of the health check. An omitted field means that there is no such fault. */
 export interface HealthFacts {
   /** Set once the process drains or closes. */
   readonly stopReason?: string | undefined
@@ -15,7 +16,10 @@ export interface HealthFacts {
   /** True if the region was removed from the member list of the servers. */
   readonly isRemoved?: boolean
   readonly isStorageAway?: boolean
-  /** True if the storage refuses even renewals and logouts, which a merely full one takes. Plain requests then fail, too. */
+  /**
+   * True if the storage refuses even renewals and logouts, so that ordinary requests fail. A storage that is merely
+   * full still accepts those.
+   */
   readonly isStorageBroken?: boolean | undefined
   /** For each shard, the linked peers whose commits the storage refuses, and those that do not take ours. */
   readonly pausedPeers?: readonly { readonly byUs: readonly string[]; readonly byThem: readonly string[] }[]
@@ -65,7 +69,8 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
     const offset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
     reasons.push(`its clock is ${offset}: it jumped, or most regions disagree with it`)
   }
-  // An app has no member list. It was removed if its former peers all deny knowing it. One alone may be misconfigured.
+  // An app has no member list to tell it that its region was removed. It concludes that if all its peers refuse it as
+  // unknown. That takes at least two peers, because a single one may be misconfigured.
   const denials = Object.values(links).map(
     ({ state, lastError }) => state === 'down' && lastError?.code === 'LINK_REGION',
   )

@@ -1,12 +1,12 @@
 /**
  * Gives a process with `runsShards: false` the health of the processes that run the shards, its *owners* (ADR 103).
  *
- * Only an owner knows that the region is half filled, restored, returning, or a clone of another. But the load
- * balancer asks the app, which would get users for a region that cannot serve them. So the app asks its owners, and is
- * unhealthy while all of them are. One healthy owner is enough, or the fault of one server would stop every app.
+ * Only an owner knows that the region is half filled, restored, returning, or a clone of another. But the load balancer
+ * checks the app, and would send it users whom the region cannot serve. So the app polls its owners, and is unhealthy
+ * while all of them are. One healthy owner is enough, because one faulty server must not stop every app.
  *
- * Any other process without shards asks one owner, and adopts only the storage's faults. It may be about to replace an
- * owner that has another fault.
+ * A process that may run shards, but has none at the moment, polls one owner and adopts only the faults of the storage.
+ * It ignores the owner's other faults, because it may be about to replace that owner.
  */
 import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
 import type { Membership } from '../membership.js'
@@ -16,7 +16,7 @@ import { REFUSING_STORAGE } from './health-table.js'
 
 /** The report of a process about its shards, for the others. */
 export interface OwnerReport {
-  /** Why its shards should get no users. Its own stop is no reason, because it hands them over. */
+  /** The reasons why its shards should get no users. Stopping is not among them, because the shards are handed over. */
   readonly reasons: readonly string[]
   /** Those of `reasons` that concern the storage, which all processes share. */
   readonly storageReasons: readonly string[]
@@ -34,7 +34,7 @@ const reportIn = (reply: unknown): OwnerReport => {
   return { ...report, storageReasons }
 }
 
-/** It has the form of a call to shards, so that earlier versions refuse it with LINK_VERSION. */
+/** The request for a report. It looks like a call to shards, so that earlier versions refuse it with LINK_VERSION. */
 export const REPORT_REQUEST = { call: 'ownerReport', shards: [], args: [] } as const
 
 const HEALTHY_POLL_MS = 5_000
@@ -45,8 +45,8 @@ const MAX_POLL_MS = 1_000
 const FIRST_REPORT_MS = 1_000
 
 /**
- * Asks each other owner for its report or, without any owner, each process that should be one. One that does not answer
- * gives undefined, and an earlier version no options.
+ * Asks the other owners for their reports. If no shard has an owner, it asks the processes that may run shards instead.
+ * The result is undefined for a process that does not answer. A version without reports counts as healthy.
  */
 export const askForReports = (
   { shards, processes, nonOwners }: Membership,
@@ -77,7 +77,10 @@ export class OwnerReports {
   readonly #onError: (error: unknown) => void
   readonly #task: Task
   readonly #reportedOptions = new Set<string>()
-  /** True once a region that runs no shards has opened. Until then, the app has no listener for faults. */
+  /**
+   * True once this process compares its options with the owners'. With `runsShards: false`, that begins when the region
+   * has opened, because the app cannot listen for faults any earlier.
+   */
   #checksOptions = false
 
   constructor(settings: RegionSettings, membership: () => Membership, onError: (error: unknown) => void) {
@@ -142,7 +145,10 @@ export class OwnerReports {
     this.#task.wake()
   }
 
-  /** Reports each option once that this process sets in vain. */
+  /**
+   * Reports OPTIONS_DIFFER if this process sets options for which an owner has other values. They have no effect here,
+   * because only owners apply them. The fault is repeated only if a further option differs.
+   */
   #checkOptions(inForce: OwnerOptions): void {
     const names = unmatchedOptions(this.#settings.ownerOptions, inForce)
     if (names.every((name) => this.#reportedOptions.has(name))) return

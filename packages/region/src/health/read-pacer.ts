@@ -12,12 +12,15 @@
  */
 import { andThen, type BlameClock, blameClockOf, type Call, type Clock, callAsPromise } from '@sojourn/core/internal'
 
-/** After this much of a turn, further answers wait for the next one. */
+/** How long one turn of the event loop may spend on delivering answers. The rest wait for the next turn. */
 const SLICE_MS = 50
 const MAX_ANSWERS_PER_TURN = 256
-/** How long after a block asynchronous answers are paced. They arrive together, before the first handler can block. */
+/**
+ * Asynchronous answers are paced for this long after the event loop was last blocked. They arrive in batches, so it
+ * would be too late to start pacing when the first handler of a batch blocks.
+ */
 const CAUTION_MS = 60_000
-/** The length of each queue. Further answers pass it. */
+/** The maximum length of each queue. If a queue is full, further answers bypass it. */
 const MAX_WAITING = 10_000
 
 interface WaitingRead {

@@ -90,7 +90,7 @@ class HostWait {
     // The target drops if the peer has lost its store and started again.
     const target = Math.min(previous, held + copied + toReceive)
     this.#targets.set(name, held >= target ? 'reached' : target)
-    // An unfinished scan counts down, but only its end makes the commits ours.
+    // The progress of a scan (`copied`) lowers the count, but not to zero: its commits are held only once it ends.
     return held >= target ? undefined : { ...link, toReceive: Math.max(1, target - held - copied) }
   }
 }

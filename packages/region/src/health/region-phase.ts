@@ -37,7 +37,7 @@ export class RegionPhase {
   readonly #context: PhaseContext
   readonly #membership: () => Membership
   readonly #task: Task
-  /** `restored` and `filling` exactly while the location has that metadata entry. */
+  /** The region's phase. It is `restored` or `filling` exactly while the location has the matching metadata entry. */
   #name: ShardStart['phase'] = 'starting'
   #past: ShardPast = 'empty'
   /** The last answers of the shards' owners, by shard. */
@@ -79,12 +79,15 @@ export class RegionPhase {
       await storage.notes!.write(FILLING_KEY, undefined)
   }
 
-  /** The region's part of the facts with which a shard opens. */
+  /** The facts about the region that a shard needs when it opens. */
   get forShard(): Pick<ShardStart, 'phase' | 'past' | 'awayMs'> {
     return { phase: this.#name, past: this.#past, awayMs: this.#return?.awayMs }
   }
 
-  /** Returns how long shards wait for a silent peer. The survivor of a failover does not wait for the region that failed. */
+  /**
+   * Returns how long shards wait for a silent peer: as long as this region was away, up to a limit. They do not wait
+   * for a peer that was already absent when this region last served, as after a failover.
+   */
   readonly returnWaitMs = (peer: string): number =>
     this.#record.absentPeers.includes(peer) ? 0 : Math.min(MAX_RETURN_WAIT_MS, this.#awayMs)
 
@@ -143,7 +146,10 @@ export class RegionPhase {
     return this.#membership().shards.all.map(({ syncTracker }) => syncTracker)
   }
 
-  /** A region that has begun alone serves, until a peer turns out to have the sessions that it lacks. */
+  /**
+   * True if the region serves, and no shard here is in its initial sync. A region that has started empty and alone can
+   * go back to that sync when a peer turns out to have sessions.
+   */
   get #isServing(): boolean {
     return this.#name === 'serving' && !this.#syncTrackers.some(({ isFilling }) => isFilling)
   }
@@ -179,7 +185,7 @@ export class RegionPhase {
     this.#warnOfMissedPeers()
   }
 
-  /** Warns if a return has given up on a peer with which the region was linked before. */
+  /** Warns if the region, after an absence, has stopped waiting for a peer with which it was linked before. */
   #warnOfMissedPeers(): void {
     const { peers, warn } = this.#context
     // A clone of another region serves nobody.
@@ -192,7 +198,10 @@ export class RegionPhase {
         )
   }
 
-  /** An empty region that is refused counts, too. Otherwise, one stray session and a restart would make it healthy. */
+  /**
+   * True if the region must be recorded as `filling`. That includes an empty region whose links are refused. Otherwise,
+   * it would look filled, and so healthy, after storing one stray session and restarting.
+   */
   get #needsInitialSync(): boolean {
     if (this.#past === 'empty' && this.#refusedLinks.length > 0) return true
     return this.#past !== 'filled' && this.#shards?.some(({ phase }) => phase === 'filling') === true

@@ -1,13 +1,14 @@
 /**
- * Records when the region last served users, and which peers were absent then (ADR 9). A return learns from it for how
- * long to wait, and for whom. It is a metadata entry of the location, because it must outlast a crash.
+ * Records when the region last served users, and which peers were absent then (ADR 9). After a stop or an outage, the
+ * region uses this record to decide which peers to wait for, and for how long. It is a metadata entry of the location,
+ * because it must survive a crash.
  */
 import type { Clock, SharedStorage } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import type { Shards } from '../shards/shards.js'
 
 const SERVED_KEY = 'served'
-/** How often the entry is written. A return overstates its absence by up to this time. */
+/** How often the entry is written. A region that returns may overestimate its absence by up to this time. */
 const INTERVAL_MS = 5_000
 
 export class ServiceRecord {
@@ -46,7 +47,10 @@ export class ServiceRecord {
     this.#writtenAt = this.#clock.monotonic()
   }
 
-  /** A peer that is only expected, as after a takeover, keeps its previous state. */
+  /**
+   * Returns the peers that are absent for any shard. While a shard is still finding that out, as after a takeover, a
+   * peer that was absent before stays so.
+   */
   #absentAmong(peers: readonly string[], { all }: Shards): string[] {
     return peers.filter((peer) => {
       const presences = all.map((shard) => shard.presenceOf(peer))

@@ -106,7 +106,8 @@ export class LinkNotices {
   /** Returns the failure of a link whose peer answers, but does not link. */
   #refusalOf(link: LinkStatus): LinkFailure | undefined {
     const { lastError } = link
-    // A clone of a region has a link for a moment at each attempt.
+    // A clone's link opens briefly at each attempt before it is refused, so it counts as working only after a round
+    // trip.
     if (lastError?.code === 'LINK_REGION_TAKEN' && link.rtt === undefined) return lastError
     if (lastError === undefined || isLinkOpen(link)) return undefined
     // If neither side dials any more, the last failure stays in the status for good.

@@ -45,7 +45,9 @@ export class Contact implements OtherProcess {
   readonly member: Member
   readonly isYounger: boolean
   readonly isCaller: boolean
-  /** Our first handshake, or any to a caller, until it is answered or has failed. */
+  /**
+   * Set while our first handshake with it is under way. If it has `runsShards: false`, every handshake counts as first.
+   */
   firstHandshake: Promise<void> | undefined
   /** Its latest answer. */
   answer: HandshakeAnswer | undefined
@@ -54,7 +56,7 @@ export class Contact implements OtherProcess {
   /** When our latest handshake began, in real time. */
   handshakeAt = Number.NEGATIVE_INFINITY
   hasShards = false
-  /** True if, at its latest answer, this process kept stalling and that one did not. */
+  /** True if its latest answer has shown that it hardly stalls, while this process keeps stalling. */
   isCalmer = false
   /** How far its wall clock was ahead of ours at its latest answer. */
   clockAheadMs: number | undefined
@@ -72,9 +74,9 @@ export class Contact implements OtherProcess {
   #answeredAt = 0
   /** Since when our calls to it have failed. In a database, a new contact counts as failing until its first answer. */
   #failedSince: number | undefined
-  /** Since when its calls to us had failed, at its latest answer. */
+  /** Since when its calls to us have been failing, according to its latest answer. */
   #missesUsSince: number | undefined
-  /** When its first handshake arrived while we could not reach it. */
+  /** When it first sent us a handshake since our calls to it began to fail. That proves that it is still running. */
   #calledUsAt: number | undefined
 
   /** @param answer its last answer, if it has been in the roster before */
@@ -120,7 +122,10 @@ export class Contact implements OtherProcess {
     return this.#options.isLocal || (this.isReached && this.isMutual) ? this.ownTaint : 'unreachable'
   }
 
-  /** See `RankedProcess`. The answer that made this process `stalling` counts, because another one would take long. */
+  /**
+   * True if it has answered since our taint began (see `RankedProcess`). The answer that gave us the taint `stalling`
+   * counts, too, because a stalling process would need a long time for another handshake.
+   */
   get hasAnswered(): boolean {
     return this.isInformed || this.isCalmer
   }
@@ -153,7 +158,10 @@ export class Contact implements OtherProcess {
     return this.#leasesSince(this.#failedSince) > CUT_OFF_LEASES
   }
 
-  /** True if it runs, and yet cannot be called: it has stayed listed for longer than any lease, or has called us. */
+  /**
+   * True if we cannot call it although it is running. We know that it runs if it has called us, or if it has stayed in
+   * the roster for longer than a dead process could.
+   */
   get isOutOfReach(): boolean {
     return this.#isCutOff || (this.#calledUsAt !== undefined && this.#now - this.#calledUsAt > HANDSHAKE_MS)
   }
@@ -280,11 +288,13 @@ export class Contact implements OtherProcess {
     this.firstHandshake = undefined
     const tookMs = clock.monotonic() - this.handshakeAt
     const wasBlocked = tookMs - (this.#now - sentAt) >= HANDSHAKE_MS
-    // A process that has listed us before uses our database. It misses us only because our lease was late.
+    // Ignore an answer that no longer lists us. Its earlier answer has proved that we share a database, so we are
+    // missing only because our lease was renewed late.
     const isConclusive = answer !== undefined && (answer.isListed || !this.answer?.isListed)
     if (isConclusive) this.#recordAnswer(answer, notice.revision, tookMs)
     else if (answer) this.confirm()
-    // A connection times out in real time. And for a caller, only its calls count.
+    // The failure does not count if we were blocked, because that alone can make a connection time out. Nor does it if
+    // we have `runsShards: false`, in which case only failed calls count.
     else if (!wasBlocked && !isCaller(id)) this.#failedSince ??= this.#now
     if (this.isCaller) return
     const pauseMs = this.apartLeases > CUT_OFF_LEASES ? leaseMs : backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS)
@@ -318,8 +328,8 @@ export class Contact implements OtherProcess {
     else this.#missesUsSince = isCutOff ? (this.#missesUsSince ?? now - CUT_OFF_LEASES * leaseMs) : undefined
     this.isCalmer = typeof stalledMs === 'number' && own.stalls.isCalmer(stalledMs)
     if (typeof time !== 'number') return
-    // It has read its clock at some time during the handshake. A slow handshake must not look like a change of the
-    // clock.
+    // The other process has read its clock at some moment during the handshake, so we know only a range for the offset.
+    // Move our estimate no further than into that range, so that a slow handshake does not look like a clock jump.
     const leastMs = time - clock.now()
     this.clockAheadMs = Math.min(Math.max(this.clockAheadMs ?? 0, leastMs), leastMs + tookMs)
   }

@@ -5,12 +5,14 @@
  * storage. Handshakes show whether it can be called, and carry its taint (`shards/ranking.ts`). They also keep a
  * process on a clone of the database from calling the processes of the original, which the clone still lists.
  *
- * Regular handshakes between all pairs would keep a large fleet busy. So a process sends one to another when they meet,
- * when a call has failed, and when it has news. Besides, it sends just one in each lease period, round-robin, because
- * only an answer can tell it that nobody can call it. In a directory, it sends one only with news or a question.
+ * Regular handshakes between all pairs would keep a large fleet busy. So a process sends one when it first sees another
+ * process, when a call has failed, and when it has news, such as a changed taint. It also sends one in each lease
+ * period, round-robin, because it learns only from an answer that the others cannot call it. In a directory, it sends a
+ * handshake only when it has news or needs an answer.
  *
- * Nobody needs to call a process with `runsShards: false`, so it has no say, and a failed handshake to it is not
- * repeated. Handshakes only tell it early that an owner which it cannot call is alive, or has given up its shards.
+ * Nobody needs to call a process with `runsShards: false`, so its answers do not affect the ranking, and a failed
+ * handshake to it is not repeated. It gets handshakes only to learn early that an owner which it cannot call is alive,
+ * or has given up its shards.
  */
 import { type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import { Contact, type ContactOptions } from './contact.js'
@@ -91,7 +93,7 @@ export class Contacts {
     const contact = this.get(handshake.senderId)
     this.wasCalled ||= isListed && handshake.senderId !== id
     contact?.onHandshake(handshake)
-    // A process whose lease was late has no contact until our next roster.
+    // If the sender has renewed its lease late, we have no contact for it until our next roster. Use its former answer.
     const reaches = this.#formerAnswers.get(handshake.senderId) !== undefined
     return { id, isListed, reaches, ...contact?.reach, notice, isReady, stalledMs, time: clock.now() }
   }

@@ -2,13 +2,16 @@
  * Measures how long the calls of other processes wait for this one, which answers only between its own request handlers
  * (ADR 96).
  *
- * A caller cannot tell that wait from its own busy thread. But a timer here is late by just as much as a call that
- * arrives when it is due. So a timer takes samples at a fixed rate, for as long as calls arrive.
+ * The caller cannot measure that, because its own event loop may be busy, too. But a busy loop here delays a timer just
+ * as it delays an incoming call. So while calls arrive, a timer runs at a fixed rate, and its lateness is the sample.
  */
 import { type Clock, Task } from '@sojourn/core/internal'
 
 const SAMPLE_MS = 100
-/** Sampling stops after this many samples without a call. One stall, as in a debugger, counts for no more, either. */
+/**
+ * Sampling stops after this many samples without a call. This also limits the samples that one long stall adds, as in a
+ * debugger.
+ */
 const SAMPLES_PER_CALL = 10
 /** The owner is *busy* if more than a tenth of the samples of half a minute exceed `LONG_WAIT_MS`. */
 const WINDOW_SAMPLES = 300
@@ -43,7 +46,7 @@ export class OwnerDelay {
   #sampleAfter(delayMs: number): void {
     const dueAt = this.#clock.monotonic() + delayMs
     this.#task.after(delayMs, () => {
-      // The samples that fell due meanwhile have waited, too.
+      // If the timer is late by several intervals, also record the samples that it has missed.
       let waitMs = Math.max(0, this.#clock.monotonic() - dueAt)
       for (; waitMs >= 0 && this.#samplesLeft > 0; waitMs -= SAMPLE_MS, this.#samplesLeft--) this.#record(waitMs)
       if (this.#samplesLeft > 0) this.#sampleAfter(-waitMs)

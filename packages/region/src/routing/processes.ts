@@ -172,8 +172,8 @@ export class Processes {
   }
 
   /**
-   * True if a process has called us, and has remained silent for `forMs` since. The network is then at fault, and waiting
-   * for its lease to expire would be in vain.
+   * True if a process has called us, but has not answered our pings for `forMs` since. It is running and the network is
+   * at fault, so there is no point in waiting for its lease to expire.
    */
   isOutOfReach(id: string, forMs = NOTABLE_SILENCE_MS): boolean {
     const sinceCallMs = this.#blameTime - (this.#calledUsAt.get(id) ?? Infinity)

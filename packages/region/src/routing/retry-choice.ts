@@ -43,6 +43,6 @@ export const chooseRetry = (
   if (!error.mayHaveApplied) return isGone ? 'resend' : 'fail'
   const isIdempotent = repeat === 'freely' || repeat === 'anywhere'
   if (!isIdempotent) return isGone && isRecognizable ? 'repeat' : 'fail'
-  // An owner that stays may have applied later calls since, which even an idempotent write would undo.
+  // Do not repeat a write at the same owner, even an idempotent one: it could undo later calls that were applied there.
   return isGone || !changes ? 'repeat' : 'repeat elsewhere'
 }

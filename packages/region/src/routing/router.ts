@@ -109,7 +109,7 @@ export class Router {
    */
   route(shard: number, call: Call): unknown {
     if (call.declaration.returns === 'list') return this.#list(shard, call)
-    // `turn` waits for a session's lock. In the order, it would delay the write of the request that has the lock.
+    // `turn`, which waits for a session's lock, bypasses the order. Otherwise, it would block the lock holder's write.
     if (call.name === 'count' || call.name === 'turn') return this.routeUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))

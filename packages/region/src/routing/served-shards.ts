@@ -57,8 +57,8 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   }
 
   /**
-   * Lets a read wait until its shard has opened. Refused, it would come again every few milliseconds, and delay that
-   * very opening. Writes are refused, so that their callers know that they had no effect.
+   * Lets a read wait until its shard has opened. If we refused it, the caller would retry every few milliseconds, and
+   * slow the opening down. Writes are refused, so that their callers know that they had no effect.
    */
   async #readOnceOpen(call: Call, shard: number): Promise<unknown> {
     const { clock } = this.#settings

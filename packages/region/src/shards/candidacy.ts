@@ -37,7 +37,10 @@ export interface CandidacyOptions extends Omit<ContactOptions, 'own' | 'isCaller
 /** In a database, a process is `new` for this many lease periods, so that a short script does not make shards move. */
 const WARM_UP_LEASES = 2
 const MAX_WARM_UP_MS = 6_000
-/** How long the taint `stalling` outlasts its evidence. It doubles with each relapse, so that shards come to rest. */
+/**
+ * How long a process keeps the taint `stalling` after its stalls have ended. The time doubles with each relapse, so
+ * that shards do not keep moving back and forth.
+ */
 const MIN_PROBATION_MS = 60_000
 const MAX_PROBATION_MS = 3_600_000
 
@@ -62,7 +65,10 @@ export class Candidacy {
   #wasShutOut = false
   #stallingUntil = Number.NEGATIVE_INFINITY
   #probationCount = 0
-  /** How the other regions have judged our clock. While that is wrong, the judgment outlasts the shards that got it. */
+  /**
+   * The error of our clock, according to the other regions. Only shards have links to those, so while the clock is
+   * wrong, this is kept even after the process has given its shards away.
+   */
   #clockVerdict: { readonly offByMs: number; readonly isCertain: boolean } | undefined
   /** The offset of the wall clock from the monotonic one, at the last roster. */
   #clockOffset: number | undefined
@@ -171,7 +177,10 @@ export class Candidacy {
     if (taint !== this.notice.taint) this.notice = { taint, revision: this.notice.revision + 1 }
   }
 
-  /** Returns true if this process keeps stalling while at least half of all are calmer, or is on probation for that. */
+  /**
+   * Returns true if this process has the taint `stalling`. It gets that if it keeps stalling while most of its rivals
+   * are calmer, and keeps it for a period of probation.
+   */
   #judgeStalls(rivals: readonly Contact[]): boolean {
     const now = this.#options.clock.monotonic()
     const isOnProbation = now < this.#stallingUntil
@@ -192,7 +201,8 @@ export class Candidacy {
     const { clock, maxClockSkewMs, ownShards } = this.#options
     const clocks = ownShards().map((shard) => shard.clock)
     const judged = clocks.find(({ isTrusted }) => !isTrusted) ?? clocks.find(({ verifiedTime }) => verifiedTime)
-    // Each shard learns of an error by itself, so one that has not yet must not acquit the clock while the others leave.
+    // Each shard detects a wrong clock separately. While the shards are being handed over for that reason, ignore one
+    // that still trusts the clock, because it may not have noticed yet.
     const isStale = judged?.isTrusted && this.passedOverReason(this.#options.id) === 'wrong-clock'
     if (judged && !isStale) this.#clockVerdict = { offByMs: judged.offByMs, isCertain: !judged.isDisputed }
     const offset = clock.now() - clock.monotonic()
@@ -207,7 +217,8 @@ export class Candidacy {
   }
 
   /**
-   * An owner that suspects a taint needs the current view of all others, and cannot wait for the periodic handshakes.
+   * Sends extra handshakes if this process runs shards, and may be unreachable, be stalling, or have a wrong clock. To
+   * decide that, it needs current answers from all others, and the periodic handshakes would take too long.
    */
   #askIfInDoubt(): void {
     if (!this.#hasShards) return
@@ -249,7 +260,8 @@ export class Candidacy {
    */
   get obstacle(): string | undefined {
     const { apart, mustYield } = this.#separation
-    // All callers lose an owner at once. They give it the time to yield, instead of leaving their balancer together.
+    // An unreachable owner affects all processes with `runsShards: false` at once. If another process could take over,
+    // they stay healthy while the owner may still yield. Otherwise, their load balancer would remove them all.
     const hasSuccessor = this.#isCaller && this.contacts.all.some(({ isReached }) => isReached)
     const mayYield = (other: Contact) =>
       hasSuccessor && other.answer !== undefined && !other.isReached && !isDeadlocked(other)

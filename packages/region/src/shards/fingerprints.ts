@@ -107,7 +107,10 @@ export const parseMember = ({ id, address: published }: Member) => {
     pid: Number(pid) || undefined,
     /** False for an earlier version, for which only the size of a group counts (`non-owners.ts`). */
     countsVotes: flags.includes(VOTES_FLAG),
-    /** False for version 0.5 and earlier, for which callers vote, and timeouts count like any other option. */
+    /**
+     * False for version 0.5 and earlier. When those choose the region's settings, they compare timeouts like any other
+     * option, and give a vote to processes with `runsShards: false`.
+     */
     ignoresTimeouts: flags.includes(WEIGHTS_FLAG),
   }
 }

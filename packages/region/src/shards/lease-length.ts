@@ -1,9 +1,13 @@
 /**
- * Chooses how long a process's leases last. A slow database, or a process that is short of CPU, delays each renewal. So
- * the leases grow with the recent delays, and calls wait that much longer: slow is not down. Times are monotonic.
+ * Chooses how long a process's leases last. A slow database, or a process that is short of CPU, delays each renewal.
+ * That must not look like an outage, so the leases grow with the recent delays, and calls wait that much longer. Times
+ * are monotonic.
  */
 
-/** A lease outlasts this many of the longest recent delay. Two must fit: that of its own renewal, and of the next. */
+/**
+ * A lease lasts this many times the longest recent delay of a renewal. It must cover at least two delays: that of the
+ * renewal which began it, and that of the next one.
+ */
 const DELAYS_PER_LEASE = 6
 /** The longest lease, in periods of `processes.lease`. A delay is remembered for as long. */
 export const MAX_LEASE_FACTOR = 5

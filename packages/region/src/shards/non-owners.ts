@@ -50,8 +50,8 @@ const groupsOf = (processes: readonly ListedProcess[]): SettingsGroup[] => {
 }
 
 /**
- * Returns the votes with which a group contests the ruling one: one for each of its processes. A
- * group that would drop an option, such as a sink, has none, because servers and scripts lack one by mistake.
+ * Returns the votes of a group of processes that share their settings: one for each process. A group gets no votes if
+ * it lacks an option that the ruling group sets, such as a sink, because servers and scripts omit those by mistake.
  */
 const votesOf = (
   { ids, fingerprints }: SettingsGroup,
@@ -185,7 +185,7 @@ export class NonOwners implements FormatHost {
     this.#noCandidateSince = hasCandidate
       ? undefined
       : (this.#noCandidateSince ?? blameClockOf(this.#clock).monotonic())
-    // An app's calls wait until a command has handed its shards over.
+    // For an app, a shard that a command runs has no owner, so the app's calls wait until it is handed over.
     const callableOwners = owners.map((owner) => (isApp && owner?.isCommand ? undefined : owner?.member))
     return {
       roster: { members: membersOf(processes), owners: callableOwners },

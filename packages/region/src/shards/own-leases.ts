@@ -1,6 +1,7 @@
 /**
  * Renews this process's *leases*, its rights to run shards, and knows until when they are valid. The renewals also show
- * whether a database is slow or away. Validity is in real time, and silence by the clock for blame.
+ * whether a database is slow or away. Leases expire in real time. The database's silence is measured on the blame
+ * clock, which leaves out the time in which this process was blocked.
  */
 import { type BlameClock, blameClockOf, type Clock, type Roster, type SharedStorage } from '@sojourn/core/internal'
 import { LeaseLength } from './lease-length.js'
@@ -21,7 +22,10 @@ export interface RenewedRoster {
   readonly wasDatabaseSilent: boolean
 }
 
-/** A lease counts from the request, because the storage has renewed it no earlier than that. */
+/**
+ * Returns the time at which we consider a lease expired. It counts from when the renewal was requested, which is the
+ * earliest moment at which the storage can have made it.
+ */
 const expiryOf = (requestedAt: number, leaseMs = Number.POSITIVE_INFINITY): number =>
   requestedAt + leaseMs * (1 - CLOCK_MARGIN)
 
@@ -33,7 +37,7 @@ export class OwnLeases {
   readonly #clock: Clock
   readonly #blameClock: BlameClock
   #validUntil = 0
-  /** The length of the outage that the latest renewal has ended, until it is taken. */
+  /** The length of the database outage that has just ended. It is reported once, and then reset to 0. */
   #outageMs = 0
   /** The time of the first renewal since the last answer. Undefined while none is unanswered. */
   #unansweredSince: number | undefined

@@ -19,7 +19,7 @@ export const CUT_OFF_LEASES = MAX_LEASE_FACTOR + 1
  * each side must think that it is the larger one. The ids then decide.
  */
 export const DEADLOCK_LEASES = CUT_OFF_LEASES + 3
-/** If no shard has had an owner for this long, yielding was in vain, and nobody yields. */
+/** If no shard has had an owner for this long, no other process is taking over, so all stop yielding. */
 export const OWNERLESS_LEASES = 4
 
 /** Another process, as this one knows it. */

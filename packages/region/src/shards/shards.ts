@@ -28,7 +28,10 @@ import type { WantedShards } from './ranking.js'
 import { ELSEWHERE, nextState, type ReservedShard, type ShardEvent, type ShardState } from './shard-state.js'
 import { assignShards, HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
 
-/** How long a wrong key counts. The others then offer a shard again, because a key service may work by then. */
+/**
+ * How long a process remembers that its encryption keys could not open a shard. After that, the others offer it a shard
+ * again, because its key service may have recovered.
+ */
 const KEY_FAILURE_MS = 120_000
 /**
  * Urgent rounds pause for this many times the length of the last one, up to a limit. A renewal shares its connection with
@@ -118,9 +121,12 @@ export class Shards implements ShardStates {
   /** The monotonic time at which the last round ended, and its length. */
   #lastRoundAt = Number.NEGATIVE_INFINITY
   #lastRoundMs = 0
-  /** After an outage of the database, a process leaves the others until this monotonic time to regain their leases. */
+  /**
+   * After a database outage, the other processes have until this monotonic time to regain their leases. This process
+   * does not take their shards before then.
+   */
   #sparesOthersUntil = 0
-  /** The last opening that has failed for its key, and its monotonic time. */
+  /** The latest failure to open a shard with this process's encryption keys, and its monotonic time. */
   #keyFailure: { readonly error: SojournError; readonly at: number } | undefined
   #isRoundRequested = false
   /** Shards that a move has copied into this location. They are opened when a roster has confirmed their leases. */
@@ -218,7 +224,10 @@ export class Shards implements ShardStates {
     return isSojournError(error, 'STORE_FENCED') ? undefined : error
   }
 
-  /** Set while this process runs no shard because its keys do not open them, even if others run all shards for now. */
+  /**
+   * The recent error of a process that runs no shard because its encryption keys do not fit. It is set even if other
+   * processes run all shards for now.
+   */
   get keyError(): SojournError | undefined {
     const { error, at = 0 } = this.#keyFailure ?? {}
     return this.all.length === 0 && this.#options.clock.monotonic() - at < KEY_FAILURE_MS ? error : undefined
@@ -229,7 +238,10 @@ export class Shards implements ShardStates {
     this.#keyFailure = undefined
   }
 
-  /** True while this process opens the shard. The end of that is a change, so nobody here needs to watch the roster. */
+  /**
+   * True while this process opens the shard. Callers then need not poll the roster, because {@link nextChange} resolves
+   * when the opening ends.
+   */
   isOpening(shard: number): boolean {
     return this.#states[shard]?.name === 'opening'
   }

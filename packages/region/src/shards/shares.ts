@@ -24,7 +24,7 @@ export interface RegionView {
   readonly id: string
   /** The roster of the processes that divide the shards between them (`ranking.ts`). */
   readonly takers: Roster
-  /** The result of {@link assignShards}. Anybody may take a free shard that it lacks. */
+  /** The result of {@link assignShards}. Any process may take a free shard that is not in this map. */
   readonly assigned: ReadonlyMap<number, string>
   readonly wants: WantedShards
   /** The monotonic time. */

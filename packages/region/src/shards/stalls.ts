@@ -13,9 +13,12 @@ const SUSPICIOUS_MS = 100
 const PRECISE_TICK_MS = 250
 /** A stall of a second makes the precise timer at least this late. */
 const LONG_STALL_MS = 1_000 - PRECISE_TICK_MS
-/** Shorter stalls count when processes compare themselves, so that one just below the second does not pass for calm. */
+/**
+ * The shortest stall that counts when processes compare their totals. It is well below a second, so that a process
+ * whose stalls are just under a second does not look calm.
+ */
 const MIN_STALL_MS = 500
-/** A longer stall counts as this long, so that one or two pauses never make a process one that keeps stalling. */
+/** The most that one stall adds to the total, so that one or two long pauses never reach `KEEPS_STALLING_MS`. */
 const MAX_STALL_MS = 2_000
 /** A process *keeps stalling* if its long stalls within the window add up to this, and the last one is recent. */
 const KEEPS_STALLING_MS = 4_500

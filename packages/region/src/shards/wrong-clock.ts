@@ -4,9 +4,13 @@
 export const MIN_DIFFERENCE_MS = 500
 
 /**
- * If other regions have judged the clock, it is wrong only while they would accept that of another process. So a wrong
- * peer moves no shard, and a process without shards, which has no links, still notices that its clock was corrected.
- * Without their judgment, the clock is wrong if most processes of the region agree on another time.
+ * Returns true if this process should leave its shards to one with a better clock.
+ *
+ * If other regions have rejected our clock, it is wrong only while another process of this region has a clock that they
+ * would accept. So a peer with a wrong clock makes no shard move. And a process without shards, which has no links to
+ * peers, still notices when its clock is corrected.
+ *
+ * If no other region has judged our clock, it is wrong if most processes of this region agree on another time.
  * @param aheadOfPeersMs 0 if other regions have confirmed the clock, and undefined if they have not judged it
  * @param othersAheadMs how far the clock of each other process is ahead of ours
  */

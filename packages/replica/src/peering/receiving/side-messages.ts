@@ -127,7 +127,8 @@ export class SideMessages {
         this.#mergeRecords(message).catch(onError)
         break
       case 'digest':
-        // Do not respond to a lagging peer, or has not read our earlier messages. It will compare again.
+        // Ignore the digest if the link is lagging, or if our earlier bulk messages are still waiting to be sent. The
+        // peer will start another comparison later.
         if (link.isInSync && lanes.isIdle('bulk')) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
         break
       case 'versions':
