@@ -2,10 +2,11 @@
  * Tracks which stored map each object in a caller's data came from. Example: a slow request reads `user`, another
  * request replaces `user`, and the first then sets `user.role`. That edit must be dropped, not applied to the new user.
  *
- * Within a process, weak maps link each object to the ids of the operations that created its maps. Another process
+ * Within a process, each object is linked to the ids of the operations that created its maps. Another process
  * receives tokens instead, which are short hashes of those ids. token-lists.ts sends and receives them.
  */
 import { sha256Of } from '../ports/platform.js'
+import { ReturnedObject } from '../returned-object.js'
 import type { OpId } from './automerge/op.js'
 import { formatOpId, idOf } from './live.js'
 
@@ -18,9 +19,40 @@ type SourceOp = OpId & { token?: string }
 /** The operations that each object was read from. An entry is collected with its object. */
 const sourceOpsByObject = new WeakMap<object, readonly SourceOp[]>()
 
+/**
+ * Holds those operations for an object that was decoded from a document's bytes. A request decodes dozens of such
+ * objects and drops them again, which takes three times as long with an entry in a weak map for each.
+ */
+class DecodedObject extends ReturnedObject {
+  #sourceOps: readonly SourceOp[]
+
+  constructor(object: object, sourceOp: OpId) {
+    super(object)
+    this.#sourceOps = [sourceOp]
+  }
+
+  static sourceOpsOf(object: object): readonly SourceOp[] | undefined {
+    return isObject(object) && #sourceOps in object ? object.#sourceOps : sourceOpsByObject.get(object)
+  }
+
+  static setSourceOps(object: object, sourceOps: readonly SourceOp[]): void {
+    if (#sourceOps in object) object.#sourceOps = sourceOps
+    else sourceOpsByObject.set(object, sourceOps)
+  }
+}
+
+const { sourceOpsOf, setSourceOps } = DecodedObject
+
+/** Callers may ask for the identity of any value, and the operator `in` throws for a primitive. */
+const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
+
+/** Freezes a new object or array, and records the operation that it was read from. */
+export const freezeWithIdentity = <T extends object>(object: T, sourceOp: OpId): T =>
+  Object.freeze(new DecodedObject(object, sourceOp)) as T
+
 /** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
-  void sourceOpsByObject.set(object, sourceOps.map(idOf))
+  setSourceOps(object, sourceOps.map(idOf))
 
 /** The tokens of objects that were received from another process. */
 const receivedTokens = new WeakMap<object, string>()
@@ -29,15 +61,15 @@ export const setReceivedToken = (object: object, token: string): void => void re
 
 /** Gives `object` the identity of `source`. */
 export const copyIdentity = (object: object, source: object): void => {
-  const sourceOps = sourceOpsByObject.get(source)
-  if (sourceOps) sourceOpsByObject.set(object, sourceOps)
+  const sourceOps = sourceOpsOf(source)
+  if (sourceOps) setSourceOps(object, sourceOps)
   else if (receivedTokens.has(source)) receivedTokens.set(object, receivedTokens.get(source)!)
 }
 
 /** True if two objects that this process has read come from the same stored map, or if neither has an identity. */
 export const isSameObject = (first: object, second: object): boolean => {
-  const a = sourceOpsByObject.get(first)?.[0]
-  const b = sourceOpsByObject.get(second)?.[0]
+  const a = sourceOpsOf(first)?.[0]
+  const b = sourceOpsOf(second)?.[0]
   return a?.counter === b?.counter && a?.actor === b?.actor
 }
 
@@ -45,14 +77,14 @@ export const isSameObject = (first: object, second: object): boolean => {
 export const tokenFor = (object: object): string | undefined => {
   const received = receivedTokens.get(object)
   if (received !== undefined) return received
-  const latestOp = sourceOpsByObject.get(object)?.[0]
+  const latestOp = sourceOpsOf(object)?.[0]
   if (latestOp) latestOp.token ??= tokenOf(latestOp)
   return latestOp?.token
 }
 
 /** Returns undefined for a copy, for the root of the data, and for an atomic object. */
 export const identityOf = (object: object): ObjectIdentity | undefined => {
-  const sourceOps = sourceOpsByObject.get(object)
+  const sourceOps = sourceOpsOf(object)
   if (sourceOps) return (map) => sourceOps.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
   const token = receivedTokens.get(object)
   return token === undefined || token === NO_TOKEN ? undefined : (map) => tokenOf(map) === token

@@ -7,6 +7,7 @@ import {
   BLOCK_BYTES,
   ByteWriter,
   compactRecordOf,
+  countConversions,
   deriveView,
   documentOf,
   encodeRecord,
@@ -161,7 +162,12 @@ const nextView = (reading: RecordRead, { sets }: Decision, next: SessionRecord):
   const { record, view } = reading
   const order = next.others === record.others ? view.order : orderOf(next)
   if (sharesDocument(record, next)) return view.next(order)
-  return sets ? setInView(view, sets, order) : deriveView(view, record.document, next.document, order)
+  if (sets) return setInView(view, sets, order)
+  const before = record.document
+  const after = next.document
+  // A new list shares no item with its array, and is read faster from the bytes, if a caller needs it at all.
+  const hasNewList = countConversions(after.seen.keys()) > countConversions(before.seen.keys())
+  return hasNewList ? undefined : deriveView(view, before, after, order)
 }
 
 /** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */

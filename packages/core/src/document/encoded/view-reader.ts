@@ -16,7 +16,7 @@ import { compareElements, POSITION, VALUE } from '../arrays/list.js'
 import { ACTOR_BYTES, type ActorId, type OpId } from '../automerge/op.js'
 import { DeferredValue, dataOfSlots } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
-import { identifyElements, setIdentity } from '../identity.js'
+import { freezeWithIdentity, identifyElements, setIdentity } from '../identity.js'
 import { type KeyOrder, keyOrderOf, SORTED } from '../order/key-order.js'
 import { inOrder } from '../order/shown-order.js'
 import { segmentFault } from '../pointer.js'
@@ -217,8 +217,8 @@ class ViewReader extends DocumentCursor {
     // place in the map, which is known only after all keys or positions are read. The order is then applied afterwards.
     const { common } = order
     const inner = common ?? SORTED
-    const value = Object.freeze(isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)) as Data
-    setIdentity(value, [id])
+    const content = isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)
+    const value = freezeWithIdentity(content as Data, id)
     return common ? value : inOrder(value, order)
   }
 
