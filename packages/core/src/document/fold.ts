@@ -8,7 +8,7 @@ import { isConversion, reconcileConversions } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
 import type { LiveOp, Register, Registers, SummaryMap } from './live.js'
-import { formatOpId, indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
+import { indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
 import { isListTag } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
@@ -73,12 +73,12 @@ export const changeFault = (fold: FoldedDocument, change: Change): string | unde
   // This also holds for the creation of a counter, because `readinessOf` has checked that its map was seen.
   if (change.startOp > maxOpOf(fold) + 1) return 'a change leaves out operation numbers'
   if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
-  const written = new Set<string>()
+  const written: WrittenKeys = new Map()
   const draft = new FoldDraft(fold.registers, change)
   const newMapDepths = new Map<number, number>()
   for (const [index, op] of change.ops.entries()) {
-    const fieldKey = `${op.obj ? formatOpId(op.obj) : ''} ${op.key}`
-    if (op.action !== 'inc' && written.size === written.add(fieldKey).size) return 'a change writes one key twice'
+    const keys = keysWrittenIn(op.obj, written)
+    if (op.action !== 'inc' && keys.size === keys.add(op.key).size) return 'a change writes one key twice'
     if (op.action === 'make') {
       const newParentDepth = op.obj?.actor === change.actor && newMapDepths.get(op.obj.counter)
       const depth = (newParentDepth || draft.depthOf(op.obj)) + 1
@@ -93,6 +93,15 @@ export const changeFault = (fold: FoldedDocument, change: Change): string | unde
     }
   }
   return undefined
+}
+
+/** The keys that a change writes, by their map's actor and counter. Hashing a text for each field is much slower. */
+type WrittenKeys = Map<ActorId | undefined, Map<number | undefined, Set<string>>>
+
+/** @param map undefined for the root */
+const keysWrittenIn = (map: OpId | undefined, written: WrittenKeys): Set<string> => {
+  const byCounter = written.get(map?.actor) ?? written.set(map?.actor, new Map()).get(map?.actor)!
+  return byCounter.get(map?.counter) ?? byCounter.set(map?.counter, new Set()).get(map?.counter)!
 }
 
 /** True if the change begins as every conversion of an array must: by creating a map and tagging it as a list. */

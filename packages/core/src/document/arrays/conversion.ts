@@ -8,7 +8,7 @@
  */
 import { sha256Of } from '../../ports/platform.js'
 import type { ActorId, OpId } from '../automerge/op.js'
-import { formatOpId, isList, type LiveMap, type LiveOp, liveOp, type Register, scalarHash } from '../live.js'
+import { formatOpId, isList, isMap, type LiveMap, type LiveOp, liveOp, type Register, scalarHash } from '../live.js'
 import { convertedScalar, isArrayScalar, isConverted } from '../value.js'
 
 /** Marks the actors of conversions: "list" in ASCII, and two zero bytes. Other actors are random or hashes. */
@@ -31,7 +31,7 @@ export const isConversion = ({ actor }: { readonly actor: ActorId }): boolean =>
   actor.startsWith(CONVERSION_ACTOR_PREFIX)
 
 /** True for a list that a conversion created. It does not compete with the other operations of its key. */
-export const isConvertedList = (op: LiveOp): op is LiveMap => isConversion(op) && isList(op)
+export const isConvertedList = (op: LiveOp): op is LiveMap => isMap(op) && isConversion(op) && isList(op)
 
 const isListOfArray = (list: OpId, array: LiveOp): boolean =>
   list.counter === array.counter + 1 && list.actor === conversionActorOf(array)
