@@ -35,7 +35,7 @@ import { NonOwners } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
 import type { ReservedShard } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
-import { limitsOfShard, successorsOf } from './shards/shares.js'
+import { limitsOfShard, limitsOnDirectory, successorsOf } from './shards/shares.js'
 
 /** What all memberships and moves of a process share. */
 export interface RegionContext {
@@ -236,13 +236,14 @@ export class Membership {
     const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
     const move = { moves: located.reservation?.moves ?? 0, index: reserved?.index, checkStayed, checkFilled }
     const isCutOff = otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff)
+    const limits = hasExpiringLeases ? settings.limits : limitsOnDirectory(settings.limits, count)
     return openShard(
       {
         ...replicaOptions(),
         ...links.optionsOf(shard),
         region: settings.region,
         location: `${located.location.pathOrUrl}`,
-        limits: limitsOfShard(settings.limits, fairShare, this.shards.count),
+        limits: limitsOfShard(limits, fairShare, this.shards.count),
         ports: {
           ...settings.replica.ports,
           storage: around({ open: async () => (hasExpiringLeases ? withOpeningRows(shardStorage) : shardStorage) }),

@@ -69,7 +69,7 @@ export const LIMITS = {
   maxRecentBytes: budgeted(limit(8 * MB, 'Bytes of those commits'), 256 * KB),
   maxCacheEntries: budgeted(limit(25_000, 'Sessions cached in memory'), 1),
   maxCacheBytes: budgeted(limit(12 * MB, 'Encoded bytes of those sessions'), 1),
-  maxRowCacheBytes: budgeted(limit(120 * MB, 'Bytes of further sessions of a database, cached without decoding'), 1),
+  maxRowCacheBytes: budgeted(limit(120 * MB, 'Bytes of further sessions, cached without decoding'), 1),
   maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
   maxVectorFeeds: limit(64, 'Streams of deltas whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),

@@ -152,6 +152,13 @@ const DIVIDED_LIMITS = {
 /** The limits of stored data. They hold for the whole region, whichever processes run its shards. */
 const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes', 'maxUnknownEndsPerDay'] as const
 
+/**
+ * Returns the limits of a process on a directory. With several shards, the cached rows get half of their limit, because
+ * each shard has a write buffer, and the process also caches the sessions of other processes.
+ */
+export const limitsOnDirectory = (limits: Limits, shardCount: number): Limits =>
+  shardCount === 1 ? limits : { ...limits, maxRowCacheBytes: Math.ceil(limits.maxRowCacheBytes! / 2) }
+
 /** Returns one replica's share of the limits of its process, and of those of its region. */
 export const limitsOfShard = (limits: Limits, replicaCount: number, shardCount = replicaCount): Limits => ({
   ...limits,

@@ -33,6 +33,12 @@ const MAX_RETRY_MS = 10_000
 /** The memory that a dirty row needs in addition to its record. */
 const ROW_OVERHEAD_BYTES = 256
 
+/**
+ * The bytes of a batch for a local engine that keeps up. LevelDB copies a batch twice, and the allocator keeps the
+ * memory of those copies.
+ */
+const SMALL_BATCH_BYTES = 1024 * 1024
+
 export type CheckpointContext = StoreContext & {
   readonly writer: JournalWriter
   readonly readers: JournalReaders
@@ -272,13 +278,14 @@ export class Checkpoint {
     savedIndex.begin(this.#dirty.size)
     // The entry of a dirty record is saved only with its row. Some rows join each chunk, because a rewrite takes long.
     for (const entries of index.packUnsaved((key) => this.#dirty.has(key))) {
-      await this.#writeBatch(this.#oldestDirtyKeys(), entries)
+      await this.#writeBatch(this.#firstBatchOf(this.#dirty.keys()), entries)
       await yieldToLoop(clock)
     }
     const keys = [...this.#dirty.keys()]
-    for (let start = 0, batchSize = 0; start < keys.length; start += batchSize) {
-      batchSize = this.#rowsPerBatch
-      await this.#writeBatch(keys.slice(start, start + batchSize))
+    for (let start = 0; start < keys.length; ) {
+      const batch = this.#firstBatchOf(keys.slice(start, start + this.#rowsPerBatch))
+      start += batch.length
+      await this.#writeBatch(batch)
       await yieldToLoop(clock)
     }
     if (through === this.#checkpointedThrough && !readers.isRetaining && !savedIndex.isRewriting) return
@@ -310,10 +317,17 @@ export class Checkpoint {
     return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#dirtyBytes) / maxUncheckpointedBytes)))
   }
 
-  #oldestDirtyKeys(): SessionKey[] {
+  /** Returns as many of these dirty keys as fit into one batch. */
+  #firstBatchOf(dirtyKeys: Iterable<SessionKey>): SessionKey[] {
+    const { writer, limits } = this.#context
+    const isBehind = 2 * this.#dirtyBytes >= limits.maxUncheckpointedBytes
+    let bytesLeft = writer.isRemote || isBehind ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES
     const keys: SessionKey[] = []
     const count = this.#rowsPerBatch
-    for (const key of this.#dirty.keys()) if (keys.push(key) === count) break
+    for (const key of dirtyKeys) {
+      bytesLeft -= this.#dirty.get(key)!.bytes
+      if (keys.push(key) === count || bytesLeft <= 0) break
+    }
     return keys
   }
 

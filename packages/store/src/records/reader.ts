@@ -3,7 +3,7 @@
  * 1. the *pending* commits, which are not in the journal yet;
  * 2. the cache;
  * 3. the records that are in the journal, and wait in memory for a checkpoint;
- * 4. the cached rows of a database, except for a scan, which must find damage;
+ * 4. the cached rows, except for a scan, which must find damage;
  * 5. the engine's rows, which a remote database returns asynchronously.
  */
 import type { MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'

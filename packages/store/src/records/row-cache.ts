@@ -1,13 +1,17 @@
 /**
- * Keeps rows of a database in memory, so that a read needs no query (ADR 96). They stay encoded: that takes a third of
- * a decoded session's memory, and an owner sends other processes bytes anyway.
+ * Keeps rows in memory, so that a read needs neither a query nor a search in LevelDB (ADR 78). They stay encoded: that
+ * takes a third of a decoded session's memory, and an owner sends other processes bytes anyway.
  */
-import { Cache, type Clock, DEFAULT_LIMITS, type Limits, type SessionKey } from '@sojourn/core/internal'
+import { Cache, DEFAULT_LIMITS, type SessionKey } from '@sojourn/core/internal'
+import type { StoreContext } from '../context.js'
+import { IN_MEMORY } from '../engines/level.js'
 import type { RecordRow } from './row.js'
 
 const MAX_ROW_HEADER_BYTES = 128
 /** The memory of a row's key, slot and buffer object. */
 const OVERHEAD_BYTES = 512
+/** A directory's rows are cached only if this share of them fits. */
+const MIN_FITTING_SHARE = 0.8
 
 /** The bytes of a record, in memory of their own. A class: see ADR 80. */
 export class CachedRow {
@@ -22,15 +26,19 @@ export class CachedRow {
   }
 }
 
+type RowCacheContext = Pick<StoreContext, 'limits' | 'clock' | 'index' | 'location'>
+
 export class RowCache {
+  readonly #context: RowCacheContext
+  readonly #maxBytes: number
   readonly #rows: Cache<CachedRow>
   readonly #writer: { readonly isRemote: boolean }
 
-  constructor(limits: Limits, clock: Clock, writer: { readonly isRemote: boolean }) {
-    this.#rows = new Cache(
-      { maxEntries: limits.maxCacheEntries, maxBytes: limits.maxRowCacheBytes ?? DEFAULT_LIMITS.maxRowCacheBytes },
-      clock,
-    )
+  constructor(context: RowCacheContext, writer: { readonly isRemote: boolean }) {
+    const { limits, clock } = context
+    this.#context = context
+    this.#maxBytes = limits.maxRowCacheBytes ?? DEFAULT_LIMITS.maxRowCacheBytes
+    this.#rows = new Cache({ maxEntries: limits.maxCacheEntries, maxBytes: this.#maxBytes }, clock)
     this.#writer = writer
   }
 
@@ -42,12 +50,33 @@ export class RowCache {
     return this.#rows.get(key)
   }
 
-  /** Keeps a record's current row, unless the engine is local and has a cache of its own. Returns the row to use. */
+  /**
+   * Keeps a record's current row, if that is worth its memory. A directory with too many sessions for the cache
+   * empties it. Returns the row to use.
+   */
   keep(key: SessionKey, row: CachedRow): CachedRow {
-    if (!this.#writer.isRemote) return row
+    if (!this.#writer.isRemote && !this.#paysOnDisk(row.encoded.length)) {
+      if (this.#rows.count > 0 && !this.#isEnough(this.#context.limits.maxCacheEntries)) this.#rows.clear()
+      return row
+    }
     const own = new CachedRow(row)
     this.#rows.set(key, own, own.encoded.length + OVERHEAD_BYTES)
     return own
+  }
+
+  /**
+   * Returns true if a row of this size is worth keeping although the system caches LevelDB's files. Most of the gain is
+   * that LevelDB compacts less when it is hardly read, so nearly all rows must fit. And they are not needed if the cache
+   * of decoded sessions has room for all.
+   */
+  #paysOnDisk(rowBytes: number): boolean {
+    const { limits, index, location } = this.#context
+    if (location === IN_MEMORY || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
+    return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
+  }
+
+  #isEnough(rowCount: number): boolean {
+    return rowCount >= this.#context.index.counts.sessions * MIN_FITTING_SHARE
   }
 
   delete(key: SessionKey): void {

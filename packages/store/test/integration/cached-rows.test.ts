@@ -1,0 +1,94 @@
+/** Tests which rows of a directory stay in memory, and how a checkpoint hands them to LevelDB. */
+import type { Limits, StorageEngine } from '@sojourn/core/internal'
+import { levelEngine } from '@sojourn/store'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { openRegions } from '#support/regions/region.js'
+import { until } from '#support/until.js'
+
+const MB = 2 ** 20
+const SESSIONS = 50
+const token = 'x'.repeat(4_400)
+/** The memory of a cached row with that token. */
+const ROW_BYTES = 5_100
+
+/** Opens a region that makes a checkpoint after each write, and decodes a session for each read. */
+const open = async (limits: Partial<Limits>, disk = true) => {
+  const seen = { reads: 0, largestBatchBytes: 0 }
+  const storage: StorageEngine = {
+    async open(location, region) {
+      const opened = await levelEngine.open(location, region)
+      const { rows } = opened
+      const [get, write] = [rows.get.bind(rows), rows.write.bind(rows)]
+      rows.get = (key) => {
+        seen.reads++
+        return get(key)
+      }
+      rows.write = (writes, sync) => {
+        const bytes = writes.reduce((sum, one) => sum + (one.type === 'put' ? one.value.length : 0), 0)
+        seen.largestBatchBytes = Math.max(seen.largestBatchBytes, bytes)
+        return write(writes, sync)
+      }
+      return opened
+    },
+  }
+  const allLimits = { maxCacheBytes: 1, checkpointBytes: 1, ...limits }
+  const regions = await openRegions(['eu'], { disk, limits: allLimits, ports: { storage } })
+  onTestFinished(() => regions[Symbol.asyncDispose]())
+  const store = () => regions.eu.status().store
+  const checkpointed = () => until(() => store().uncheckpointed.records === 0, 'a checkpoint')
+  const create = async (count: number) => {
+    const sessions = await Promise.all(Array.from({ length: count }, () => regions.eu.create({ token })))
+    await checkpointed()
+    return sessions.map(({ id }) => id)
+  }
+  return { eu: regions.eu, seen, store, checkpointed, create }
+}
+
+describe('[MEMORY-7] the cached rows of a directory', () => {
+  it('answer reads without LevelDB, and follow updates and logouts', async () => {
+    const { eu, seen, checkpointed, create } = await open({})
+    const [ended, ...ids] = await create(SESSIONS)
+    seen.reads = 0
+    for (const [n, id] of ids.entries()) await eu.update(id, { n })
+    await eu.end(ended!)
+    await checkpointed()
+    for (const [n, id] of ids.entries()) expect((await eu.get(id))?.data).toEqual({ token, n })
+    expect(seen.reads).toBe(0)
+    expect(await eu.get(ended!)).toBeUndefined()
+  })
+
+  it('stay within their limit if most of them fit', async () => {
+    const maxRowCacheBytes = 0.9 * SESSIONS * ROW_BYTES
+    const { store, create } = await open({ maxRowCacheBytes })
+    await create(SESSIONS)
+    expect(store().rowCacheBytes).toBeGreaterThan(maxRowCacheBytes / 2)
+    expect(store().rowCacheBytes).toBeLessThanOrEqual(maxRowCacheBytes)
+  })
+
+  it.each([
+    ['too few of them would fit', { maxRowCacheBytes: 35 * ROW_BYTES }, true],
+    ['all sessions can stay decoded', { maxCacheBytes: SESSIONS * ROW_BYTES }, true],
+    ['the engine is in memory', {}, false],
+  ])('take no memory if %s', async (_, limits, disk) => {
+    const { store, create } = await open(limits, disk)
+    await create(SESSIONS)
+    expect(store().rowCacheBytes).toBe(0)
+  })
+
+  it('are dropped when the store outgrows the cache', async () => {
+    const { store, create } = await open({ maxCacheEntries: 40 })
+    await create(SESSIONS)
+    expect(store().rowCacheBytes).toBeGreaterThan(0)
+    await create(1)
+    expect(store().rowCacheBytes).toBe(0)
+  })
+})
+
+it.each([
+  ['keeps up writes batches of 1 MB', 64 * MB, 1],
+  ['has fallen behind writes larger batches', 4 * MB, 3],
+])('[MEMORY-3] a checkpoint that %s', async (_, maxUncheckpointedBytes, batchMb) => {
+  const { seen, create } = await open({ maxUncheckpointedBytes })
+  await create(700)
+  expect(Math.round(seen.largestBatchBytes / MB)).toBe(batchMb)
+})
