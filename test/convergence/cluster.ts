@@ -2,9 +2,8 @@
  * The regions of a history, real or virtual, with their links and their clock. The wall clock moves only between two
  * steps, so the model knows the time of every write and every deadline exactly, even on a busy machine.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type { Duration } from '@sojourn/core/internal'
-import { allPairs, contents, type Regions, steppedClock, unsettled } from '#support/regions/regions.js'
+import { allPairs, type Regions, steppedClock, unsettled } from '#support/regions/regions.js'
 import { LINK_WAIT_MS } from '../../packages/replica/src/peering/sync/link-waits.js'
 import type { History, Name } from './histories.js'
 import { IDLE_TIMEOUT, MAX_LIFETIME, PURGE_GRACE } from './model.js'
@@ -104,16 +103,6 @@ export class Cluster {
       )
     }
     await this.#collectGarbage()
-  }
-
-  /** Runs anti-entropy until all regions agree. It is off otherwise, because it would hide faults of the replication. */
-  async repair(): Promise<void> {
-    const { all, until } = this.regions
-    await until(async () => {
-      await Promise.all(all.map((region) => region.compareDigests()))
-      const shown = await Promise.all(all.map(contents))
-      return shown.every((each) => isDeepStrictEqual(each, shown[0]))
-    }, 'anti-entropy')
   }
 
   /** Wakes the reapers, whose timers miss a step of the wall clock. garbage-collection.ci.test.ts checks the timers. */

@@ -38,7 +38,7 @@ export class SessionModel {
   readonly lastPossibleDeadline: number
   /**
    * False once a region has collected the session with writes that it could not send, while another kept the session.
-   * Those writes may be lost, or reach only its peers, from its journal. Anti-entropy must then make the regions agree.
+   * Those writes may be lost, or be sent from its journal. Either way, the regions must agree without anti-entropy.
    */
   isPredictable = true
   /** Oldest first. No two have the same time. */

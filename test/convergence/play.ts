@@ -59,7 +59,6 @@ export const play = async (cluster: Cluster, { names, granularity, steps }: Hist
 
   cluster.heal(links)
   await compareWithModel()
-  if (USERS.some((user) => users[user].sessions.some(({ isPredictable }) => !isPredictable))) await cluster.repair()
   // This also compares the order of items, which the model leaves open.
   await regions.settled()
 

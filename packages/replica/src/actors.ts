@@ -2,8 +2,8 @@
  * Chooses the actor for the next change of a record. An *actor* is the author id under which a record's document (a
  * CRDT) numbers its changes. An *incarnation* is one run of a store, from open to close.
  */
-import type { ActorId, SessionKey } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
+import type { ActorId, Decision, LiveRecord, SessionKey } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, frontierOf, KEY_BYTES } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Succession } from './peering/connecting/succession.js'
 
@@ -15,6 +15,8 @@ const MAX_INHERITED_INCARNATIONS = 32
 
 /** The maximum number of retired actors to hand over. With more, the next incarnation starts with new actors. */
 const MAX_RETIRED_ACTORS = 1_024
+
+export const isSameIncarnation = (a: ActorId, b: ActorId): boolean => a.startsWith(b.slice(0, INCARNATION_DIGITS))
 
 type ActorStore = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'whenJournaled'>
 
@@ -90,9 +92,24 @@ export class Actors {
     if (latest !== undefined) this.#retired.set(key, latest)
   }
 
+  /**
+   * Retires our actor if a merge has added it to a record. We have then purged its changes, and more of them may return.
+   */
+  retireReturnedActor(key: SessionKey, before: LiveRecord, { next, item, change }: Decision): void {
+    if (next?.kind !== 'live' || item?.type === 'lease') return
+    if (change && this.#incarnationIndexOf(change.actor) < 0) return
+    const latest = this.#latestOwnActorIn(frontierOf(next).seen.keys())
+    if (latest !== undefined && !frontierOf(before).seen.has(latest)) this.#retired.set(key, latest)
+  }
+
   /** Forgets the retired actor of a removed record, unless the record returned while its removal was being written. */
   onRecordRemoved(key: SessionKey): void {
     if (!this.#store.index.has(key) && !this.#store.whenJournaled(key)) this.#retired.delete(key)
+  }
+
+  /** Returns -1 for an actor that is not ours. */
+  #incarnationIndexOf(actor: ActorId): number {
+    return this.#incarnations.findIndex((incarnation) => actor.startsWith(incarnation))
   }
 
   /** Returns our most recent actor among `actors`: the last one of the latest incarnation. */
@@ -100,7 +117,7 @@ export class Actors {
     let latest: ActorId | undefined
     let latestIndex = this.#incarnations.length
     for (const actor of actors) {
-      const incarnationIndex = this.#incarnations.findIndex((incarnation) => actor.startsWith(incarnation))
+      const incarnationIndex = this.#incarnationIndexOf(actor)
       if (
         incarnationIndex < 0 ||
         incarnationIndex > latestIndex ||

@@ -331,8 +331,9 @@ export class RecordStore {
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1, options.bytes)
     if (!isEssential && options.source !== undefined) this.#parts.room.admitFromPeer((options.bytes ?? encoded).length)
     options.checkSize?.(encoded.length, next, reading, entry.view)
-    // A session that had expired here and is live again has no origin, so that every peer receives it.
-    const origin = decision.isRevived ? undefined : this.#originAfter(key, reading, options.origin)
+    // Peers may have purged a revived session or a late write. Without an origin, the commit is sent to all of them.
+    const sentFrom = decision.isRevived || options.isLate ? undefined : options.origin
+    const origin = this.#originAfter(key, reading, sentFrom)
     if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
     this.#head++
     const commit: Commit = {
@@ -343,7 +344,7 @@ export class RecordStore {
       row: rowOf(key, entry.record, encoded, entry.sequence, origin),
       item: item ?? this.#itemEncoder.encode(key, decision, encoded, options.bytes),
       origin,
-      itemOrigin: options.bytes && decision.item && !decision.isRevived ? options.origin : origin,
+      itemOrigin: options.bytes && decision.item ? sentFrom : origin,
       event: decision.event,
       source: options.source ?? 'local',
       isCatchUp: options.isCatchUp ?? false,

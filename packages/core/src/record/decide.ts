@@ -5,7 +5,7 @@
  */
 
 import type { SessionKey } from '../api/session-id.js'
-import type { ActorId } from '../document/automerge/op.js'
+import type { ActorId, Change } from '../document/automerge/op.js'
 import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
 import { spliceList } from '../document/encoded/list-splice.js'
@@ -55,6 +55,8 @@ export interface Decision {
   readonly wasVisible?: boolean
   /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
   readonly isMissing?: boolean
+  /** For a delta from a peer: the author and the time of its first change. */
+  readonly change?: Pick<Change, 'actor' | 'time'> | undefined
   /** For an item from a peer: it is ignored, because it comes from a wrong clock or exceeds this region's limits. */
   readonly isRefused?: boolean
   /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 7). */

@@ -55,11 +55,11 @@ export const applyItem = (current: SessionRecord | undefined, item: Item, { limi
   if (current.kind === 'ended') return UNCHANGED
   const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits) : { record: current }
   if (merged === undefined) return MISSING
-  const { sets, conflicts } = merged
+  const { sets, conflicts, change } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
   if (record === current && idle === record.idle) return UNCHANGED
-  return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts })
+  return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts, change })
 }
 
 /** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
@@ -85,11 +85,11 @@ const decisionAfterMerge = (
   current: SessionRecord | undefined,
   next: SessionRecord,
   now: number,
-  { item, encoded, sets, conflicts }: Pick<Decision, 'item' | 'encoded' | 'sets' | 'conflicts'>,
+  { item, encoded, sets, conflicts, change }: Pick<Decision, 'item' | 'encoded' | 'sets' | 'conflicts' | 'change'>,
 ): Decision => {
   const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
   const event: Transition | undefined = isRevived || sets ? { name: 'updated' } : transitionBetween(current, next)
-  return { next, item: isRevived ? undefined : item, event, encoded, sets, isRevived, conflicts }
+  return { next, item: isRevived ? undefined : item, event, encoded, sets, isRevived, conflicts, change }
 }
 
 /** Infers the event from two states. A tombstone for cutoffs or a provider's `sid` is not a session, and has none. */
@@ -130,7 +130,7 @@ const timestampedPartsOf = (record: SessionRecord): readonly { readonly timestam
   return authentication ? [record.idle, authentication] : [record.idle]
 }
 
-type ChangedRecord = { readonly record: LiveRecord } & Pick<Decision, 'sets' | 'conflicts'>
+type ChangedRecord = { readonly record: LiveRecord } & Pick<Decision, 'sets' | 'conflicts' | 'change'>
 
 /** Applies changes. Returns the same record if all are known, and undefined if one depends on missing changes. */
 const mergeChanges = (
@@ -143,7 +143,8 @@ const mergeChanges = (
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
     const spliced = spliceChange(current.bytes, first.change, first.hash, changes[0]!.context)
-    if (spliced) return { record: new CompactRecord(spliced.document, current), sets: spliced.sets }
+    if (spliced)
+      return { record: new CompactRecord(spliced.document, current), sets: spliced.sets, change: first.change }
   }
   const before = current.document
   let document = before
@@ -158,7 +159,8 @@ const mergeChanges = (
     conflictSet.detectInChange(document, after, change)
     document = after
   }
-  return { record: document === before ? current : { ...current, document }, conflicts: conflictSet.list }
+  const record = document === before ? current : { ...current, document }
+  return { record, conflicts: conflictSet.list, change: first?.change }
 }
 
 /** True if a receiver with these limits accepts the encoded change. */

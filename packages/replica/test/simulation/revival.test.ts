@@ -1,8 +1,10 @@
 /** Tests a session that expires in some regions while another region keeps it alive. */
+import { frontierOf, type LiveRecord } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { calmPlan } from '#support/simulation/calm-plan.js'
+import { type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
 
 const REGIONS = ['ap', 'eu', 'us']
 
@@ -60,4 +62,73 @@ describe('revived sessions', () => {
     await time.advance(4_000)
     for (const replica of [ap, eu, us]) expect((await replica.get(id))?.data).toEqual({ from: 'us', edited: true })
   })
+})
+
+describe('writes that arrive after a partition', () => {
+  type Name = 'ap' | 'eu' | 'us'
+  /** A write that deletes all these fields is sent as a whole record, because that is shorter than its delta. */
+  const DATA = Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`field number ${index}`, index]))
+
+  /** Runs a test on a session of all three regions, after eu has lost its links. */
+  const partitioned = (test: (regions: Regions<Name>, id: string, machines: Machines<Name>) => Promise<void>) =>
+    withRegions(['ap', 'eu', 'us'], { ...options, seed: 1 }, async (regions, machines) => {
+      const { id } = await regions.us.create(DATA, { write: 'all' })
+      await machines.time.sleep(2_000)
+      await regions.cut('eu', 'ap')
+      await regions.cut('eu', 'us')
+      await test(regions, id, machines)
+    })
+
+  const heal = async (regions: Regions<Name>) => {
+    regions.heal('eu', 'ap')
+    regions.heal('eu', 'us')
+    await regions.settled()
+  }
+
+  /** Keeps the session live in eu until the others have purged it. Its backlog begins with the whole record. */
+  const outlivePurge = async ({ ap, eu, us }: Regions<Name>, id: string, { time }: Machines<Name>) => {
+    await time.sleep(7_000)
+    await eu.replace(id, {})
+    await eu.touch(id, { idleTimeout: '1m' })
+    await time.sleep(9_000)
+    for (const region of [ap, us]) expect(region.status()).toMatchObject({ sessions: 0, expired: 0 })
+  }
+
+  it.each<[string, (ap: Replica, id: string) => Promise<unknown>]>([
+    ['a delta with a renewal', (ap, id) => ap.update(id, { edited: true })],
+    ['a delta without a renewal', (ap, id) => ap.update(id, { edited: true }, { touch: false })],
+    ['a whole record', (ap, id) => ap.replace(id, { edited: true })],
+  ])('[CONV-5] %s returns to its writer and to a third region, which have both purged it', (_, write) =>
+    partitioned(async (regions, id, machines) => {
+      await write(regions.ap, id)
+      await outlivePurge(regions, id, machines)
+      await heal(regions)
+      for (const region of regions.all) expect((await region.get(id))?.data).toMatchObject({ edited: true })
+    }),
+  )
+
+  it('[CONV-2] a writer does not reuse the actor of a returned change, whose successors may still be on their way', () =>
+    partitioned(async (regions, id, machines) => {
+      const { store, actors } = regions.ap.runtime
+      const { handle } = await regions.ap.update(id, { edited: true })
+      const { record } = (await store.read(handle)) as { record: LiveRecord }
+      const usedActors = [...frontierOf(record).seen.keys()]
+      await outlivePurge(regions, id, machines)
+      await heal(regions)
+      expect(usedActors).not.toContain(actors.actorFor(handle, usedActors))
+    }))
+
+  it.each(['ap', 'us'] as const)('[CONV-5] writes that nobody can have purged are not sent back to %s', (sender) =>
+    partitioned(async (regions, id, { time }) => {
+      const { store } = regions.eu.runtime
+      const { committed } = store
+      await regions.ap.update(id, { renews: true })
+      await regions.ap.update(id, { renews: false })
+      await time.sleep(options.purgeGrace)
+      regions.heal('eu', sender)
+      await regions.until(() => store.committed === committed + 2, 'both writes')
+      const { actor } = regions[sender].runtime.store
+      expect(Array.from(store.tail.after(committed), ({ origin }) => origin?.feed)).toEqual([actor, actor])
+    }),
+  )
 })

@@ -37,7 +37,7 @@ class Receiver extends StoreMachine {
       undefined,
     )
     const listeners = {
-      actors: { retireActorIn: nothing },
+      actors: { retireActorIn: nothing, retireReturnedActor: nothing },
       conflicts: { reportLostEdits: nothing },
       outbox: { recordOvertaken: nothing },
       reportFault: nothing,

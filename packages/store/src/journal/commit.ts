@@ -95,6 +95,8 @@ export interface TransactOptions {
   readonly bytes?: Uint8Array | undefined
   /** True for an item that a peer sends while this region catches up. It must not displace cached records. */
   readonly isCatchUp?: boolean
+  /** True for a peer's item that regions may have purged since they had it. It is forwarded to all peers. */
+  readonly isLate?: boolean
   /** Speeds up the cache lookup. A bookmark must always be used with the same key. */
   readonly bookmark?: RecordBookmark
   /** Skips the overload check, for the second of two commits that must be made together in one tick. */

@@ -18,9 +18,10 @@ import type { Actors } from '../../actors.js'
 import type { Conflicts } from '../../conflicts.js'
 import type { ReplicaContext } from '../../context.js'
 import type { Outbox } from '../../outbox/outbox.js'
+import { isLateWrite, type LateWriteContext } from './late-writes.js'
 import { RefusedLogouts } from './refused-logouts.js'
 
-interface IntakeContext extends ReplicaContext {
+interface IntakeContext extends ReplicaContext, LateWriteContext {
   readonly actors: Actors
   readonly conflicts: Conflicts
   readonly outbox: Pick<Outbox, 'rememberOvertaken' | 'recordOvertaken'>
@@ -126,7 +127,8 @@ export class Intake {
       const current = reading ?? (store.read(key, 'memory') as RecordRead)
       const { next } = decision
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
-      const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp })
+      const isLate = isLateWrite(this.#context, region, recordOf(current), decision, mergeOptions.now)
+      const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp, isLate })
       if (written) writes.add(written)
     }
     const recorded = arrival === 'ahead' ? undefined : outbox.recordOvertaken(items, origin)
@@ -157,6 +159,7 @@ export class Intake {
     // write again, or it could give two different changes the same number.
     if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
     const before = recordOf(reading)
+    if (before?.kind === 'live') actors.retireReturnedActor(key, before, decision)
     // `restoreIdleTimeout` changes nothing. It returns a deadline if the merge has overwritten a timeout of our app.
     if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
       this.#overwrittenDeadlines.set(key, before.idle)
