@@ -149,7 +149,7 @@ test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its 
     fc.asyncProperty(fc.nat(), fc.nat(MAX_LIFETIME - 1), fc.boolean(), (seed, downSeconds, losesIndex) =>
       withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
         const disk = disks.get('eu')!
-        const retentionMs = 2 * MAX_LIFETIME * SECOND
+        const retentionMs = (2 * MAX_LIFETIME + PURGE_GRACE) * SECOND
         const { id } = await regions.eu.create({}, { idleTimeout: MAX_LIFETIME * SECOND })
         await regions.eu.end(id)
         await regions.shut('eu')
@@ -162,7 +162,7 @@ test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its 
         await time.sleep(retentionMs - TOLERANCE_MS - time.now)
         await assert.rejects(regions.eu.get(id), { code: 'STORE_CORRUPT' })
         // Its deadline is unreadable, so its retention starts again when the damage is found.
-        await time.sleep((downSeconds + PURGE_GRACE + 1) * SECOND)
+        await time.sleep((downSeconds + 1) * SECOND)
         assert.equal(await regions.eu.get(id), undefined)
         await regions.shut('eu')
         assert.equal(disk.corruptRow(), undefined, 'a row is left')

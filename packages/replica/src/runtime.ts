@@ -131,6 +131,7 @@ export class Runtime implements ReplicaContext {
       erasureIntervalMs,
       limits: events.isOn ? { ...limits, maxHeldJournalBytes: events.retainBytes } : limits,
       maxLifetimeMs: settings.maxLifetimeMs,
+      purgeGraceMs: settings.purgeGraceMs,
       hasPeers: () => settings.peers.size > 0,
       peerPositions: () => runtime?.backlogs.journalPositions ?? Array.from(settings.peers, () => undefined),
       peerAcks: () => runtime?.backlogs.acks,

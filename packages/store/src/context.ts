@@ -40,6 +40,8 @@ export interface RecordStoreOptions {
   readonly limits: Limits
   /** The maximum lifetime of a session. An unreadable record is purged after it. */
   readonly maxLifetimeMs: number
+  /** How much longer such a record is kept, milliseconds. Default: 0. */
+  readonly purgeGraceMs?: number
   /** The longest time that deleted and overwritten data may stay in the files, milliseconds. Default: 12 hours. */
   readonly erasureIntervalMs?: number | undefined
   /** Called when a batch or checkpoint could not be written. */

@@ -440,8 +440,8 @@ export class RecordStore {
 
   /** Marks a record as unreadable. A peer repairs it, or it is purged when no region can have it any more. */
   markCorrupt(key: SessionKey): void {
-    const { clock, maxLifetimeMs, corrupt } = this.#options
-    this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs))
+    const { clock, maxLifetimeMs, purgeGraceMs = 0, corrupt } = this.#options
+    this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs) + purgeGraceMs)
     this.unverified.add(key)
     corrupt(key)
   }

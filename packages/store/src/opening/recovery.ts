@@ -201,10 +201,10 @@ class Recovery {
 
   /** Keeps an unreadable record in the index, so that it is requested from the peers and eventually purged. */
   #markCorrupt(key: SessionKey, sequence: number): void {
-    const { index, checkpoint, unverified, now, maxLifetimeMs } = this.#context
+    const { index, checkpoint, unverified, now, maxLifetimeMs, purgeGraceMs = 0 } = this.#context
     unverified.add(key)
     this.#corrupt.add(key)
-    index.putCorrupt(key, sequence, now + longestLifeMs(maxLifetimeMs))
+    index.putCorrupt(key, sequence, now + longestLifeMs(maxLifetimeMs) + purgeGraceMs)
     if (checkpoint.has(key)) checkpoint.put(key, undefined)
   }
 
