@@ -242,7 +242,7 @@ export class Calls {
     const { request, timing, wasSentElsewhere } = call
     const error = errorOf(answer, wasSentElsewhere && !isRead(request))
     if (error.code !== 'SESSION_CHANGED' || !timing.rerun) throw error
-    // A logout behind it must not run out of time, too.
+    // Give the update up if a logout is queued behind it with less than half of the timeout left.
     const halfTimeAhead = this.#blameClock.monotonic() + this.#settings.timeoutMs / 2
     if (this.#queues.behind(call).some((next) => isLogout(callOf(next.request)) && next.deadline < halfTimeAhead))
       throw new SojournError('TIMEOUT', 'update: the session kept changing, and a logout could wait no longer')
@@ -431,7 +431,7 @@ export class Calls {
   }
 }
 
-/** True if the answer to a request may call for another one, which later calls must not overtake. */
+/** True if the call may need a further request after this one's answer. Later calls must not overtake that request. */
 const mayContinue = ({ timing }: PendingCall, channel: Channel): boolean =>
   timing.step === 'first' ||
   timing.step === 'middle' ||

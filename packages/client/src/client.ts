@@ -185,7 +185,7 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
       const timing = { deadline, step, rerun, onCommitted }
       return this.#replace<T>(id, base, result.next, result.isAssigned, writeOptions, timing)
     }
-    // The server has read the session in its refusal from a quorum, unless it names a number of regions that it missed.
+    // SESSION_CHANGED carries the current session. `need` is set if the server's read of it has missed its quorum.
     const rerun = ({ session, need }: SojournError) => write(session as Session, need === undefined)
     const write = (read?: ReadSession, isCurrent = false): Promise<Session<T>> => {
       if (read === undefined) throw sessionNotFound()

@@ -33,7 +33,7 @@ const MIN_DELAY_MS = 50
 /** A random delay is at least this share of its maximum. Jitter keeps clients from reconnecting all at once. */
 const MIN_JITTER_SHARE = 0.5
 
-/** The shortest pause between two attempts that new calls bring forward. */
+/** A new call makes the client redial before its backoff is over, but no sooner than this after the last attempt. */
 const HURRIED_DELAY_MS = 250
 
 const REPLACED_REASON = 'the client uses another connection'
@@ -193,7 +193,8 @@ export class Route {
     const untilOutageMs = this.#allFailedAt + outageAfterMs - now
     this.#hasKeptFailing = untilOutageMs <= 0
     this.#handler.onOutage()
-    // Only a failed attempt begins an outage, so one is made at that time. A hurried round leaves the plan as it is.
+    // An outage is declared only when an attempt fails, so schedule one for the moment at which it would begin. An
+    // extra round that a new call has triggered does not change the schedule.
     const delayMs =
       this.#nextRoundAt === undefined
         ? Math.min(this.#backoff.next(), this.#hasKeptFailing ? Infinity : Math.ceil(untilOutageMs))
@@ -216,7 +217,7 @@ export class Route {
       onWelcome: (spare) => {
         if (this.#current && this.#current !== quiet) return this.#finishCallsOn(spare)
         if (this.#current && !isStillQuiet()) return this.#discard(spare)
-        // This starts a search, which the next line ends.
+        // Closing the channel starts a search for a server, which `#makeCurrent` cancels at once.
         quiet.close(why)
         this.#makeCurrent(spare)
       },

@@ -22,8 +22,8 @@ const NO_WRITES: Probe = { region: '', positions: [] }
 /** The shortest time between two surveys that the current server causes. */
 const DOUBT_PAUSE_MS = 2_000
 /**
- * A logout during a comparison of two servers may be missing from the positions, so the comparison is repeated. Without
- * this limit, a busy client would never return.
+ * The limit on comparisons of two servers. A comparison is repeated if a logout was made during it, because the other
+ * server may lack that. Without a limit, a busy client would never go back to its nearest server.
  */
 const MAX_COMPARISONS = 4
 
@@ -106,7 +106,7 @@ export class ServerChoice<A> {
     const reached = new Map<A, S>()
     for (const address of isImpaired ? this.order : nearer) {
       const other = address === current ? undefined : await reach(address)
-      // A farther server that is too old to say may be impaired, too.
+      // Skip a farther server that is too old for probes, because it may be just as impaired as the current one.
       if (other === undefined || !(other.takesProbes || nearer.includes(address))) continue
       const state = other.takesProbes ? await this.#compare(own, other) : 'fit'
       if (this.#current !== current) return undefined

@@ -27,8 +27,8 @@ const NO_BYTES = new Uint8Array()
 const NO_OBJECTS: readonly string[] = []
 
 /**
- * The rest of the snapshot, for the data that callers have received. An entry must not refer to its data, because V8
- * would then keep both until a full collection.
+ * Maps the data that callers have received to the other fields of its snapshot. A value must not refer to that data,
+ * because V8 would then keep both until a full collection.
  */
 const headersByData = new WeakMap<object, AnsweredSession & { readonly size: number }>()
 
@@ -52,7 +52,10 @@ export class SessionSnapshot {
     this.metadata = metadata
   }
 
-  /** Returns a snapshot whose `data` this is. Undefined for a copy, which data with dates or bytes is. */
+  /**
+   * Returns a snapshot for data that a caller has received. Returns undefined for a copy, and so for any data with
+   * dates or bytes, which callers always get as a copy.
+   */
   static of(data: object): SessionSnapshot | undefined {
     const header = headersByData.get(data)
     const snapshot = header && new SessionSnapshot(header, header.size)

@@ -22,8 +22,8 @@ export const tooLargeError = (subject: string, bytes: number, limit: number): So
   )
 
 /**
- * @internal The error for a call whose session has as many queued calls as the limit has places left. That rule keeps
- * one stuck session from getting the calls of all others refused.
+ * @internal The error for a call whose session has too many queued calls. A session may queue only as many as the limit
+ * still has room for, so one stuck session cannot use up the limit of all others.
  * @example throw sessionQueueError(2_048, 'limits.maxInFlight', 4_096)
  */
 export const sessionQueueError = (queued: number, option: string, limit: number): SojournError =>

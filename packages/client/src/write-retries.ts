@@ -17,7 +17,10 @@ import {
 import type { Channel } from './channel.js'
 import type { ClientSettings } from './options.js'
 
-/** How long after its start a write may be repeated. The rest of a shard's memory is for the way there. */
+/**
+ * How long after its start a write may be retried. It is half the time for which a shard remembers write ids, which
+ * leaves the other half for the retry to arrive.
+ */
 const RETRY_WITHIN_MS = WRITE_ID_MEMORY_MS / 2
 
 export interface RetriedCall {
@@ -49,7 +52,8 @@ export class WriteRetries {
     const needsId = request.type === 'create' || takesClientWriteId(request)
     if (!needsId || wireOptionsIn(request).writeId || channel.can(ROUTING) || !channel.can('writeIds')) return
     this.#numbers ??= new WriteNumbers(Buffer.from(this.#random.bytes(CALLER_BYTES)).toString('hex'))
-    // The client draws a new session's id, because no store keeps ids, so none could tell it after a lost answer.
+    // The client chooses a new session's id. Servers do not store ids, so they could not repeat one after a lost
+    // answer.
     const id = request.type === 'create' && request.options.id === undefined ? this.#newSessionId() : undefined
     const writeId = this.#numbers.next(id) as WireOptions['writeId']
     addOptions(request, id === undefined ? { writeId } : { id, writeId })

@@ -31,7 +31,7 @@ export interface PendingCall {
   readonly reject: (error: SojournError) => void
 }
 
-/** Returns a call without the later fields that a server of this version may be spared. */
+/** Adapts a call to an older server, by leaving out the newer fields that can safely be omitted. */
 const adaptedTo = (serverVersion: number, pending: PendingCall): Pick<PendingCall, 'json' | 'version'> => {
   if (pending.version <= serverVersion) return pending
   const adapted = jsonForVersion(serverVersion, pending.call, JSON.parse(pending.json))
@@ -154,7 +154,8 @@ export class BatchSender {
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
     const firstUncertain = this.#firstUncertain
-    // A retry must be the same request. Until then, leave out the calls that have failed: they promised to write nothing.
+    // Once an attempt may have been applied, each retry must contain the same calls. Before that, leave out the calls
+    // that have failed, because their callers were told that nothing was written.
     if (firstUncertain) this.#context.retryCount += this.#pending.size
     else this.#sent = [...this.#pending]
     const sentAt = this.#context.settings.clock.monotonic()

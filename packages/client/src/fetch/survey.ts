@@ -9,7 +9,9 @@ import type { ServerAddress } from './server-address.js'
 
 /** The share of the timeout for which a batch waits. The survey then goes on without it. */
 const WAIT_SHARE = 0.2
-/** How often a server that answers is asked. One that refuses costs little, so each batch tries it. */
+/**
+ * The pause between surveys of a server that answers. A refused connection costs little, so each batch retries that.
+ */
 const ASK_AGAIN_MS = 5_000
 const SILENT_RETRY_MS = 10_000
 

@@ -1,6 +1,7 @@
 /**
- * The facts that pass on with a shard, so that a handover is no start (ADR 9). Without them, each deploy would wait
- * again for a dead peer, doubt a verified clock, and take a serving region out of its balancer.
+ * The facts that a shard's owner passes to the next one, so that a handover is not treated as a cold start (ADR 9).
+ * Without them, each deploy would wait again for a dead peer, doubt a verified clock, and take a serving region out of
+ * its load balancer.
  *
  * The owner leaves its *handoff state* in the store when it closes the shard. After a crash there is none, and the new
  * owner takes these facts from its region and its other shards.
@@ -13,7 +14,10 @@ import { absentFrom, type SyncState } from './sync-state.js'
 
 /** Raise it when the handoff state changes its form. Other versions then ignore it, as after a crash. */
 const VERSION = 1
-/** The wait for a peer runs on during a restart, but not during a longer stop, in which more logouts were missed. */
+/**
+ * A stop up to this long counts as time spent waiting for a peer. A longer one does not, because the region has missed
+ * more logouts in it.
+ */
 const MAX_RESTART_MS = 60_000
 
 /** @internal For how long a shard has waited for each peer without progress. */
@@ -50,8 +54,8 @@ export interface ShardStart {
 }
 
 /**
- * Progress on a peer's feed shows that a store has been filled. One whose peers had no commit for it stores this vector
- * instead, so that it is not taken for a new store after a crash.
+ * A dummy vector for a store that has finished its initial sync without receiving any commit. A filled store is
+ * recognized by its progress on a peer's feed, so without this, it would look new after a crash.
  */
 export const FILLED_WITH_NOTHING = [{ feed: '0'.repeat(32), through: 0 }]
 
@@ -99,7 +103,10 @@ export const initialHandoffState = (
   }
 }
 
-/** Returns the waits for peers that never linked in the previous run. They run on, or restarts could prolong them for good. */
+/**
+ * Returns how long the previous run has waited for each peer that never linked. This run continues those waits.
+ * Otherwise, a region that keeps restarting would never finish them.
+ */
 const unfinishedWaitsIn = (previous: HandoffState | undefined): WaitedTimes => {
   if (previous?.phase.name !== 'starting' || previous.madeAt === undefined) return []
   const { awaited, owed } = previous.phase

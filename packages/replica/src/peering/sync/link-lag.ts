@@ -75,7 +75,7 @@ export class LinkLag {
     return !outbound.hasStarted && heartbeat.ageMs < this.#context.settings.heartbeatMs
   }
 
-  /** Tells the peer how much it lacks. That it lacks nothing is said only once. */
+  /** Tells the peer how much it lacks. An empty backlog is reported only once. */
   reportBacklog(): void {
     const { link, outbound } = this.#options
     if (!link.can('lanes') || this.#isStarting) return

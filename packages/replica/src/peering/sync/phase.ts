@@ -14,7 +14,7 @@ import type { ShardPast } from '@sojourn/wire'
 
 /** Each list has the names of peers. */
 export type Phase =
-  /** The store comes from a backup. Each of the `owed` peers may be alone in knowing a logout since. */
+  /** The store comes from a backup. It waits for all `owed` peers, because any may be the only one to know a logout. */
   | { readonly name: 'restored'; readonly owed: readonly string[] }
   /** The shard waits for the sessions of one of its `sources`, without a time limit. It then goes on with `next`. */
   | { readonly name: 'filling'; readonly sources: readonly string[]; readonly next: RunningPhase }
@@ -77,7 +77,7 @@ const nextOfRestored = (owed: readonly string[], event: PeerEvent): Phase => {
   if (event.name === 'added') return { name: 'restored', owed: including(owed, event.peer) }
   if (event.name !== 'reached' && event.name !== 'removed') return { name: 'restored', owed }
   const remaining = without(owed, event.peer)
-  // If no peer is left, nobody has reported anything, and only the operator can accept that.
+  // Removing the last peer does not end the phase. Only the operator can decide to serve without the missed logouts.
   const isOver = remaining.length === 0 && !(event.name === 'removed' && event.wasLast)
   return isOver ? SERVING : { name: 'restored', owed: remaining }
 }
@@ -97,8 +97,8 @@ export const awaitedIn = (phase: Phase): readonly string[] => {
 }
 
 /**
- * True if a peer that copies this shard gets a region's whole state. A source counts on that in any case, so that two new
- * regions never wait for each other.
+ * True if a peer may treat its initial sync from this shard as complete. A restored or filling shard lacks data, so it
+ * says no. The exception is a peer from which it is being filled, or two new regions would wait for each other.
  */
 export const isCompleteFor = (peer: string, phase: Phase): boolean =>
   phase.name === 'filling' ? phase.sources.includes(peer) : phase.name !== 'restored'

@@ -1,8 +1,8 @@
 /**
- * The wait of a shard that *returns*, after a stop or an outage, for peers from which nothing arrives (ADR 9).
+ * Decides how long a shard waits for silent peers when it *returns* after a stop or an outage (ADR 9).
  *
- * The longer a region was away, the more logouts it lacks, and the less it is missed. So the region chooses the length
- * of this wait by its absence (`returnWaitMs`). It counts from a peer's last progress, so that a gap in a long catch-up
+ * The longer a region was away, the more logouts it lacks, and the less a further delay matters. So the wait grows with
+ * the length of the absence (`returnWaitMs`). It counts from a peer's last progress, so that a gap in a long catch-up
  * does not end it. Times are monotonic.
  */
 import type { ReplicaContext } from '../../context.js'

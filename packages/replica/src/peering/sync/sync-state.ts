@@ -22,8 +22,8 @@ export type SyncState =
   /** There is no link, but one may come until `until`. `stallsAt` is set if the last link ended in a catch-up. */
   | { readonly name: 'expected'; readonly until: number; readonly stallsAt?: number | undefined }
   /**
-   * The shard lacks commits that the peer had when their link opened. A link is *mute* if it has opened during a stall,
-   * until it carries commits. Heartbeats prove nothing: they pass until the first large frame has its turn.
+   * The shard lacks commits that the peer had when their link opened. A link that has opened during a stall is *mute*
+   * until it carries commits. Heartbeats do not count, because they also pass on a link that drops large frames.
    */
   | { readonly name: 'behind'; readonly stallsAt: number; readonly isMute: boolean }
   | { readonly name: 'level' | 'alone' }

@@ -185,7 +185,7 @@ export class SyncTracker {
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
     if (this.#isAway) return Infinity
-    // Without any session, the shard would log out every user of a peer that evidently runs.
+    // An empty shard waits without limit for a peer that is known to run. That peer's users would be logged out here.
     if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
     const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.syncState) : this.#wokeAt + peerWaitMs
     return Math.max(usualEnd, this.#returnWait.endOf(peer.region))
@@ -466,7 +466,7 @@ export class SyncTracker {
     const syncStates = [...this.#peers].map(([region, { syncState }]) => [region, unlinked(syncState)] as const)
     return {
       verifiedTime: clock.verifiedTime,
-      // A command has not waited for any peer on behalf of users.
+      // A command serves no users, so its waits must not shorten those of the next run. Without `madeAt`, they do not.
       madeAt: settings.host?.visit ? undefined : clock.wall(),
       waitedMs: this.#returnWait.waitedMs,
       phase: this.#phase,
