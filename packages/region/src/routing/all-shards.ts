@@ -171,7 +171,8 @@ export class AllShards {
         await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
       )
     } catch (error) {
-      if (mayAskPeers && isSojournError(error, 'SESSION_NOT_FOUND') && (await this.#readFromPeers(call, ASK_PEERS)))
+      const askPeers = { ...ASK_PEERS, timeout: options?.timeout }
+      if (mayAskPeers && isSojournError(error, 'SESSION_NOT_FOUND') && (await this.#readFromPeers(call, askPeers)))
         return this.#endOthers(call, false)
       throw error
     }

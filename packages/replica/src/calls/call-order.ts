@@ -6,6 +6,7 @@
 import type { CallContext, MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { deferred, withContext } from '@sojourn/core/internal'
 import type { RecordRead, RecordStore } from '@sojourn/store'
+import { copyOptions } from './arguments.js'
 
 const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<void> => {
   try {
@@ -96,7 +97,10 @@ export class CallOrder {
     this.#appendEffect(blockedKeys, effect)
     const onCommitted: CallContext['onCommitted'] = ({ done }) => void ignoreRejection(done).then(() => release())
     try {
-      if (earlierEffects.size > 0) await Promise.all(earlierEffects)
+      if (earlierEffects.size > 0) {
+        options = copyOptions(options)
+        await Promise.all(earlierEffects)
+      }
       return await call(withContext(options, { onCommitted }))
     } finally {
       release()

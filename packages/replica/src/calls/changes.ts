@@ -51,6 +51,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
+import { copyData, copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
 
 /** The share of `limits.maxSessionBytes` that a session's deleted counters may take (ADR 2). */
@@ -71,6 +72,9 @@ const writeBetween = (base: object, next: object, options: DiffOptions): Write =
 
 const combinePointers = (storePointers: readonly string[], callPointers: readonly string[] | undefined) =>
   pointerSet(callPointers?.length ? [...storePointers, ...callPointers] : storePointers)
+
+/** False for a client's call, whose arguments were decoded from a request, so that nobody can change them. */
+const isFromApp = (options: object): boolean => contextOf(options).caller === undefined
 
 export class Changes {
   readonly #runtime: Runtime
@@ -185,12 +189,19 @@ export class Changes {
 
   /** Applies a merge patch, or a function that edits a draft. */
   update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
-    return this.change<T>(id, options, (data) => {
+    let hasRun = false
+    const answer = this.change<T>(id, options, (data) => {
+      hasRun = true
       if (typeof update !== 'function')
         return writeBetween(data, mergePatch(data, checkTopLevel(update)) as object, this.dataOptions(options))
       const { next, isAssigned } = runDraft(data, update)
       return writeBetween(data, next, this.dataOptions(options, isAssigned))
     })
+    if (!hasRun && isFromApp(options)) {
+      update = copyData(update, this.#runtime.settings.limits.maxSessionBytes).data
+      options = copyOptions(options)
+    }
+    return answer
   }
 
   replace<T extends object>(
@@ -201,7 +212,19 @@ export class Changes {
   ): MaybePromise<Session<T>> {
     checkTopLevel(next)
     const dataOptions = this.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
-    return this.change<T>(id, options, (data) => writeBetween(options.base ?? data, next, dataOptions))
+    let { base } = options
+    let hasRun = false
+    const answer = this.change<T>(id, options, (data) => {
+      hasRun = true
+      return writeBetween(base ?? data, next, dataOptions)
+    })
+    // Middleware passes its own snapshots, whose objects its `isAssigned` knows by reference.
+    if (!hasRun && isAssigned === undefined && isFromApp(options)) {
+      const copies = copyData(next, this.#runtime.settings.limits.maxSessionBytes, base)
+      next = copies.data
+      base = copies.base
+    }
+    return answer
   }
 
   increment<T extends object>(id: string, path: string, by: number, options: UpdateOptions): MaybePromise<Session<T>> {

@@ -45,6 +45,7 @@ import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { reportReuse } from '../subjects/automatic-ends.js'
+import { copyOptions } from './arguments.js'
 import { CallOrder } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
@@ -73,6 +74,8 @@ export class Commits {
   readonly priorReads: PriorReads
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
+  /** The options of the calls for which {@link readForWrite} has asked the peers. */
+  readonly #askedCalls = new WeakSet<WriteOptions>()
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
@@ -97,23 +100,28 @@ export class Commits {
    */
   fetchForWrite<O extends WriteOptions>(key: SessionKey, options: O): O {
     this.fetchIfCatchingUp(key, options)
-    return this.priorReads.start(key, options)
+    return this.priorReads.start(key, this.order.isPending(key) ? copyOptions(options) : options)
   }
 
-  /** True if a write must ask the peers about its id. After a missed prior read, it does not wait for them again. */
+  /** True if a write must ask the peers about its id. It asks only once, and not after a missed prior read. */
   #mustAskPeers(id: ResolvedId, reading: RecordRead, options: WriteOptions): boolean {
     return (
       reading.state !== 'corrupt' &&
       !contextOf(options).priorRead?.missed &&
+      !this.#askedCalls.has(options) &&
       this.unknownIds.mayOpenElsewhere(id, reading)
     )
   }
 
-  /** Reads the record for a write that needs it before its commit. The peers are asked about an unknown id. */
+  /**
+   * Reads the record for a write that needs it before its commit. The peers are asked about an unknown id.
+   * @param options an object that only this call uses
+   */
   async readForWrite(id: ResolvedId, options: WriteOptions): Promise<Entry | undefined> {
     const reading = await this.#runtime.store.read(id.key)
     if (!this.#mustAskPeers(id, reading, options)) return this.#readHealed(id.key, reading)
-    await this.unknownIds.opensAfterAsking(id)
+    this.#askedCalls.add(options)
+    await this.unknownIds.opensWithin(id, options.timeout)
     return this.#readHealed(id.key)
   }
 
@@ -164,9 +172,10 @@ export class Commits {
         committed = Promise.reject(error)
       }
       if (isPending) {
+        const { timeout } = options
         committed = committed.catch(async (error: unknown) => {
           if (error !== UNKNOWN_ID.refusal) throw error
-          await this.unknownIds.opensAfterAsking(id)
+          await this.unknownIds.opensWithin(id, timeout)
           return store.transact(id.key, decideIfOpened, transactOptions)
         })
         this.order.blockUntilCommitted(id.key, committed)

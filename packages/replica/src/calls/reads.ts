@@ -13,6 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
+import { copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
 import { fetchFromQuorum } from './cutoff-records.js'
 import { isDeadId } from './dead-ids.js'
@@ -40,6 +41,7 @@ export class Reads {
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
     if ((options?.read ?? this.#runtime.settings.read) === 'local')
       this.#commits.fetchIfCatchingUp(resolved.key, options)
+    if (options && order.isPending(resolved.key)) options = copyOptions(options)
     const session = order.runInOrder(resolved.key, () => this.#read<T>(id, resolved, options))
     // An asynchronous read leaves the record in memory, so the next read will cache the id.
     if (cached === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
@@ -63,7 +65,7 @@ export class Reads {
     const { settings } = this.#runtime
     if (options?.after === UNKNOWN_WRITE)
       return this.#commits.unknownIds
-        .opensAfterAsking(resolved)
+        .opensWithin(resolved, options.timeout)
         .then((opens) => (opens ? this.#read<T>(id, resolved, undefined) : undefined))
     const level = options?.read ?? settings.read
     const need = level === 'local' ? 1 : regionsNeeded(level, settings.members, 'read')

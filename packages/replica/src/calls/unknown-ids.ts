@@ -7,9 +7,10 @@
  * Anybody can send made-up ids, though. So an id that no peer knows is not asked about again for a while, and such
  * questions are limited per second.
  */
-import type { ResolvedId } from '@sojourn/core/internal'
-import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, SojournError } from '@sojourn/core/internal'
+import type { Duration, ResolvedId } from '@sojourn/core/internal'
+import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, pause, SojournError } from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
+import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
 
@@ -60,6 +61,14 @@ export class UnknownIds {
     // A question that has found its session does not count toward the limit.
     if (outcome === 'open') this.#allowance.questions++
     return outcome === 'open'
+  }
+
+  /** Like {@link opensAfterAsking}, but returns false after a call's `timeout`. The question stays open for other calls. */
+  opensWithin(id: ResolvedId, timeout: Duration | undefined): Promise<boolean> {
+    if (timeout === undefined) return this.opensAfterAsking(id)
+    const { clock, settings } = this.#runtime
+    const deadline = pause(clock, callTimeoutMs(settings, timeout))
+    return Promise.race([this.opensAfterAsking(id), deadline.over.then(() => false)]).finally(deadline.end)
   }
 
   /** Returns true if every other region has answered that the id opens nothing. */

@@ -47,6 +47,7 @@ import {
   withNewSecret,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry } from '@sojourn/store'
+import { copyData, copyOptions } from '../calls/arguments.js'
 import type { Changes } from '../calls/changes.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import { type HashedId, hashId } from '../calls/id-cache.js'
@@ -137,6 +138,10 @@ export class LoginCalls {
     }
     const createOptions = mayExistElsewhere ? this.#commits.fetchForWrite(key, options) : options
     const [subject] = scopes
+    if (mayExistElsewhere && this.#commits.order.isPending(key)) {
+      options = copyOptions(options)
+      if (reopens) data = copyData(data, settings.limits.maxSessionBytes).data
+    }
     if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(createOptions))
     return this.#orderLogin(scopes, key, createOptions, async (orderedOptions) =>
       this.#withinSubjectLimit(subject, { handle: key, firstHandle }, orderedOptions, () =>

@@ -144,3 +144,23 @@ it.each([
   expect(eu.now() - startedAt).toBeLessThan(250)
   expect(await Promise.all(answers)).toEqual(Array(5).fill(isSilent ? 'QUORUM_UNMET' : 'done'))
 })
+
+it.each(['update', 'elevate', 'rotate', 'endOthers'] as const)(
+  '[QUO-12] %s of an unknown id waits for a silent peer only until its timeout',
+  async (call) => {
+    await using regions = await openRegions(['eu', 'us'])
+    const { eu, us } = regions
+    regions.stall('eu', 'us')
+    const { id } = await us.create({})
+    const options = { timeout: '100ms' } as const
+    const write = {
+      update: () => eu.update(id, { n: 1 }, options),
+      elevate: () => eu.elevate(id, { subject: 'ada', ...options }),
+      rotate: () => eu.rotate(id, options),
+      endOthers: () => eu.endOthers(id, options),
+    }
+    const startedAt = eu.now()
+    await expect(write[call]()).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+    expect(eu.now() - startedAt).toBeCloseTo(100, -1)
+  },
+)
