@@ -1,15 +1,18 @@
 /** A process that calls the API of a store, without HTTP. */
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import type { Region, RegionOptions } from '@sojourn/region'
 import { openKeys, openPgSimple, openRedis, openSojourn, type Store } from './api-stores.js'
+import { regionModuleOf } from './arguments.js'
 import { answerCalls } from './child.js'
-import { lastPath, numberedId, sessionData } from './session-data.js'
+import { skipFirstErasure } from './first-erasure.js'
+import { CALLERS, MIX } from './plan.js'
+import { lastPath, numberedId, sessionData, shopperData } from './session-data.js'
 import type { Round } from './turns.js'
 
 export type ApiStore =
   | {
       readonly kind: 'sojourn'
-      readonly module: string
+      readonly checkout: string
       readonly options: RegionOptions
       readonly hasSink: boolean
       /** True to store the sessions through Better Auth's storage. */
@@ -41,7 +44,32 @@ const read = async (id: string): Promise<void> => {
   if (!(await store.read(id))) throw new Error('a session is missing')
 }
 
+const RETRY_MS = 100
+const MAX_RETRIES = 600
+
+/** Repeats a call while Sojourn refuses it, as it does when the disk is behind. */
+const retrying = async <T>(call: () => Promise<T>): Promise<T> => {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await call()
+    } catch (error) {
+      if ((error as Error).name !== 'SojournError' || retries === MAX_RETRIES) throw error
+      await pause(RETRY_MS)
+    }
+  }
+}
+
+/** Makes the calls of one of an app's mixed requests. An edit of the cart becomes a write of a field. */
+const mixedRequest = async (): Promise<void> => {
+  const id = randomId()
+  const dice = Math.random()
+  await read(id)
+  if (dice < MIX.renewals) await store.renew!(id)
+  else if (dice < MIX.renewals + MIX.writes + MIX.edits) await store.update(id, lastPath(writes++))
+}
+
 const OPERATIONS = {
+  mix: () => retrying(mixedRequest),
   read: () => read(randomId()),
   update: () => store.update(randomId(), lastPath(writes++)),
   create: () => store.create(sessionData(writes++)),
@@ -86,7 +114,11 @@ const methods = {
     if (given.kind === 'redis') store = await openRedis(given.port)
     else if (given.kind === 'connect-pg-simple') store = openPgSimple(given.url)
     else {
-      const opened = await openSojourn(given.module, { ...given.options, ...(given.hasSink && { events: [SINK] }) })
+      await skipFirstErasure(given.checkout)
+      const opened = await openSojourn(regionModuleOf(given.checkout), {
+        ...given.options,
+        ...(given.hasSink && { events: [SINK] }),
+      })
       store = given.hasKeys ? await openKeys(opened.region) : opened
       region = opened.region
     }
@@ -94,6 +126,14 @@ const methods = {
   async seed(count: number): Promise<void> {
     const created: string[] = []
     await drive(async (index) => created.push(await store.create(sessionData(index))), SEED_CALLERS, { count })
+    ids = created
+  },
+  /** Like `seed`, with sessions of 4.5 kB. */
+  async seedShoppers(count: number): Promise<void> {
+    const created: string[] = []
+    await drive(async (index) => created.push(await retrying(() => store.create(shopperData(index)))), CALLERS, {
+      count,
+    })
     ids = created
   },
   async seedNumbered(count: number): Promise<void> {

@@ -11,7 +11,12 @@ export interface Store {
   create(data: SessionData, id?: string): Promise<string>
   read(id: string): Promise<unknown>
   update(id: string, lastPath: string): Promise<unknown>
+  /** Writes a later expiry. Only the stores of the suite `disk` have it. */
+  renew?(id: string): Promise<unknown>
 }
+
+/** The system may set its clock back a little during a run. */
+const CLOCK_TOLERANCE_MS = 100
 
 const newId = (): string => randomBytes(32).toString('base64url')
 
@@ -28,6 +33,10 @@ export const openSojourn = async (module: string, options: RegionOptions): Promi
       region.update<SessionData>(id, (draft) => {
         draft.lastPath = lastPath
       }),
+    async renew(id) {
+      const earliest = region.now() - CLOCK_TOLERANCE_MS
+      if ((await region.touch(id))!.lastUsedAt < earliest) throw new Error('a renewal was not written')
+    },
   }
 }
 
@@ -54,6 +63,7 @@ export const openRedis = async (port: number): Promise<Store> => {
     create: (data, id = newId()) => write(id, data).then(() => id),
     read,
     update: async (id, lastPath) => write(id, { ...(await read(id)), lastPath }),
+    renew: (id) => redis.pexpire(`sess:${id}`, IDLE_TIMEOUT_MS),
   }
 }
 

@@ -2,7 +2,6 @@
 import { join } from 'node:path'
 import type { RegionOptions } from '@sojourn/region'
 import type { ApiMethods, ApiStore, Operation } from './api-process.js'
-import { regionModuleOf } from './arguments.js'
 import { Child } from './child.js'
 import { ROOT } from './machine.js'
 import type { Run } from './plan.js'
@@ -21,7 +20,7 @@ export const sojournIn = (
   }: Partial<RegionOptions> & { checkout?: string; hasSink?: boolean } = {},
 ): ApiStore => ({
   kind: 'sojourn',
-  module: regionModuleOf(checkout),
+  checkout,
   options: { region: 'eu', location: join(run.directory, name), limits: run.plan.limits, ...options },
   hasSink,
 })

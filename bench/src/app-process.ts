@@ -2,23 +2,39 @@
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
-import expressSession, { type Store } from 'express-session'
+import type { Store } from 'express-session'
 import { answerCalls } from './child.js'
+import { skipFirstErasure } from './first-erasure.js'
+import { renewOnlyOnRequest, TOUCH_GRANULARITY_MS } from './renewals.js'
 import { cartLine, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
 import { until } from './until.js'
 
 export type AppStore =
-  | { readonly kind: 'session()' | 'SojournStore' | 'production'; readonly options: RegionOptions }
+  | {
+      readonly kind: 'session()' | 'SojournStore' | 'production'
+      readonly options: RegionOptions
+      readonly follow?: boolean
+    }
   | { readonly kind: 'connect-pg-simple'; readonly url: string }
   | { readonly kind: 'server'; readonly url: string; readonly token: string }
   /** With `replicaPort`, sessions are read there. */
   | { readonly kind: 'redis'; readonly port: number; readonly replicaPort?: number | undefined }
 
+/** The checkout whose Sojourn this app uses. */
+const CHECKOUT = process.argv[2]!
+const require = createRequire(join(CHECKOUT, 'package.json'))
+const importPackage = <Module>(name: string): Promise<Module> => import(pathToFileURL(require.resolve(name)).href)
+const expressSession: typeof import('express-session') = require('express-session')
+
 let region: Region | undefined
+/** The region, or the client of a server. Undefined for other stores. */
+let sojourn: Pick<Region, 'get'> | undefined
 
 const behindExpressSession = (store: Store): RequestHandler =>
   expressSession({ secret: 'a secret of the benchmark', store, resave: false, saveUninitialized: false })
@@ -31,7 +47,7 @@ const redisStore = async (port: number) => {
 }
 
 const pgSimpleStore = async (conString: string): Promise<Store> => {
-  const PgStore = createRequire(import.meta.url)('connect-pg-simple')(expressSession)
+  const PgStore = require('connect-pg-simple')(expressSession)
   const store = new PgStore({ conString, createTableIfMissing: true })
   // The first call creates the table, which fails if two workers do it at once.
   await promisify(store.get.bind(store))('nobody')
@@ -41,7 +57,7 @@ const pgSimpleStore = async (conString: string): Promise<Store> => {
 /** Speeds Express up as `session()` does (ADR 60), so that no store has that advantage. */
 const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
   // The package does not export it.
-  const module = new URL('../../packages/express/dist/dictionary-mode.js', import.meta.url)
+  const module = pathToFileURL(join(CHECKOUT, 'packages/express/dist/dictionary-mode.js'))
   const { useDictionaryMode: tune } = await import(module.href)
   return (req, res, next) => {
     tune(req)
@@ -50,7 +66,7 @@ const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
 }
 
 /** Loads only the libraries of this store, as an app would. */
-const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
+const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<RequestHandler> => {
   if (store.kind === 'redis') {
     const primary = await redisStore(store.port)
     if (store.replicaPort !== undefined) {
@@ -60,19 +76,25 @@ const middlewareOf = async (store: AppStore): Promise<RequestHandler> => {
     return behindExpressSession(primary)
   }
   if (store.kind === 'connect-pg-simple') return behindExpressSession(await pgSimpleStore(store.url))
-  const { session, SojournStore } = await import('@sojourn/express')
+  const { session, SojournStore } = await importPackage<typeof import('@sojourn/express')>('@sojourn/express')
   if (store.kind === 'server') {
-    const { connect } = await import('@sojourn/client')
-    return behindExpressSession(new SojournStore({ sessions: await connect({ url: store.url, token: store.token }) }))
+    const { connect } = await importPackage<typeof import('@sojourn/client')>('@sojourn/client')
+    const client = await connect({ url: store.url, token: store.token })
+    sojourn = client
+    return behindExpressSession(new SojournStore({ sessions: client }))
   }
-  const sessions = await (await import('@sojourn/region')).openRegion(store.options)
+  const { openRegion } = await importPackage<typeof import('@sojourn/region')>('@sojourn/region')
+  await skipFirstErasure(CHECKOUT)
+  const sessions = await openRegion({
+    ...store.options,
+    ...(hasRenewals && { session: { touchGranularity: TOUCH_GRANULARITY_MS } }),
+  })
   region = sessions
+  sojourn = sessions
   if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions }))
-  if (store.kind === 'session()') return session({ sessions })
-  const [{ registerMetrics }, { register }] = await Promise.all([
-    import('@sojourn/region/admin'),
-    import('prom-client'),
-  ])
+  if (store.kind === 'session()') return session({ sessions, follow: store.follow ?? false })
+  const { registerMetrics } = await importPackage<typeof import('@sojourn/region/admin')>('@sojourn/region/admin')
+  const { register }: typeof import('prom-client') = require('prom-client')
   registerMetrics(sessions, register)
   return session({ sessions, cookie: { keys: sessions.cookieKeys }, subject: (data) => data.user, merge: ['/lines'] })
 }
@@ -108,13 +130,19 @@ const editOneLine = (lines: ReturnType<typeof cartLine>[]): void => {
 }
 
 const methods = {
-  /** Returns the port. */
-  async open(store: AppStore): Promise<number> {
+  /** Returns the port. @param hasRenewals true if `/renew` is to write a renewal, and no other read */
+  async open(store: AppStore, hasRenewals: boolean): Promise<number> {
     // Otherwise, Express logs each request that fails in a region that is cut off.
     const app = express().set('env', 'test')
-    app.use(await tuned(await middlewareOf(store)))
+    const middleware = await tuned(await middlewareOf(store, hasRenewals))
+    if (hasRenewals && sojourn) {
+      const { LazySession } = await importPackage<typeof import('@sojourn/core/internal')>('@sojourn/core/internal')
+      app.use(renewOnlyOnRequest(LazySession))
+    }
+    app.use(middleware)
     app.get('/', countView)
     app.get('/read', showViews)
+    app.get('/renew', showViews)
     app.get('/line', (req, res) => {
       editOneLine((req.session as unknown as (typeof SIZES)['cart of 10']).lines)
       res.json({ views: dataOf(req).views })
@@ -126,6 +154,9 @@ const methods = {
     })
     app.get('/write/:ms', render, countView)
     app.get('/read/:ms', render, showViews)
+    app.get('/expiry', async (req, res) => {
+      res.json({ expiresAt: (await sojourn!.get(req.sessionID))!.expiresAt })
+    })
     const server = app.listen(0, '127.0.0.1')
     // Connections stay open while other contenders have their turn.
     server.keepAliveTimeout = 0

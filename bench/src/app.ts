@@ -1,12 +1,12 @@
 /** An Express app in one or more processes, with its users. */
 
-import type { ChildProcess } from 'node:child_process'
 import type { AppMethods, AppStore } from './app-process.js'
-import { Browser, browse, flawless, type Load } from './browser.js'
+import { Browser, browse, checkRenewals, flawless, type Load } from './browser.js'
 import { Child } from './child.js'
 import { inContainer } from './container.js'
 import { residentBytes } from './footprint.js'
-import { CALLERS, type Run } from './plan.js'
+import { ROOT } from './machine.js'
+import { CALLERS, MIX, type Run } from './plan.js'
 import { CONTROL, type Row } from './results.js'
 import { RedisServer } from './servers.js'
 import type { Size } from './session-data.js'
@@ -17,12 +17,16 @@ export interface Worker {
   readonly port: number
 }
 
-export const startWorker = async (run: Run, store: AppStore, containerBytes?: number): Promise<Worker> => {
+export const startWorker = async (
+  run: Run,
+  store: AppStore,
+  { containerBytes, hasRenewals = false }: { containerBytes?: number; hasRenewals?: boolean } = {},
+): Promise<Worker> => {
   // Users who change regions cause conflicts on purpose.
   const execArgv = ['--disable-warning=SojournConflictWarning']
   const options = containerBytes === undefined ? { execArgv } : inContainer(run, containerBytes, execArgv)
-  const child = new Child<AppMethods>(run, './app-process.js', options)
-  return { child, port: await child.call('open', store) }
+  const child = new Child<AppMethods>(run, './app-process.js', { ...options, args: [run.checkout ?? ROOT] })
+  return { child, port: await child.call('open', store, hasRenewals) }
 }
 
 /** Opens browsers, and logs in their users, each at one of the ports. */
@@ -42,23 +46,23 @@ export const logIn = (
     }),
   )
 
-export const MIX = { writes: 0.15, edits: 0.05 }
 const MEMORY_SAMPLE_MS = 250
 
-type Server = Contender['processes'][number] & { readonly process: ChildProcess }
+type Server = Contender['processes'][number]
 
 /** The loads of an app, by the name of their row. */
 const LOADS = {
-  'a mix': MIX,
-  'a mix of 2,000 users': { ...MIX, users: 2_000 },
+  'mixed requests': MIX,
+  'mixed requests of 2,000 users': { ...MIX, users: 2_000 },
   reads: { writes: 0 },
+  'reads that renew the session': { writes: 0, renewals: 1 },
   writes: { writes: 1 },
-  'edits of one line': { writes: 0, edits: 1 },
+  'cart edits': { writes: 0, edits: 1 },
   'reads of 64 users': { writes: 0, users: CALLERS },
   'writes of 64 users': { writes: 1, users: CALLERS },
-  'edits of 64 users': { writes: 0, edits: 1, users: CALLERS },
+  'cart edits of 64 users': { writes: 0, edits: 1, users: CALLERS },
   'writes of one user': { writes: 1, users: 1 },
-} satisfies Record<string, Pick<Load, 'users' | 'writes' | 'edits'>>
+} satisfies Record<string, Pick<Load, 'users' | 'writes' | 'edits' | 'renewals'>>
 
 export type LoadName = keyof typeof LOADS
 
@@ -95,8 +99,10 @@ export class App {
   /** Starts processes until there are this many, and warms them up. It yields between its stages, for {@link growApps}. */
   async *growTo(workers: number, users = this.#run.plan.sessions): AsyncGenerator<void> {
     const { warmUpMs, warmUpRequests } = this.#run.plan
+    // So few users never pause.
+    const hasRenewals = users > CALLERS
     const requests = warmUpRequests * (workers - this.workers.length)
-    while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store))
+    while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store, { hasRenewals }))
     yield
     const isNew = this.#browsers.length === 0
     if (isNew) await this.logIn('cart of 10', users)
@@ -106,8 +112,14 @@ export class App {
     yield
     await warmUp({ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, requests)
     yield
-    // The first request after a login renews the session, so rounds would get faster until most users have made one.
-    await warmUp(this.load('a mix'), Math.max(requests, isNew ? users : 0))
+    // As many requests as users, so that the caches fill.
+    await warmUp(
+      { ...this.load('mixed requests'), ...(!hasRenewals && { renewals: 0 }) },
+      Math.max(requests, isNew ? users : 0),
+    )
+    // The other stores renew a session at every read.
+    const isSojourn = this.#store.kind !== 'redis' && this.#store.kind !== 'connect-pg-simple'
+    if (hasRenewals && isSojourn) await checkRenewals(this.load('mixed requests'))
   }
 
   /** Replaces the users by new ones, whose sessions have this size. */
@@ -134,17 +146,17 @@ export class App {
 
 /** Returns the app on Redis, and its control: the same once more, with its own server. Empty without Redis. */
 export const redisApps = async (run: Run, column: string): Promise<ByColumn<App>> => {
-  const start = async () => {
-    const redis = await RedisServer.start(run)
+  const start = async (name: string) => {
+    const redis = await RedisServer.start(run, name)
     return new App(run, { kind: 'redis', port: redis.port }, redis)
   }
   if (!run.hasRedis) return {}
-  return { [column]: await start(), [CONTROL]: run.isHeadlines ? undefined : await start() }
+  return { [column]: await start('app-redis'), [CONTROL]: run.isHeadlines ? undefined : await start('control-redis') }
 }
 
 /**
  * Brings all apps to a number of workers, and warms them up together. One that was ready early would be slower, because
- * more of its sessions are then due for a renewal, and V8 shrinks the heap of an idle process.
+ * V8 shrinks the heap of an idle process.
  */
 export const growApps = async (apps: ByColumn<App>, workers: number, users?: number): Promise<void> => {
   const warmUps = present(apps).map(([, app]) => app.growTo(workers, users))
@@ -171,7 +183,7 @@ export const compareApps = async (
 /** Returns the rows of the peak memory so far: of the app's processes, and of Redis or Sojourn's server. */
 export const memoryRows = (title: string, apps: ByColumn<App>): Row[] =>
   (['workers', 'servers'] as const).map((of) => ({
-    name: `${title}: peak memory of ${of === 'workers' ? 'the app' : 'its server'}`,
+    name: `${title}: peak memory of ${of === 'workers' ? 'the app' : "the store's server"}`,
     unit: 'B',
     values: mapColumns(apps, ({ peakBytes }) => peakBytes[of] || undefined),
   }))

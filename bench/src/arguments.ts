@@ -9,7 +9,7 @@ import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
-Without options, it measures the README's table, in less than five minutes.
+Without options, it measures the README's table, in about five minutes.
 
   npm run bench -- [options]
 
@@ -18,7 +18,7 @@ Without options, it measures the README's table, in less than five minutes.
   --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
   --sessions N   the sessions of a store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
   --quick        few sessions and short rounds, to see that everything works
-  --save         keep each suite's result in bench/results, and show it in the READMEs. Needs the active LTS of Node.js
+  --save         keep each suite's result in bench/results, and show it in the pages. Needs the active LTS of Node.js
   --targets      compare the figures with the project's own targets
   --beside DIR   also measure another checkout, which must be built. Implies --targets. It applies to the suites
                  cluster, process, workers, production, server and links

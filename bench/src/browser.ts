@@ -4,6 +4,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { TOUCH_GRANULARITY_MS } from './renewals.js'
 import type { Size } from './session-data.js'
 
 /** A connection that stays open, with one request at a time. */
@@ -60,9 +61,14 @@ interface User {
   readonly cookies: Map<string, string>
   cookieHeader: string
   views: number
+  /** The time from which a renewal of the session is due, by `performance.now()`. */
+  renewalDueAt: number
 }
 
-const newUser = (): User => ({ cookies: new Map(), cookieHeader: '', views: 0 })
+/** The store's clock and timers have whole milliseconds. */
+const CLOCK_MARGIN_MS = 5
+
+const newUser = (): User => ({ cookies: new Map(), cookieHeader: '', views: 0, renewalDueAt: 0 })
 
 /** Sends the requests of one or more users, one at a time. */
 export class Browser {
@@ -78,7 +84,7 @@ export class Browser {
   }
 
   /** @throws unless the status is 200 */
-  async #viewsAt(port: number, path: string): Promise<number> {
+  async #get<Body>(port: number, path: string): Promise<Body> {
     let connection = this.#connections.get(port)
     if (connection === undefined || connection.isClosed) {
       connection = new Connection(port, this.#timeoutMs)
@@ -87,7 +93,18 @@ export class Browser {
     const response = await connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${this.#user.cookieHeader}\r\n`)
     if (!response.startsWith('HTTP/1.1 200 ')) throw new Error(`GET ${path}: ${response.split('\r\n', 1)[0]}`)
     for (const [, name, value] of response.matchAll(/\r\nset-cookie: ([^=]+)=([^;\r]*)/gi)) this.#keep(name!, value!)
-    return JSON.parse(response.slice(response.indexOf('\r\n\r\n') + 4)).views
+    return JSON.parse(response.slice(response.indexOf('\r\n\r\n') + 4))
+  }
+
+  async #viewsAt(port: number, path: string): Promise<number> {
+    const { views } = await this.#get<{ views: number }>(port, path)
+    if (!path.startsWith('/read')) this.#user.renewalDueAt = performance.now() + TOUCH_GRANULARITY_MS + CLOCK_MARGIN_MS
+    return views
+  }
+
+  /** Returns the expiry that Sojourn has stored for the session. */
+  async storedExpiry(port: number): Promise<number> {
+    return (await this.#get<{ expiresAt: number }>(port, '/expiry')).expiresAt
   }
 
   #keep(name: string, value: string): void {
@@ -101,6 +118,15 @@ export class Browser {
     this.#user = this.#users[Math.floor(Math.random() * Math.min(count, this.#users.length))] ?? this.#user
   }
 
+  /** Like {@link pickUser}, for a user whose renewal is due. If there is none, it waits for the first. */
+  async pickPausedUser(count: number): Promise<void> {
+    this.pickUser(count)
+    if (this.#user.renewalDueAt <= performance.now()) return
+    for (const user of this.#users.slice(0, Math.ceil(count)))
+      if (user.renewalDueAt < this.#user.renewalDueAt) this.#user = user
+    while (this.#user.renewalDueAt > performance.now()) await pause(CLOCK_MARGIN_MS)
+  }
+
   /** Adds a user, and continues with it. */
   async logIn(port: number, size: Size = 'cart of 10'): Promise<void> {
     this.#user = newUser()
@@ -111,6 +137,11 @@ export class Browser {
   /** Reads the session. False if the answer does not show the latest write. */
   async read(port: number, handlerMs = 0): Promise<boolean> {
     return (await this.#viewsAt(port, handlerMs > 0 ? `/read/${handlerMs}` : '/read')) === this.#user.views
+  }
+
+  /** Reads the session of a user who has paused, which renews it. False if the answer does not show the latest write. */
+  async renew(port: number): Promise<boolean> {
+    return (await this.#viewsAt(port, '/renew')) === this.#user.views
   }
 
   /** Edits one line of the cart. False if the answer does not show the latest count of views. */
@@ -140,9 +171,10 @@ export interface Load {
   readonly ports: readonly number[]
   /** How many of the browsers' users send requests. Default: all. */
   readonly users?: number
-  /** The shares of the requests that count a view, and that edit the cart. */
+  /** The shares of the requests that count a view, edit the cart, or read and renew. The others only read. */
   readonly writes: number
   readonly edits?: number
+  readonly renewals?: number
   /** A user waits for a random time up to this before each request. Default: no pause. */
   readonly maxPauseMs?: number
 }
@@ -160,11 +192,16 @@ export interface Traffic {
 /** Keeps a user whose requests fail at once from using a whole core. */
 const RETRY_MS = 100
 
+/** @param dice from 0 to 1 */
+const requestOf = ({ writes, edits = 0, renewals = 0 }: Load, dice: number) => {
+  if (dice < writes) return 'write'
+  if (dice < writes + edits) return 'editCart'
+  return dice < writes + edits + renewals ? 'renew' : 'read'
+}
+
 /** Lets each user send one request after the other, and begin none after the time is up. */
-export const browse = async (
-  { browsers, ports, users = Infinity, writes, edits = 0, maxPauseMs }: Load,
-  ms: number,
-): Promise<Traffic> => {
+export const browse = async (load: Load, ms: number): Promise<Traffic> => {
+  const { browsers, ports, users = Infinity, maxPauseMs } = load
   const start = performance.now()
   const latencies: number[] = []
   const failures: string[] = []
@@ -173,10 +210,12 @@ export const browse = async (
     do {
       if (maxPauseMs) await pause(Math.random() * maxPauseMs)
       const port = browser.nextOf(ports)
-      const [dice, sentAt] = [Math.random(), performance.now()]
-      browser.pickUser(users / browsers.length)
+      const request = requestOf(load, Math.random())
+      if (request === 'renew') await browser.pickPausedUser(users / browsers.length)
+      else browser.pickUser(users / browsers.length)
+      const sentAt = performance.now()
       try {
-        if (!(await browser[dice < writes ? 'write' : dice < writes + edits ? 'editCart' : 'read'](port))) stale++
+        if (!(await browser[request](port))) stale++
         latencies.push(performance.now() - sentAt)
       } catch (error) {
         failures.push((error as Error).message)
@@ -186,6 +225,23 @@ export const browse = async (
   }
   await Promise.all(browsers.map(visit))
   return { ms: performance.now() - start, latencies, stale, failures }
+}
+
+/**
+ * Lets a paused user of each browser read and then renew, and looks into Sojourn's store after each request.
+ * @throws unless only the renewal has moved the session's expiry
+ */
+export const checkRenewals = async ({ browsers, ports }: Pick<Load, 'browsers' | 'ports'>): Promise<void> => {
+  const check = async (browser: Browser) => {
+    await browser.pickPausedUser(Infinity)
+    const port = browser.nextOf(ports)
+    const before = await browser.storedExpiry(port)
+    await browser.read(port)
+    if ((await browser.storedExpiry(port)) !== before) throw new Error('a plain read has renewed its session')
+    await browser.renew(port)
+    if ((await browser.storedExpiry(port)) <= before) throw new Error('a renewal was not written')
+  }
+  await Promise.all(browsers.map(check))
 }
 
 /** @throws if a request failed */

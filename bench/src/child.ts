@@ -1,6 +1,5 @@
 /** Child processes that end with their suite, and calls of functions in them. */
 import { type ChildProcess, type ForkOptions, fork } from 'node:child_process'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { CpuProfile } from './cpu-profile.js'
 import type { Run } from './plan.js'
@@ -71,9 +70,7 @@ export class Child<M extends Methods = typeof COMMON> {
 
   /** @param module a URL, relative to this file */
   constructor(run: Run, module: string, { args = [], ...options }: ForkOptions & { args?: string[] } = {}) {
-    const path = run.checkout
-      ? join(run.checkout, 'bench/dist', module)
-      : fileURLToPath(new URL(module, import.meta.url))
+    const path = fileURLToPath(new URL(module, import.meta.url))
     this.process = own(run, fork(path, args, { serialization: 'advanced', ...options }))
     this.process.on('message', ({ id, value, error }: Reply) => {
       const call = this.#calls.get(id)!

@@ -1,11 +1,13 @@
 /** The stores of the suite `cluster` behind one interface: a region, a Redis server, and the Automerge library. */
 import { pathToFileURL } from 'node:url'
 import type { RegionOptions } from '@sojourn/region'
+import { regionModuleOf } from './arguments.js'
+import { skipFirstErasure } from './first-erasure.js'
 import { CALLERS } from './plan.js'
 import { IDLE_TIMEOUT_MS, numberedId, type SessionData, shopperData } from './session-data.js'
 
 export type ClusterStoreOptions =
-  | { readonly kind: 'sojourn'; readonly module: string; readonly options: RegionOptions }
+  | { readonly kind: 'sojourn'; readonly checkout: string; readonly options: RegionOptions }
   | { readonly kind: 'redis'; readonly port: number }
   | { readonly kind: 'automerge'; readonly location: string }
 
@@ -21,8 +23,9 @@ export interface ClusterStore {
 /** A slow quorum is to show in the 99th percentile, and not to end the run. */
 export const QUORUM_TIMEOUT_MS = 20_000
 
-const sojourn = async (module: string, options: RegionOptions): Promise<ClusterStore> => {
-  const { openRegion }: typeof import('@sojourn/region') = await import(pathToFileURL(module).href)
+const sojourn = async (checkout: string, options: RegionOptions): Promise<ClusterStore> => {
+  const { openRegion }: typeof import('@sojourn/region') = await import(pathToFileURL(regionModuleOf(checkout)).href)
+  await skipFirstErasure(checkout)
   const region = await openRegion(options)
   const levelOf = (regions: number) => (regions === 1 ? 'local' : regions)
   return {
@@ -94,6 +97,6 @@ const automerge = async (location: string): Promise<ClusterStore> => {
 }
 
 export const openClusterStore = (store: ClusterStoreOptions): Promise<ClusterStore> => {
-  if (store.kind === 'sojourn') return sojourn(store.module, store.options)
+  if (store.kind === 'sojourn') return sojourn(store.checkout, store.options)
   return store.kind === 'redis' ? redis(store.port) : automerge(store.location)
 }

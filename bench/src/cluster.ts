@@ -1,7 +1,6 @@
 /** Linked regions full of sessions, each in its own process. The first one, the *origin*, gets all calls. */
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
-import { regionModuleOf } from './arguments.js'
 import { Child, end } from './child.js'
 import type { ClusterLoad, ClusterMethods } from './cluster-process.js'
 import { type ClusterStoreOptions, QUORUM_TIMEOUT_MS } from './cluster-stores.js'
@@ -51,7 +50,7 @@ export class Cluster {
         peers: Object.fromEntries(others.map((other) => [`r${other}`, `ws://127.0.0.1:${other}`])),
         consistency: { timeout: QUORUM_TIMEOUT_MS },
       }
-      return startMember(run, { kind: 'sojourn', module: regionModuleOf(checkout), options })
+      return startMember(run, { kind: 'sojourn', checkout, options })
     })
     return Cluster.#filled(run, await Promise.all(members))
   }

@@ -16,7 +16,7 @@ const counterOf = ({ pid }: Process, file: string, name: string): number => {
 export const residentBytes = (process: Process): number => 1_024 * counterOf(process, 'status', 'RssAnon')
 
 /** Counts writes to sockets, too, so it suits only a process that embeds its store. */
-const writtenBytes = (process: Process): number => counterOf(process, 'io', 'wchar')
+export const writtenBytes = (process: Process): number => counterOf(process, 'io', 'wchar')
 
 /** The number of writes to sockets and files. */
 export const sendCount = (process: Process): number => counterOf(process, 'io', 'syscw')

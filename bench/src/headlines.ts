@@ -1,6 +1,6 @@
 /** The table of the README, which `npm run bench` measures by default: a few rows of a few suites. */
-import type { Result, SuiteName } from './results.js'
-import { markdown, showFigure } from './table.js'
+import { findRow, type Result, type SuiteName } from './results.js'
+import { markdown, showValue } from './table.js'
 
 interface HeadlineGroup {
   readonly title: string
@@ -17,27 +17,37 @@ const GROUPS: readonly HeadlineGroup[] = [
     suite: 'regions',
     redis: 'Redis with replicas',
     rows: {
-      "median write, far from Redis's primary": 'second region: median',
-      'failed writes in a partitioned region': 'cut off, second region: failed requests',
-      'stale reads of users who alternate regions': 'users who alternate between both: stale reads',
+      "median write, far from Redis's primary": 'second region: median request',
+      'failed writes in a partitioned region': 'second region, while it is cut off: failed requests',
+      'stale reads of users who alternate regions': 'users who alternate regions: stale reads',
     },
   },
   {
     title: 'The store alone, three regions without delay',
     suite: 'cluster',
     redis: 'Redis',
-    rows: { 'majority writes (Redis: `WAIT`)': '3 regions, majority writes: rate' },
+    rows: {
+      'local writes': '3 regions, local writes: rate',
+      'majority writes (Redis: `WAIT`)': '3 regions, majority writes: rate',
+    },
   },
   {
     title: 'Express in one process',
     suite: 'process',
     redis: 'Redis',
     rows: {
-      'requests, a fifth of them writing': 'Express: a mix',
+      'mixed requests': 'Express: mixed requests',
       'only reads': 'Express: reads',
-      'only edits of the cart': 'Express: edits of one line',
+      'only reads that renew the session': 'Express: reads that renew the session',
+      'only edits of the cart': 'Express: cart edits',
       "peak memory, without Redis's server": 'Express: peak memory of the app',
     },
+  },
+  {
+    title: 'The store alone, one region',
+    suite: 'disk',
+    redis: 'Redis',
+    rows: { 'disk writes of a mixed request': 'disk writes of a request, among 20,000 sessions' },
   },
 ]
 
@@ -48,8 +58,8 @@ export const showHeadlines = (results: readonly Result[]): string => {
   const lines = GROUPS.flatMap(({ title, suite, redis, rows }) => [
     [`**${title}**`, '', ''],
     ...Object.entries(rows).map(([name, rowName]) => {
-      const row = results.find((result) => result.suite === suite)?.rows.find((each) => each.name === rowName)
-      return [name, ...['Sojourn', redis].map((column) => (row ? showFigure(row.values[column], row.unit) : '–'))]
+      const row = findRow(results, suite, rowName)
+      return [name, ...['Sojourn', redis].map((column) => showValue(row, column))]
     }),
   ])
   const { plan, machine } = results[0]!

@@ -73,7 +73,7 @@ export const sojournSender = async (run: Run, name: string, checkout: string): P
 const cpuMsWithForks = async (server: RedisServer): Promise<number> => {
   const forks = ['rdb_bgsave_in_progress', 'aof_rewrite_in_progress', 'aof_rewrite_scheduled']
   await until("Redis's forks to end", async () => (await server.figure(...forks)) === 0)
-  return (await server.cpuMs()) + 1_000 * (await server.figure('used_cpu_user_children', 'used_cpu_sys_children'))
+  return server.cpuMs()
 }
 
 const offsetOf = (info: string): number => Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1])

@@ -11,6 +11,7 @@ import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeRes
 import { cluster } from './suites/cluster.js'
 import { containers } from './suites/containers.js'
 import { database } from './suites/database.js'
+import { disk } from './suites/disk.js'
 import { fleet } from './suites/fleet.js'
 import { keys } from './suites/keys.js'
 import { links } from './suites/links.js'
@@ -37,6 +38,7 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   regions,
   links,
   million,
+  disk,
 }
 
 /** Ends a suite that hangs, so that the next ones still run. */

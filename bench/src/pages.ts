@@ -1,12 +1,20 @@
-/** Fills the marked parts of README.md and bench/README.md with results. */
+/** Fills the marked parts of the pages with results. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { showHeadlines } from './headlines.js'
 import { ROOT } from './machine.js'
-import { type Result, savedResults } from './results.js'
+import { type Result, type Row, type SuiteName, savedResults } from './results.js'
+import { showDiskSizing, showSizing } from './sizing.js'
 import { showTable } from './table.js'
 
-export const PAGES = ['README.md', 'bench/README.md']
+export const PAGES = ['README.md', 'bench/README.md', 'bench/details.md', 'docs/reference/scaling.md']
+
+/** The suites that are divided between two pages. `figures: SUITE` shows these rows, and `SUITE/details` the others. */
+const MAIN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
+  process: ({ name, unit }) => name.startsWith('Express') && unit === '/s',
+  regions: ({ name, unit }) => unit === '%' || (unit === 'ms' && !name.includes('cut off')),
+  million: ({ unit }) => unit === '/s',
+}
 
 const MARKED = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- \/figures -->)/g
 
@@ -44,9 +52,13 @@ export const fill = (page: string, results: readonly Result[]): string => {
   const partOf = (name: string): string => {
     if (name === 'origin') return showOrigin(results)
     if (name === 'headlines') return showHeadlines(results)
-    const result = results.find(({ suite }) => suite === name)
+    if (name === 'sizing') return showSizing(results)
+    if (name === 'disk-sizing') return showDiskSizing(results)
+    const result = results.find(({ suite }) => name === suite || name === `${suite}/details`)
     if (result === undefined) throw new Error(`a page asks for the figures of "${name}", which is not a suite`)
-    return showResult(result)
+    const isMain = MAIN_ROWS[result.suite] ?? (() => true)
+    const wantsMain = name === result.suite
+    return showResult({ ...result, rows: result.rows.filter((row) => isMain(row) === wantsMain) })
   }
   return page.replace(MARKED, (_, begin: string, name: string, end: string) => `${begin}${partOf(name)}\n${end}`)
 }

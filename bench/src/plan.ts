@@ -1,7 +1,7 @@
 /** The amount of work of a run, and the context that a suite gets. */
 export interface Plan {
   readonly name: 'full' | 'quick'
-  /** The rounds that each contender gets for a row. Their median is the result. */
+  /** The rounds that each contender gets for a row. */
   readonly rounds: number
   /** The most rounds for a row that stays noisy. */
   readonly maxRounds: number
@@ -21,6 +21,8 @@ export interface Plan {
   readonly limits: { readonly checkpointBytes?: number }
   /** How long latencies in distant regions are sampled, and a new region copies sessions. */
   readonly sampleMs: number
+  /** How long disk writes are counted. */
+  readonly diskMs: number
   /** How long a worker is stopped. */
   readonly stopMs: number
   /** The unit of time of a fleet's scenes. */
@@ -45,6 +47,7 @@ export const FULL: Plan = {
   fullLogBytes: 20e6,
   limits: {},
   sampleMs: 4_000,
+  diskMs: 60_000,
   stopMs: 1_000,
   sceneMs: 10_000,
   sceneLoad: 1,
@@ -65,6 +68,7 @@ export const QUICK: Plan = {
   fullLogBytes: undefined,
   limits: { checkpointBytes: 128 * 1_024 },
   sampleMs: 400,
+  diskMs: 1_000,
   stopMs: 100,
   sceneMs: 1_000,
   sceneLoad: 0.1,
@@ -73,6 +77,9 @@ export const QUICK: Plan = {
 
 /** The concurrent requests to an app, or callers of an API, unless a row says "one". */
 export const CALLERS = 64
+
+/** The shares of mixed requests. The other half only reads. */
+export const MIX = { renewals: 0.3, writes: 0.15, edits: 0.05 }
 
 /**
  * The parts of the suite `links`, in the order in which they run. The copies on loopback come first, while no write
@@ -90,7 +97,7 @@ export interface Run {
   readonly isHeadlines: boolean
   /** Another built checkout to compare with. */
   readonly beside: string | undefined
-  /** The checkout whose code the child processes run. Default: this one. */
+  /** The checkout whose Sojourn the apps and servers run. Default: this one. */
   readonly checkout?: string
   /** The directory for CPU profiles; undefined for none. */
   readonly profiles: string | undefined

@@ -2,4 +2,4 @@
 import { PAGES, writePages } from './pages.js'
 
 writePages()
-process.stdout.write(`${PAGES.join(' and ')} show the figures of bench/results\n`)
+process.stdout.write(`${PAGES.join(', ')} show the figures of bench/results\n`)

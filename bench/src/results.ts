@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import type { Machine } from './machine.js'
 import type { Plan } from './plan.js'
 
-/** The suites, in the order of their tables. */
+/** The suites, in the order in which they run. */
 export const SUITE_NAMES = [
   'cluster',
   'process',
@@ -18,6 +18,7 @@ export const SUITE_NAMES = [
   'regions',
   'links',
   'million',
+  'disk',
 ] as const
 export type SuiteName = (typeof SUITE_NAMES)[number]
 
@@ -65,6 +66,9 @@ export interface Result extends Table {
   readonly plan: Plan
 }
 
+export const findRow = (results: readonly Result[], suite: SuiteName, name: string): Row | undefined =>
+  results.find((result) => result.suite === suite)?.rows.find((row) => row.name === name)
+
 /** @param share 0.5 for the median */
 export const quantile = (values: readonly number[], share: number): number | undefined =>
   values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(values.length * share))]
@@ -75,14 +79,16 @@ export interface Ratio {
   readonly range?: readonly [number, number]
 }
 
-/** Compares two columns round by round, which cancels the drift of the machine. Undefined if one has no figure. */
-export const ratioOf = ({ unit, values, rounds }: Row, column: string, to: string): Ratio | undefined => {
+const ratiosOfRounds = ({ rounds }: Row, column: string, to: string): number[] | undefined =>
+  rounds?.[column]?.map((figure, round) => figure / rounds[to]![round]!)
+
+/** Compares two columns. Undefined if one has no figure. */
+export const ratioOf = (row: Row, column: string, to: string): Ratio | undefined => {
+  const { values } = row
   if (!values[column] || !values[to]) return undefined
-  const ratios = rounds?.[column]?.map((figure, round) => figure / rounds[to]![round]!)
-  if (ratios === undefined) return { value: values[column] / values[to] }
-  // A median of CPU times would leave out rare background work, such as checkpoints.
-  const value = unit === '/s' ? quantile(ratios, 0.5)! : values[column] / values[to]
-  return { value, range: [quantile(ratios, 0.25)!, quantile(ratios, 0.75)!] }
+  const value = values[column] / values[to]
+  const ratios = ratiosOfRounds(row, column, to)
+  return ratios ? { value, range: [quantile(ratios, 0.25)!, quantile(ratios, 0.75)!] } : { value }
 }
 
 const MAX_CONTROL_ERROR = 0.1
@@ -91,7 +97,10 @@ const MAX_CONTROL_ERROR = 0.1
 export const noisyRows = ({ columns, rows }: Table): string[] =>
   rows.flatMap((row) => {
     const { value = 1 } = ratioOf(row, CONTROL, columns[0]!) ?? {}
-    return row.unit !== 'B' && Math.abs(value - 1) > MAX_CONTROL_ERROR ? `${row.name} (${value.toFixed(2)}×)` : []
+    // The means also differ if only one copy has had to rewrite its file, so the median round must differ, too.
+    const median = quantile(ratiosOfRounds(row, CONTROL, columns[0]!) ?? [], 0.5) ?? value
+    const isOff = [value, median].every((ratio) => Math.abs(ratio - 1) > MAX_CONTROL_ERROR)
+    return row.unit !== 'B' && isOff ? `${row.name} (${value.toFixed(2)}×)` : []
   })
 
 const LIST_OF_NUMBERS = /\[[\s\d.,e-]+\]/g

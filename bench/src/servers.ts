@@ -6,10 +6,12 @@ import { mkdirSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
+import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { Child, own } from './child.js'
 import { ROOT } from './machine.js'
 import type { Run } from './plan.js'
+import { TOUCH_GRANULARITY_MS } from './renewals.js'
 import { IDLE_TIMEOUT_MS, numberedId, sessionData } from './session-data.js'
 import { until } from './until.js'
 
@@ -94,8 +96,11 @@ export class RedisServer {
     return names.reduce((sum, name) => sum + Number(new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]), 0)
   }
 
+  /** Includes the forks that have ended, which rewrite the append-only file or write a replica's copy. */
   async cpuMs(): Promise<number> {
-    return 1_000 * (await this.figure('used_cpu_user', 'used_cpu_sys'))
+    return (
+      1_000 * (await this.figure('used_cpu_user', 'used_cpu_sys', 'used_cpu_user_children', 'used_cpu_sys_children'))
+    )
   }
 
   /** Turns off the rewrites of the append-only file, which would fall into a measurement by chance. */
@@ -116,6 +121,11 @@ export class RedisServer {
         )
     }
     await Promise.all([pipeline(batches, piping.child.stdin!), piping])
+    await this.rewrite()
+  }
+
+  /** Rewrites the append-only file. */
+  async rewrite(): Promise<void> {
     await this.#command('bgrewriteaof')
     await until('Redis to rewrite its file', async () => (await this.figure('aof_rewrite_in_progress')) === 0)
   }
@@ -133,17 +143,26 @@ export const startPostgres = async (run: Run, settings: readonly string[] = []):
   return `${await started}?sslmode=disable`
 }
 
-const serve = (run: Run, flags: Record<string, unknown>, env: NodeJS.ProcessEnv): Child =>
-  new Child(run, '../../packages/sojourn/bin/sojourn.js', {
+type Flags = Record<string, unknown>
+
+/** The flags of a server whose app gets renewals. */
+export const RENEWAL_FLAGS = { 'session-touch-granularity': `${TOUCH_GRANULARITY_MS}ms` }
+
+const serve = (run: Run, flags: Flags, env: NodeJS.ProcessEnv): Child =>
+  new Child(run, pathToFileURL(join(run.checkout ?? ROOT, 'packages/sojourn/bin/sojourn.js')).href, {
     args: ['serve', '--log-level=error', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
     env,
     execArgv: ['--import', new URL('./server-preload.js', import.meta.url).href],
   })
 
 /** Runs the command `sojourn serve` on the database of an app, whose shards it runs. */
-export const startOwner = async (run: Run, app: Record<'region' | 'location' | 'secret', string>): Promise<Child> => {
+export const startOwner = async (
+  run: Run,
+  app: Record<'region' | 'location' | 'secret', string>,
+  more: Flags = {},
+): Promise<Child> => {
   const [port] = await freePorts(1)
-  const flags = { region: app.region, 'processes-host': '127.0.0.1', 'admin-port': port, 'links-port': 0 }
+  const flags = { region: app.region, 'processes-host': '127.0.0.1', 'admin-port': port, 'links-port': 0, ...more }
   const child = serve(run, flags, { SOJOURN_LOCATION: app.location, SOJOURN_SECRET: app.secret })
   await listening('sojourn serve', child.process, port!)
   await until('sojourn serve to be ready', async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok)
@@ -151,15 +170,16 @@ export const startOwner = async (run: Run, app: Record<'region' | 'location' | '
 }
 
 /** Runs the command `sojourn serve`, with a port for clients and one for Redis's protocol. */
-export const startSojourn = async (run: Run) => {
+export const startSojourn = async (run: Run, name: string, more: Flags = {}) => {
   const [clientsPort, redisPort] = (await freePorts(2)) as [number, number]
   const token = randomBytes(24).toString('hex')
   const flags = {
     region: 'eu',
-    data: join(run.directory, 'server'),
+    data: join(run.directory, name),
     'clients-port': clientsPort,
     'redis-port': redisPort,
     'admin-port': 0,
+    ...more,
   }
   const child = serve(run, flags, { SOJOURN_TOKENS: `bench:write:${token}` })
   for (const port of [clientsPort, redisPort]) await listening('sojourn serve', child.process, port)

@@ -2,7 +2,7 @@
 import { type Ratio, type Row, ratioOf, type Table } from './results.js'
 
 /** No measurement here is good for more than two digits. */
-const digits = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 2 })
+export const digits = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 2 })
 
 export const showFigure = (value: number | undefined, unit: Row['unit']): string => {
   if (value === undefined || !Number.isFinite(value)) return '–'
@@ -20,6 +20,26 @@ export const showFigure = (value: number | undefined, unit: Row['unit']): string
       if (value < 1e3) return `${digits(value)} B`
       return value < 1e6 ? `${digits(value / 1e3)} kB` : `${digits(value / 1e6)} MB`
   }
+}
+
+/** The units of the tables, each as a multiple of the unit in which it is measured. */
+const SCALES = { µs: 1e-3, ms: 1, kB: 1e3, MB: 1e6 }
+
+/** Returns the unit in which a table shows all figures of a row. */
+const shownUnitOf = ({ name, unit, values }: Row) => {
+  if (unit === 'ms') return name.includes('CPU') ? 'µs' : 'ms'
+  if (unit === 'B') return Object.values(values).some((bytes = 0) => bytes >= SCALES.MB) ? 'MB' : 'kB'
+  return unit
+}
+
+/** Shows one figure of a row, or a dash if it is missing. */
+export const showValue = (row: Row | undefined, column: string): string => {
+  const value = row?.values[column]
+  if (row === undefined || value === undefined || !Number.isFinite(value)) return '–'
+  const unit = shownUnitOf(row)
+  return unit === '/s' || unit === '%' || unit === '×'
+    ? showFigure(value, unit)
+    : `${digits(value / SCALES[unit])} ${unit}`
 }
 
 /** The sign before a figure whose wait was given up. */
@@ -41,7 +61,7 @@ export const markdown = (lines: readonly (readonly string[])[]): string => {
 /** A rate, or another figure with rounds, is followed by its ratio to the first column. */
 const showCell = ({ columns: [first] }: Table, row: Row, column: string): string => {
   const ratio = column !== first && (row.unit === '/s' || row.rounds) && ratioOf(row, column, first!)
-  return boundSign(row, column) + showFigure(row.values[column], row.unit) + (ratio ? ` (${showRange(ratio)})` : '')
+  return boundSign(row, column) + showValue(row, column) + (ratio ? ` (${showRange(ratio)})` : '')
 }
 
 const showByLoad = (table: Table): string => {
@@ -50,17 +70,18 @@ const showByLoad = (table: Table): string => {
   const lines = partsOfNames(0).flatMap((load) => {
     const rows = measures.map((measure) => table.rows.find(({ name }) => name === `${load}: ${measure}`)!)
     const stores = table.columns.filter((column) => rows[0]!.values[column] !== undefined)
-    return stores.map((store, index) => [
-      index === 0 ? load : '',
-      store,
-      ...rows.map((row) => showCell(table, row, store)),
-    ])
+    return stores.map((store) => [load, store, ...rows.map((row) => showCell(table, row, store))])
   })
   return markdown([['', '', ...measures], ...lines])
 }
 
+/** Rows of different units go into separate tables, so that each column has one unit. */
 export const showTable = (table: Table): string => {
   if (table.isByLoad) return showByLoad(table)
-  const lines = table.rows.map((row) => [row.name, ...table.columns.map((column) => showCell(table, row, column))])
-  return markdown([['', ...table.columns], ...lines])
+  const lineOf = (row: Row) => [row.name, ...table.columns.map((column) => showCell(table, row, column))]
+  return [...new Set(table.rows.map(shownUnitOf))]
+    .map((unit) =>
+      markdown([['', ...table.columns], ...table.rows.filter((row) => shownUnitOf(row) === unit).map(lineOf)]),
+    )
+    .join('\n\n')
 }

@@ -18,7 +18,7 @@ const ratios = (suite: SuiteName, column: string, to: string, rows: Record<strin
 
 const cpuRatio = (row: string, maxRatio: number): Target => ({
   suite: 'sizes',
-  row,
+  row: `CPU per request, ${row}`,
   column: 'Sojourn',
   maxRatio,
   to: 'Redis',
@@ -32,18 +32,18 @@ const NO_WAIT_MS = 50
 const ofLinks = (row: string) => ({ suite: 'links', row, column: 'Sojourn' }) as const
 
 const LINK_TARGETS: readonly Target[] = [
-  { ...ofLinks('a join on loopback'), maxRatio: 2, to: 'Redis' },
+  { ...ofLinks('an initial sync on loopback'), maxRatio: 2, to: 'Redis' },
   // Set for a checkout of commit b181262.
   { ...ofLinks('CPU of a copied session: sender'), maxRatio: 1 / 2, to: BESIDE },
   { ...ofLinks('CPU of a copied session: receiver'), maxRatio: 2 / 3, to: BESIDE },
-  { ...ofLinks('after a partition: bytes'), max: 2.5e6, unit: 'B' },
+  { ...ofLinks('after a partition: traffic until in sync'), max: 2.5e6, unit: 'B' },
   { ...ofLinks('after a partition: time until in sync, on 2 Mbit/s'), max: 12_000, unit: 'ms' },
-  ...['during that backlog', 'during a join on 2 Mbit/s'].flatMap((during) =>
-    ['logout', 'question', 'majority write'].map(
+  ...['catching up after a partition', 'during an initial sync on 2 Mbit/s'].flatMap((during) =>
+    ['logout', 'read with `follow`', 'majority write'].map(
       (call): Target => ({ ...ofLinks(`${during}: slowest ${call}`), max: 1_000, unit: 'ms' }),
     ),
   ),
-  { ...ofLinks("the same, against the records' time on the wire"), max: 1.1, unit: '×' },
+  { ...ofLinks('an initial sync on 10 Mbit/s, relative to the transfer time of its bytes'), max: 1.1, unit: '×' },
 ]
 
 const fleetTargets = (column: string, maxWriteRatio: number): Target[] => {
@@ -53,8 +53,7 @@ const fleetTargets = (column: string, maxWriteRatio: number): Target[] => {
     { ...of('beside an instance with long jobs: requests over 250 ms'), max: 0, unit: '%' },
     { ...of('a rolling deploy of eight: slowest request'), max: 1_000, unit: 'ms' },
     { ...of('an idle instance among 24: share of a core'), max: 1, unit: '%' },
-    { ...of('an idle instance among 24: sends'), max: 30, unit: '/s' },
-    ...ratios('fleet', column, 'connect-redis', { 'two instances: reads of 64 users': 1 }),
+    { ...of('an idle instance among 24: writes to sockets'), max: 30, unit: '/s' },
   ]
 }
 
@@ -68,33 +67,36 @@ export const TARGETS: readonly Target[] = [
   { suite: 'process', row: 'API: CPU of an update', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
   { suite: 'process', row: 'API: CPU of a read', column: 'Sojourn', maxRatio: 0.65, to: BESIDE },
   ...Object.entries({ 10: 1.2, 50: 1, 200: 0.8 }).map(([lines, ratio]) =>
-    cpuRatio(`cart of ${lines}: edits of one line`, ratio),
+    cpuRatio(`cart of ${lines}: cart edits`, ratio),
   ),
   ...Object.keys(SIZES).map((size) => cpuRatio(`${size}: writes`, 1)),
   ...ratios('process', 'Sojourn', 'Redis', {
-    'Express: a mix': 1.25,
-    'Express: a mix of 2,000 users': 1.6,
+    'Express: mixed requests': 1.25,
+    'Express: mixed requests of 2,000 users': 1.6,
     'Express: reads of 64 users': 2,
     'API: reads': 4,
   }),
   { suite: 'process', row: 'Express: peak memory of the app', column: 'Sojourn', max: 270 * MB, unit: 'B' },
   ...ratios('workers', '`session()`', 'connect-redis', {
-    'two workers: a mix': 1,
+    'two workers: mixed requests': 1,
     'two workers: reads of 64 users': 2,
     'two workers: writes of 64 users': 0.9,
-    'two workers: edits of 64 users': 0.7,
+    'two workers: cart edits of 64 users': 0.7,
     'four workers: writes of 64 users': 0.8,
-    'four workers: edits of 64 users': 0.6,
+    'four workers: cart edits of 64 users': 0.6,
   }),
   ...ratios('workers', '`SojournStore`', 'connect-redis', { 'two workers: writes of 64 users': 0.75 }),
-  ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: a mix': 1.5 }),
+  ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: mixed requests': 1.5 }),
+  ...['Sojourn', 'Sojourn with a server'].flatMap((column) =>
+    ratios('production', column, 'connect-redis', { 'two instances: reads of 64 users': 1 }),
+  ),
   ...fleetTargets('embedded', 7),
   ...fleetTargets('with servers', 1.3),
   { suite: 'containers', row: 'peak memory of an instance', column: 'Sojourn', max: 170 * MB, unit: 'B' },
   ...['`session()`', '`SojournStore`'].map(
     (column): Target => ({
       suite: 'workers',
-      row: 'slowest write while another worker is stopped',
+      row: 'slowest write while a worker without the store is stopped',
       column,
       max: NO_WAIT_MS,
       unit: 'ms',
@@ -103,7 +105,7 @@ export const TARGETS: readonly Target[] = [
   ...ratios('server', 'Sojourn', 'Redis', {
     'Express: reads of 64 users': 0.9,
     'Express: writes of 64 users': 0.7,
-    'Express: edits of 64 users': 0.55,
+    'Express: cart edits of 64 users': 0.55,
     'Redis endpoint: `SET`': 0.45,
     'Redis endpoint: `GET`': 0.8,
   }),

@@ -1,9 +1,11 @@
 /** Measures contenders in turns, so that a machine whose speed drifts treats them alike. */
+import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child } from './child.js'
+import { awaitDeferredWork } from './deferred-work.js'
 import type { Run } from './plan.js'
-import { noisyRows, quantile, type Row, type Values } from './results.js'
+import { noisyRows, type Row, type Values } from './results.js'
 
 export interface Round {
   readonly count: number
@@ -14,7 +16,7 @@ export interface Round {
 export interface Contender {
   play(ms: number): Promise<Round>
   /** The processes that do the work, the store's server included. */
-  readonly processes: readonly { cpuMs(): Promise<number> }[]
+  readonly processes: readonly { readonly process: ChildProcess; cpuMs(): Promise<number> }[]
 }
 
 /** Values by the title of their column; undefined for a store that does not take part. */
@@ -53,7 +55,7 @@ const profile = async (run: Run, name: string, { play, processes }: Contender, r
 }
 
 export interface Measured {
-  /** The median rates. */
+  /** The mean rates. A median would leave out the rounds with a checkpoint or a compaction. */
   readonly row: Row
   /** The CPU time of one operation: a mean that includes background work between the rounds, such as checkpoints. */
   readonly cpuMs: Values
@@ -62,6 +64,15 @@ export interface Measured {
 }
 
 type PlayedRound = Round & { readonly cpuMs: number }
+
+/** The longest wait for deferred work, as a multiple of the round. */
+const MAX_DEFERRED_ROUNDS = 10
+
+/** Plays a round, whose time includes the work that the contender has left for later. */
+const playToEnd = async ({ play, processes }: Contender, roundMs: number): Promise<Round> => {
+  const { count, ms } = await play(roundMs)
+  return { count, ms: ms + (await awaitDeferredWork(processes, MAX_DEFERRED_ROUNDS * roundMs)) }
+}
 
 /**
  * Gives each contender a short round to warm up, and then the plan's rounds, in alternating order. While the control
@@ -74,7 +85,7 @@ export const takeTurns = async (
   roundMs: number,
 ): Promise<Measured> => {
   run.say(name)
-  await eachColumn(contenders, ({ play }) => play(run.plan.warmUpMs / 4))
+  await eachColumn(contenders, (contender) => playToEnd(contender, run.plan.warmUpMs / 4))
   const played = await eachColumn(contenders, async (contender) => ({
     contender,
     cpuMs: await cpuMsOf(contender),
@@ -83,7 +94,7 @@ export const takeTurns = async (
   const order = Object.values(played)
   for (let round = 1; ; round++, order.reverse()) {
     for (const each of order) {
-      const [result, cpuBefore] = [await each.contender.play(roundMs), each.cpuMs]
+      const [result, cpuBefore] = [await playToEnd(each.contender, roundMs), each.cpuMs]
       each.cpuMs = await cpuMsOf(each.contender)
       each.rounds.push({ ...result, cpuMs: each.cpuMs - cpuBefore })
     }
@@ -98,9 +109,12 @@ export const takeTurns = async (
 
 const summarize = (name: string, played: ByColumn<{ readonly rounds: readonly PlayedRound[] }>): Measured => {
   const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))
-  const sumOf = (all: readonly PlayedRound[], key: 'count' | 'cpuMs') => all.reduce((sum, round) => sum + round[key], 0)
+  const sumOf = (all: readonly PlayedRound[], key: keyof PlayedRound) => all.reduce((sum, round) => sum + round[key], 0)
+  const values = mapColumns(played, (each) =>
+    perSecond({ count: sumOf(each.rounds, 'count'), ms: sumOf(each.rounds, 'ms') }),
+  )
   return {
-    row: { name, unit: '/s', values: mapColumns(rounds, (rates) => quantile(rates, 0.5)), rounds },
+    row: { name, unit: '/s', values, rounds },
     cpuMs: mapColumns(played, (each) => sumOf(each.rounds, 'cpuMs') / sumOf(each.rounds, 'count')),
     cpuRounds: mapColumns(played, (each) => each.rounds.map(({ cpuMs, count }) => cpuMs / count)),
   }

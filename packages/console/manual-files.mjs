@@ -22,6 +22,7 @@ const APPENDICES = {
   'SPEC.md': 'specification.md',
   'CHANGELOG.md': 'changelog.md',
   'bench/README.md': 'benchmarks.md',
+  'bench/details.md': 'more-benchmarks.md',
   'docker-compose.yml': 'docker-compose.md',
   'docker-compose.scale.yml': 'docker-compose-scale.md',
   'deploy/observability/alerts.yml': 'alerts.md',

@@ -34,7 +34,8 @@ const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promis
 /** Warms a cluster up. Returns it as a contender, and a function for the other figures of its rounds. */
 const prepare = async ({ plan }: Run, cluster: Cluster, load: ClusterLoad) => {
   const isReplicated = load.kind === 'writes' && cluster.children.length > 1
-  await cluster.run(load, plan.warmUpMs)
+  // The local load comes first, and has warmed up most of a quorum's code.
+  await cluster.run(load, load.regions === 1 ? plan.warmUpMs : plan.warmUpMs / 2)
   const lagMs = isReplicated ? await lagUnder(cluster, load, plan.sampleMs / 4) : undefined
   const cpuBefore = await cluster.cpuMs()
   const rounds: number[][] = []
@@ -86,7 +87,7 @@ const rowsOfSize = async (run: Run, size: number): Promise<Row[]> => {
   }
   const rows: Row[] = []
   for (const [name, load] of loadsOf(size)) {
-    if (run.isHeadlines && name !== 'majority writes') continue
+    if (run.isHeadlines && name !== 'local writes' && name !== 'majority writes') continue
     // Redis has no quorum reads.
     const Redis = load.kind === 'reads' && load.regions > 1 ? undefined : clusters.Redis
     rows.push(...(await measure(run, `${title}, ${name}`, { ...clusters, Redis }, load)))

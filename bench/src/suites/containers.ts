@@ -1,9 +1,9 @@
 /** The app of "Going to production" in three small containers. */
-import { logIn, MIX, startWorker, type Worker } from '../app.js'
-import { browse, flawless } from '../browser.js'
+import { logIn, startWorker, type Worker } from '../app.js'
+import { browse, checkRenewals, flawless } from '../browser.js'
 import { inContainer } from '../container.js'
 import { residentBytes } from '../footprint.js'
-import { CALLERS, type Run } from '../plan.js'
+import { CALLERS, MIX, type Run } from '../plan.js'
 import type { Table } from '../results.js'
 import { startPostgres } from '../servers.js'
 import { productionOn } from './production.js'
@@ -26,7 +26,8 @@ export const containers = async (run: Run): Promise<Table> => {
   const url = await startPostgres(run)
   if (url === undefined) return skip('PostgreSQL is not installed')
   const workers: Worker[] = []
-  while (workers.length < INSTANCES) workers.push(await startWorker(run, productionOn(url), CONTAINER_BYTES))
+  while (workers.length < INSTANCES)
+    workers.push(await startWorker(run, productionOn(url), { containerBytes: CONTAINER_BYTES, hasRenewals: true }))
   let peakBytes = 0
   const sampling = setInterval(() => {
     peakBytes = Math.max(peakBytes, ...workers.map(({ child }) => residentBytes(child.process)))
@@ -37,10 +38,11 @@ export const containers = async (run: Run): Promise<Table> => {
   const browsers = await logIn(run, CALLERS, ports, undefined, { size: 'cart of 10', users })
   const afterLogins = peakBytes
   const { latencies, ms } = flawless(await browse({ browsers, ports, ...MIX }, 10 * run.plan.sampleMs))
+  await checkRenewals({ browsers, ports })
   return {
     columns: COLUMNS,
     rows: [
-      { name: 'a mix', unit: '/s', values: { Sojourn: (1_000 * latencies.length) / ms } },
+      { name: 'mixed requests', unit: '/s', values: { Sojourn: (1_000 * latencies.length) / ms } },
       { name: 'peak memory of an instance during the logins', unit: 'B', values: { Sojourn: afterLogins } },
       { name: 'peak memory of an instance', unit: 'B', values: { Sojourn: peakBytes } },
     ],

@@ -3,15 +3,13 @@
  * connect-redis.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { App, compareApps } from '../app.js'
 import type { AppStore } from '../app-process.js'
-import type { Child } from '../child.js'
 import { Fleet, type Visit } from '../fleet.js'
 import { sendCount } from '../footprint.js'
 import type { Run } from '../plan.js'
 import { quantile, type Row, type Table } from '../results.js'
 import { RedisServer, startOwner, startPostgres } from '../servers.js'
-import { type ByColumn, cpuMsOf, eachColumn, mapColumns } from '../turns.js'
+import { type ByColumn, cpuMsOf, eachColumn, mapColumns, present } from '../turns.js'
 import { newDatabase, productionOn } from './production.js'
 
 const COLUMNS = ['connect-pg-simple', 'connect-redis', 'embedded', 'with servers']
@@ -22,9 +20,10 @@ const BUSY_TURNS = 5
 /** The rate rises, because code that is not compiled yet cannot keep up with the last one. */
 const WARM_UP_RATES = [75, 150, 250]
 const CALM = { perSecond: 60 }
+const SERVERS = 2
 const JOB_MS = 2_000
 const SLOW_MS = 250
-/** Enough for 24 instances. */
+/** Enough for two fleets of 24 instances. */
 const POSTGRES_SETTINGS = ['-c', 'max_connections=300']
 
 const UNITS = {
@@ -34,29 +33,28 @@ const UNITS = {
   'beside an instance with long jobs: requests over 250 ms': '%',
   'a rolling deploy of eight: slowest request': 'ms',
   'an idle instance among 24: share of a core': '%',
-  'an idle instance among 24: sends': '/s',
+  'an idle instance among 24: writes to sockets': '/s',
 } as const
 type Figures = { [name in keyof typeof UNITS]?: number | undefined }
 
-/** Starts what a column needs besides the app, with this many servers if it has any. */
-type SetUp = (run: Run, servers: number) => Promise<[AppStore, ...(Child | RedisServer)[]]>
+/** Starts the servers that a column needs, and returns the store of its app. */
+type SetUp = (run: Run) => Promise<AppStore>
 
 const setUpsOn = (url: string, hasRedis: boolean): Record<string, SetUp | undefined> => {
   let count = 0
   const database = () => newDatabase(url, `fleet_${++count}`)
   const onRedis: SetUp = async (run) => {
     const redis = await RedisServer.start(run, `redis-${++count}`)
-    return [{ kind: 'redis', port: redis.port }, redis]
+    return { kind: 'redis', port: redis.port }
   }
   return {
-    'connect-pg-simple': async () => [{ kind: 'connect-pg-simple', url: await database() }],
+    'connect-pg-simple': async () => ({ kind: 'connect-pg-simple', url: await database() }),
     'connect-redis': hasRedis ? onRedis : undefined,
-    embedded: async () => [productionOn(await database())],
-    'with servers': async (run, serverCount) => {
+    embedded: async () => productionOn(await database()),
+    'with servers': async (run) => {
       const store = productionOn(await database(), { runsShards: false })
-      const servers: Child[] = []
-      while (servers.length < serverCount) servers.push(await startOwner(run, store.options))
-      return [store, ...servers]
+      for (let started = 0; started < SERVERS; started++) await startOwner(run, store.options)
+      return store
     },
   }
 }
@@ -87,8 +85,7 @@ const busyFigures = (visits: readonly Visit[]): Figures => {
 }
 
 const newFleet = async (run: Run, setUp: SetUp, warmUpMs: number): Promise<Fleet> => {
-  const [store] = await setUp(run, 2)
-  const fleet = new Fleet(run, store)
+  const fleet = new Fleet(run, await setUp(run))
   await fleet.growTo(6)
   for (const perSecond of WARM_UP_RATES) await fleet.visitDuring(pause(warmUpMs / WARM_UP_RATES.length), { perSecond })
   return fleet
@@ -132,20 +129,30 @@ const duringDeploy = async (fleet: Fleet, sceneMs: number): Promise<Figures> => 
   return { 'a rolling deploy of eight: slowest request': msAt(await fleet.visitDuring(deploy, CALM), 1) }
 }
 
-const whileIdle = async (fleet: Fleet, { sceneMs, idleInstances }: Run['plan']): Promise<Figures> => {
-  await fleet.growTo(idleInstances)
-  // Each instance connects to each owner. V8 then shrinks its heap, which must not count.
-  await fleet.visitDuring(pause(1.5 * sceneMs), { perSecond: 120 })
-  await pause(4 * sceneMs)
+const idleFigures = async (fleet: Fleet, sceneMs: number): Promise<Figures> => {
   const processes = fleet.workers.map(({ child }) => child)
   const sends = () => processes.reduce((sum, { process }) => sum + sendCount(process), 0)
   const before = { cpuMs: await cpuMsOf({ processes }), sends: sends() }
   await pause(sceneMs)
   const processMs = processes.length * sceneMs
   return {
-    'an idle instance among 24: sends': (1_000 * (sends() - before.sends)) / processMs,
+    'an idle instance among 24: writes to sockets': (1_000 * (sends() - before.sends)) / processMs,
     'an idle instance among 24: share of a core': (100 * ((await cpuMsOf({ processes })) - before.cpuMs)) / processMs,
   }
+}
+
+/** Idle fleets leave the cores free, so they are measured at the same time. */
+const whileIdle = async (run: Run, setUps: ByColumn<SetUp>): Promise<ByColumn<Figures>> => {
+  run.say('idle instances')
+  const { sceneMs, idleInstances } = run.plan
+  const fleets = present(await eachColumn(setUps, async (setUp) => new Fleet(run, await setUp(run))))
+  await Promise.all(fleets.map(([, fleet]) => fleet.growTo(idleInstances)))
+  // Each instance connects to each owner. V8 then shrinks its heap, which must not count.
+  for (const [, fleet] of fleets) await fleet.visitDuring(pause(1.5 * sceneMs), { perSecond: 100 })
+  await pause(4 * sceneMs)
+  return Object.fromEntries(
+    await Promise.all(fleets.map(async ([column, fleet]) => [column, await idleFigures(fleet, sceneMs)])),
+  )
 }
 
 const playScenes = async (run: Run, setUp: SetUp, column: string): Promise<Figures> => {
@@ -155,7 +162,6 @@ const playScenes = async (run: Run, setUp: SetUp, column: string): Promise<Figur
   return {
     ...(await besideLongJobs(fleet, sceneMs, column === 'embedded' ? 2 * sceneMs : 0)),
     ...(await duringDeploy(fleet, sceneMs)),
-    ...(!column.startsWith('connect-') && (await whileIdle(fleet, run.plan))),
   }
 }
 
@@ -167,8 +173,12 @@ export const fleet = async (run: Run): Promise<Table> => {
   }
   const setUps = setUpsOn(url, run.hasRedis)
   const busy = await alone(run, (part) => whileBusy(part, setUps))
+  const idle = await alone(run, (part) =>
+    whileIdle(part, { embedded: setUps.embedded, 'with servers': setUps['with servers'] }),
+  )
   const figures = await eachColumn(setUps, async (setUp, column) => ({
     ...busy[column],
+    ...idle[column],
     ...(await alone(run, (part) => playScenes(part, setUp, column))),
   }))
   const rows: Row[] = Object.entries(UNITS).map(([name, unit]) => ({
@@ -176,8 +186,5 @@ export const fleet = async (run: Run): Promise<Table> => {
     unit,
     values: mapColumns(figures, (each) => each[name as keyof Figures]),
   }))
-  const apps = await eachColumn(setUps, async (setUp) => new App(run, ...(await setUp(run, 1))))
-  const loads = ['a mix', 'reads of 64 users'] as const
-  const rates = await compareApps(run, apps, { title: 'two instances', workers: 2, loads })
-  return { columns: COLUMNS, rows: [...rows, ...rates.map(({ row }) => row)] }
+  return { columns: COLUMNS, rows }
 }

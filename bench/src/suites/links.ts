@@ -50,7 +50,7 @@ const rowsOf = <K extends string>(
 const delayRows = (title: string, delays: ByColumn<Delays>): Row[] =>
   rowsOf(delays, [
     ['logout', `${title}: slowest logout`, 'ms'],
-    ['question', `${title}: slowest question`, 'ms'],
+    ['question', `${title}: slowest read with \`follow\``, 'ms'],
     ['majority', `${title}: slowest majority write`, 'ms'],
   ])
 
@@ -93,7 +93,7 @@ const loopback = async (run: Run, senders: Senders): Promise<Row[]> => {
     return { ...rowOf(name, 'ms', Object.fromEntries(medians)), rounds }
   }
   return [
-    medianRow('a join on loopback', 'time'),
+    medianRow('an initial sync on loopback', 'time'),
     medianRow('CPU of a copied session: sender', 'sender'),
     medianRow('CPU of a copied session: receiver', 'receiver'),
   ]
@@ -103,23 +103,26 @@ const PARTS: { readonly [part in LinkPart]: (run: Run, senders: Senders) => Prom
   loopback,
   async cut(run, senders) {
     return rowsOf(await sideBySide(run, senders, (scene) => scene.recovery()), [
-      ['bytes', 'after a partition: bytes', 'B'],
+      ['bytes', 'after a partition: traffic until in sync', 'B'],
       ['time', `after a partition: time until in sync, on ${THIN_MBIT} Mbit/s`, 'ms'],
     ])
   },
   async backlog(run, senders) {
-    return delayRows('during that backlog', await sideBySide(run, senders, (scene) => scene.delaysInBacklog()))
+    return delayRows(
+      'catching up after a partition',
+      await sideBySide(run, senders, (scene) => scene.delaysInBacklog()),
+    )
   },
   async 'thin-join'(run, { Sojourn }) {
     // A new replica of Redis has no session until its copy is complete.
     const delays = await sideBySide(run, { Sojourn }, (scene) => scene.delaysInJoin())
-    return delayRows(`during a join on ${THIN_MBIT} Mbit/s`, delays)
+    return delayRows(`during an initial sync on ${THIN_MBIT} Mbit/s`, delays)
   },
   async join(run, senders) {
     const copyBytes = await sideBySide(run, senders, (scene) => scene.fill())
     return rowsOf(await sideBySide(run, senders, (scene, column) => scene.timedJoin(copyBytes[column]!)), [
-      ['time', `a join on ${JOIN_MBIT} Mbit/s`, 'ms'],
-      ['ratio', "the same, against the records' time on the wire", '×'],
+      ['time', `an initial sync on ${JOIN_MBIT} Mbit/s`, 'ms'],
+      ['ratio', `an initial sync on ${JOIN_MBIT} Mbit/s, relative to the transfer time of its bytes`, '×'],
     ])
   },
 }

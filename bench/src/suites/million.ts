@@ -23,10 +23,10 @@ const ROWS = {
   writtenBytes: ['disk writes of an update', 'B'],
   storedBytes: ['disk space of a session', 'B'],
   heldBytes: ['memory of a session', 'B'],
-  cachedBytes: ['more if it is cached', 'B'],
+  cachedBytes: ['additional memory of a cached session', 'B'],
   startBytes: ['memory of the process after a start', 'B'],
   busyBytes: ['memory of the process under load', 'B'],
-  startMs: ['start', 'ms'],
+  startMs: ['start after a clean stop', 'ms'],
   restartMs: ['stop under load, and start', 'ms'],
   recoveryMs: ['start after a crash', 'ms'],
   copies: ['sessions that a new region copies', '/s'],
@@ -58,13 +58,9 @@ const copyRate = async (run: Run, source: Api): Promise<number> => {
   }
 }
 
-/** A new store rewrites its files once at this age, and then only twice a day. */
-const FIRST_ERASURE_MS = 60_000
-
-const steadyUpdates = async ({ plan, directory }: Run, api: Api, openedAt: number): Promise<Updates> => {
+const steadyUpdates = async ({ plan, directory }: Run, api: Api): Promise<Updates> => {
   if (plan.fullLogBytes === undefined) return updatesOfCheckpoints(api, plan.sampleMs / 2)
-  await updateUntil(api, () => performance.now() - openedAt > FIRST_ERASURE_MS)
-  // Let that rewrite finish.
+  // The compactions that the new sessions have left must not count.
   await updateUntil(api, ({ count }) => count >= plan.manySessions / 20)
   return updatesOfBuffers(api, join(directory, 'sojourn'), plan.manySessions, plan.fullLogBytes)
 }
@@ -74,11 +70,10 @@ const ofSojourn = async (run: Run): Promise<Figures> => {
   const open = () => openApi(run, sojournIn(run, 'sojourn', { secret: SECRET, listen: { port: 0 } }))
   run.say(`Sojourn: creating ${manySessions} sessions`)
   const first = await open()
-  const openedAt = performance.now()
   const emptyBytes = await first.call('heldBytes')
   await first.call('seedNumbered', manySessions)
   run.say('Sojourn: updates')
-  const steady = await steadyUpdates(run, first, openedAt)
+  const steady = await steadyUpdates(run, first)
   run.note(`Sojourn was measured over ${steady.count.toLocaleString('en-US')} updates.`)
   // The write buffer is full now, which is the worst moment for memory, and for a crash.
   const busyBytes = residentBytes(first.process)

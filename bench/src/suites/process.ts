@@ -7,6 +7,7 @@ import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
 import { RedisServer } from '../servers.js'
+import { cpuRow } from '../turns.js'
 
 const ENCRYPTION = { keys: { bench: 'be'.repeat(32) }, active: 'bench' }
 
@@ -16,10 +17,19 @@ const appRows = async (run: Run): Promise<Row[]> => {
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
   const loads = run.isHeadlines
-    ? (['a mix', 'reads', 'edits of one line'] as const)
-    : (['a mix', 'a mix of 2,000 users', 'reads', 'writes', 'edits of one line', 'reads of 64 users'] as const)
+    ? (['mixed requests', 'reads', 'reads that renew the session', 'cart edits'] as const)
+    : ([
+        'mixed requests',
+        'mixed requests of 2,000 users',
+        'reads',
+        'reads that renew the session',
+        'writes',
+        'cart edits',
+        'reads of 64 users',
+      ] as const)
   const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads })
-  return [...measured.map(({ row }) => row), ...memoryRows('Express', apps)]
+  const cpuRows = measured.map((each, index) => cpuRow(`Express, CPU per request: ${loads[index]}`, each))
+  return [...measured.map(({ row }) => row), ...cpuRows, ...memoryRows('Express', apps)]
 }
 
 /** Opens a store, fills it, and warms it up. */
@@ -63,10 +73,10 @@ const apiRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]>
     ...[reads, singleReads, updates, singleUpdates, creations].map(({ row }) => row),
     { name: 'API: CPU of a read', unit: 'ms', values: reads.cpuMs },
     { name: 'API: CPU of an update', unit: 'ms', values: updates.cpuMs },
-    { name: 'the same with encryption', unit: 'ms', values: { Sojourn: updates.cpuMs.encrypted } },
-    { name: 'the same with a sink for events', unit: 'ms', values: { Sojourn: updates.cpuMs.withSink } },
-    { name: 'disk writes of an update', unit: 'B', values: { Sojourn: disk.bytes } },
-    { name: 'disk space of a logout', unit: 'B', values: { Sojourn: await logoutBytes(run) } },
+    { name: 'API: CPU of an update with encryption', unit: 'ms', values: { Sojourn: updates.cpuMs.encrypted } },
+    { name: 'API: CPU of an update with a sink for events', unit: 'ms', values: { Sojourn: updates.cpuMs.withSink } },
+    { name: 'API: disk writes of an update', unit: 'B', values: { Sojourn: disk.bytes } },
+    { name: 'API: disk space of a logout', unit: 'B', values: { Sojourn: await logoutBytes(run) } },
   ]
 }
 

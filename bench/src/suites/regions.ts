@@ -37,7 +37,7 @@ const redis =
   }
 
 const sojourn =
-  (write: 'local' | 'majority'): Setup =>
+  (write: 'local' | 'majority', { follow = false } = {}): Setup =>
   async (run, network) => {
     const ports = await freePorts(REGIONS.length)
     const stores = REGIONS.map(async (region, index): Promise<AppStore> => {
@@ -45,8 +45,8 @@ const sojourn =
       for (const [other, peer] of REGIONS.entries())
         if (peer !== region) peers[peer] = `ws://127.0.0.1:${await network.route(region, peer, ports[other]!)}`
       const links = { listen: { port: ports[index]! }, peers, secret: 'the same secret in all regions' }
-      const location = join(run.directory, `${write}-${region}`)
-      return { kind: 'session()', options: { region, location, ...links, consistency: { write } } }
+      const location = join(run.directory, `${follow ? 'follow' : write}-${region}`)
+      return { kind: 'session()', follow, options: { region, location, ...links, consistency: { write } } }
     })
     return Promise.all(stores)
   }
@@ -126,7 +126,7 @@ type Figures = Awaited<ReturnType<typeof measure>>
 type RowOf = readonly [name: string, unit: Row['unit'], value: (figures: Figures) => number | undefined]
 
 const latencyRows = (title: string, traffic: (figures: Figures) => Traffic): RowOf[] => [
-  [`${title}: median`, 'ms', (figures) => quantile(traffic(figures).latencies, 0.5)],
+  [`${title}: median request`, 'ms', (figures) => quantile(traffic(figures).latencies, 0.5)],
   [`${title}: 99th percentile`, 'ms', (figures) => quantile(traffic(figures).latencies, 0.99)],
 ]
 
@@ -137,14 +137,15 @@ const failedShare = ({ failures, latencies }: Traffic): number =>
 const ROWS: readonly RowOf[] = [
   ...latencyRows('first region', ({ inFirst }) => flawless(inFirst)),
   ...latencyRows('second region', ({ inSecond }) => inSecond),
+  ...latencyRows('users who alternate regions', ({ ofMoving }) => ofMoving),
   ['second region: stale reads', '%', ({ inSecond }) => staleShare(inSecond)],
-  ['users who alternate between both: stale reads', '%', ({ ofMoving }) => staleShare(ofMoving)],
-  ['until the second region sees a write of the first', 'ms', ({ lagMs }) => lagMs],
-  ['network traffic of that write, on each link', 'B', ({ bytes }) => bytes],
-  ...latencyRows('cut off, first region', ({ cutFirst }) => cutFirst),
-  ['cut off, first region: failed requests', '%', ({ cutFirst }) => failedShare(cutFirst)],
-  ...latencyRows('cut off, second region', ({ cutSecond }) => cutSecond),
-  ['cut off, second region: failed requests', '%', ({ cutSecond }) => failedShare(cutSecond)],
+  ['users who alternate regions: stale reads', '%', ({ ofMoving }) => staleShare(ofMoving)],
+  ['time until a user sees their write in another region', 'ms', ({ lagMs }) => lagMs],
+  ['traffic on each link for a write in the first region', 'B', ({ bytes }) => bytes],
+  ...latencyRows('first region, while the second is cut off', ({ cutFirst }) => cutFirst),
+  ['first region, while the second is cut off: failed requests', '%', ({ cutFirst }) => failedShare(cutFirst)],
+  ...latencyRows('second region, while it is cut off', ({ cutSecond }) => cutSecond),
+  ['second region, while it is cut off: failed requests', '%', ({ cutSecond }) => failedShare(cutSecond)],
 ]
 
 export const regions = async (run: Run): Promise<Table> => {
@@ -152,6 +153,7 @@ export const regions = async (run: Run): Promise<Table> => {
     'one Redis': run.hasRedis && !run.isHeadlines ? redis(false) : undefined,
     'Redis with replicas': run.hasRedis ? redis(true) : undefined,
     Sojourn: sojourn('local'),
+    'Sojourn, `follow`': run.isHeadlines ? undefined : sojourn('local', { follow: true }),
     'Sojourn, majority writes': run.isHeadlines ? undefined : sojourn('majority'),
   }
   const figures = await eachColumn(setups, (setup, column) => {

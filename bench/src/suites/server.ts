@@ -2,7 +2,7 @@
 import { App, compareApps, memoryRows, redisApps } from '../app.js'
 import { besideRun, type Run } from '../plan.js'
 import { besideOf, type Row, type Table } from '../results.js'
-import { outputOf, RedisServer, startSojourn } from '../servers.js'
+import { outputOf, RENEWAL_FLAGS, RedisServer, startSojourn } from '../servers.js'
 import { SESSION_BYTES } from '../session-data.js'
 import { type Contender, eachColumn, mapColumns, perSecond, type Round, takeTurns } from '../turns.js'
 
@@ -54,22 +54,28 @@ const contenderOf = (port: Port, keys: number, load: readonly string[]): Contend
   }
 }
 
+const startApp = async (run: Run): Promise<App> => {
+  const { child, url, token } = await startSojourn(run, 'server', RENEWAL_FLAGS)
+  return new App(run, { kind: 'server', url, token }, child)
+}
+
+const startEndpoint = async (run: Run): Promise<Port> => {
+  const { child, token, redisPort } = await startSojourn(run, 'endpoint')
+  return { address: ['-p', String(redisPort), '-a', token], processes: [child] }
+}
+
 export const server = async (run: Run): Promise<Table> => {
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  const servers = await eachColumn({ Sojourn: run, [besideOf('Sojourn')]: besideRun(run) }, async (its) => {
-    const { child, url, token, redisPort } = await startSojourn(its)
-    const port: Port = { address: ['-p', String(redisPort), '-a', token], processes: [child] }
-    return { app: new App(its, { kind: 'server', url, token }, child), port }
-  })
-  const apps = { ...(await redisApps(run, 'Redis')), ...mapColumns(servers, ({ app }) => app) }
-  const loads = ['a mix', 'reads of 64 users', 'writes of 64 users', 'edits of 64 users'] as const
+  const checkouts = { Sojourn: run, [besideOf('Sojourn')]: besideRun(run) }
+  const apps = { ...(await redisApps(run, 'Redis')), ...(await eachColumn(checkouts, startApp)) }
+  const loads = ['mixed requests', 'reads of 64 users', 'writes of 64 users', 'cart edits of 64 users'] as const
   const rows: Row[] = (await compareApps(run, apps, { title: 'Express', workers: 1, loads })).map(({ row }) => row)
   rows.push(...memoryRows('Express', apps))
   // redis-benchmark comes with Redis.
   if (redis) {
     const ports = {
       Redis: { address: ['-p', String(redis.port)], processes: [redis] },
-      ...mapColumns(servers, ({ port }) => port),
+      ...(await eachColumn(checkouts, startEndpoint)),
     }
     const keys = Math.min(MAX_KEYS, run.plan.sessions)
     await eachColumn<Port, Round>(ports, (port) => benchmark(port, keys, WRITES_PER_KEY * keys, SET))

@@ -15,9 +15,9 @@ export const sizes = async (run: Run): Promise<Table> => {
   const rows: Row[] = []
   for (const size of Object.keys(SIZES) as Size[]) {
     await eachColumn(apps, (app) => app.logIn(size, CALLERS))
-    const loads: LoadName[] = 'lines' in SIZES[size] ? ['reads', 'writes', 'edits of one line'] : ['reads', 'writes']
+    const loads: LoadName[] = 'lines' in SIZES[size] ? ['reads', 'writes', 'cart edits'] : ['reads', 'writes']
     for (const load of loads) {
-      const [name, contenders] = [`${size}: ${load}`, mapColumns(apps, (app) => app.contender(load))]
+      const [name, contenders] = [`CPU per request, ${size}: ${load}`, mapColumns(apps, (app) => app.contender(load))]
       rows.push(cpuRow(name, await takeTurns(run, name, contenders, run.plan.appRoundMs)))
     }
   }

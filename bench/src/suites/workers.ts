@@ -7,10 +7,13 @@ import { besideRun, type Run } from '../plan.js'
 import { besideOf, CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
-const HOT_LOADS = ['writes of 64 users', 'edits of 64 users'] as const
+const HOT_LOADS = ['writes of 64 users', 'cart edits of 64 users'] as const
 const STEPS: Record<string, { readonly workers: number; readonly loads: readonly LoadName[] }> = {
-  'two workers': { workers: 2, loads: ['a mix', 'reads', 'writes', 'reads of 64 users', ...HOT_LOADS] },
-  'four workers': { workers: 4, loads: ['a mix', ...HOT_LOADS] },
+  'two workers': {
+    workers: 2,
+    loads: ['mixed requests', 'reads', 'reads that renew the session', 'writes', 'reads of 64 users', ...HOT_LOADS],
+  },
+  'four workers': { workers: 4, loads: ['mixed requests', ...HOT_LOADS] },
 }
 
 /** The slowest write of a user at the other workers, while one that has just read the session is stopped. */
@@ -48,8 +51,8 @@ export const workers = async (run: Run): Promise<Table> => {
     rows.push(...measured.map(({ row }) => row), ...memoryRows(title, apps))
   }
   const stops = {
-    'slowest write while another worker is stopped': -1,
-    'the same if the first worker is stopped': 0,
+    'slowest write while a worker without the store is stopped': -1,
+    'slowest write while the worker with the store is stopped': 0,
   }
   for (const [name, index] of Object.entries(stops)) {
     run.say(name)

@@ -37,6 +37,7 @@ const LINKING = [
   'SPEC.md',
   'CHANGELOG.md',
   '.changeset/README.md',
+  'bench/details.md',
   ...filesBelow('docs/adr', '.md'),
   ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),
   ...filesBelow('packages', 'ARCHITECTURE.md'),

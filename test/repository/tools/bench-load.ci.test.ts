@@ -1,10 +1,13 @@
 /** The load generator of the benchmarks, and their network between regions. */
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { describe, expect, it, onTestFinished } from 'vitest'
-import { Browser, browse, flawless } from '../../../bench/src/browser.js'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Browser, browse, checkRenewals, flawless } from '../../../bench/src/browser.js'
+import { awaitDeferredWork } from '../../../bench/src/deferred-work.js'
 import { Network } from '../../../bench/src/network.js'
+import { MIX } from '../../../bench/src/plan.js'
 
 const serve = async (listener: RequestListener): Promise<number> => {
   const server = createServer(listener).listen(0, '127.0.0.1')
@@ -61,6 +64,45 @@ describe('[BENCH-2] a simulated user of the benchmarks', () => {
   it('a simulated user waits for the last byte, which express-session holds back until it has saved', async () => {
     const port = await serve((_, response) => response.writeHead(200, { 'content-length': 12 }).write('{"views":1}'))
     await expect(newBrowser(50).write(port)).rejects.toThrow('no answer within 50 ms')
+  })
+})
+
+describe('[BENCH-2] the renewals of the benchmarks', () => {
+  it('three of ten mixed requests ask for a renewal', async () => {
+    const paths: unknown[] = []
+    const port = await serve(({ url }, response) => response.end(JSON.stringify({ views: paths.push(url) })))
+    const random = vi.spyOn(Math, 'random')
+    onTestFinished(() => random.mockRestore())
+    for (let tenth = 0.5; tenth < 10; tenth++) {
+      random.mockReturnValue(tenth / 10)
+      await browse({ browsers: [newBrowser()], ports: [port], ...MIX }, 0)
+    }
+    expect(paths.filter((path) => path === '/renew')).toHaveLength(3)
+  })
+
+  it('a run fails unless a renewal moves the stored expiry, and a plain read does not', async () => {
+    const checkAppThatRenewsAt = async (...paths: string[]) => {
+      let expiresAt = 0
+      const port = await serve(({ url }, response) =>
+        response.end(JSON.stringify({ expiresAt: paths.includes(url!) ? ++expiresAt : expiresAt })),
+      )
+      await checkRenewals({ browsers: [newBrowser()], ports: [port] })
+    }
+    await checkAppThatRenewsAt('/renew')
+    await expect(checkAppThatRenewsAt()).rejects.toThrow('a renewal was not written')
+    await expect(checkAppThatRenewsAt('/read', '/renew')).rejects.toThrow('a plain read has renewed')
+  })
+})
+
+describe.runIf(process.platform === 'linux')('[BENCH-2] deferred work in the benchmarks', () => {
+  it('a contender is charged for the time in which its process still runs', async () => {
+    const child = spawn('sh', ['-c', 'echo; while :; do :; done'])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await once(child.stdout, 'data')
+    expect(await awaitDeferredWork([{ process: child }], 200)).toBeGreaterThan(0)
+    child.kill('SIGKILL')
+    await once(child, 'exit')
+    expect(await awaitDeferredWork([{ process: child }], 60_000)).toBe(0)
   })
 })
 

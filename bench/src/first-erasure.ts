@@ -1,0 +1,18 @@
+/**
+ * A new store rewrites all its files after a minute, and then only twice a day. That first erasure would fall into
+ * some row's three seconds, and count as the cost of its requests.
+ */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+
+/** Lets the stores that this process opens wait a whole `erasureInterval`. No option does that. */
+export const skipFirstErasure = async (checkout: string): Promise<void> => {
+  const path = join(checkout, 'packages/store/dist/records/erasure.js')
+  // An older checkout may lack the file.
+  if (!existsSync(path)) return
+  const { Erasure }: typeof import('../../packages/store/dist/records/erasure.js') = await import(
+    pathToFileURL(path).href
+  )
+  Erasure.prototype.start = async () => {}
+}
