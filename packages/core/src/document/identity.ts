@@ -47,8 +47,8 @@ const { sourceOpsOf, setSourceOps } = DecodedObject
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
 
 /** Freezes a new object or array, and records the operation that it was read from. */
-export const freezeWithIdentity = <T extends object>(object: T, sourceOp: OpId): T =>
-  Object.freeze(new DecodedObject(object, sourceOp)) as T
+export const freezeWithIdentity = (object: object, sourceOp: OpId): void =>
+  void Object.freeze(new DecodedObject(object, sourceOp))
 
 /** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>

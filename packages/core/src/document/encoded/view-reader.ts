@@ -35,6 +35,12 @@ const recentKeys = new Array<string>(1_024).fill('')
 const MAX_RECENT_KEY_BYTES = 32
 
 /**
+ * `freezeWithIdentity` makes objects that are faster to create, but slower to copy. Each request copies the objects
+ * that it uses, so it would slow down a cached session that has hundreds of them.
+ */
+const MAX_SMALL_DOCUMENT_BYTES = 8_192
+
+/**
  * Returns the view of an encoded document. The view keeps a reference to the bytes.
  * @param code the code of the error for malformed bytes
  * @param order the order of its keys. By default, it is read from the bytes after the document, as in an answer to a
@@ -217,8 +223,9 @@ class ViewReader extends DocumentCursor {
     // place in the map, which is known only after all keys or positions are read. The order is then applied afterwards.
     const { common } = order
     const inner = common ?? SORTED
-    const content = isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)
-    const value = freezeWithIdentity(content as Data, id)
+    const value = (isList ? this.#list(count - 1, inner) : this.#fields(count, order, inner)) as Data
+    if (this.bytes.length <= MAX_SMALL_DOCUMENT_BYTES) freezeWithIdentity(value, id)
+    else setIdentity(Object.freeze(value), [id])
     return common ? value : inOrder(value, order)
   }
 
