@@ -42,6 +42,7 @@ const FIELDS_BY_VERSION: { readonly [version: number]: { readonly [call in CallN
   15: { create: 'firstHandle' },
   16: { create: 'reopens keptForMs renewsExpired' },
   17: { replace: 'readSet' },
+  18: { create: 'isNewId', replace: 'readAt dataHash', touch: 'readAt', elevate: 'readAt' },
 }
 
 const FIRST_LISTED_VERSION = 13
