@@ -22,6 +22,8 @@ import {
   pointerSet,
   runDraft,
   setInView,
+  sliceEncodedParts,
+  viewAfterConversion,
 } from '@sojourn/core/internal'
 import type { Seeded } from '../seeded.js'
 
@@ -101,9 +103,12 @@ export class ListRegion {
     if (item) this.items.push(item)
     this.bytes = encodeRecord(next, next instanceof CompactRecord ? next.bytes : undefined)
     const order = orderOf(next)
+    const { document: bytes } = sliceEncodedParts(this.bytes)
+    const isSameOrder = order.text === this.view.order.text
     const view = sets
       ? setInView(this.view, sets, order)
-      : deriveView(this.view, this.record.document, next.document, order)
+      : (isSameOrder && viewAfterConversion(this.view, this.record.document, next.document, bytes)) ||
+        deriveView(this.view, this.record.document, next.document, order)
     this.record = compactRecordOf(next, this.bytes) as LiveRecord
     this.view = view ?? materialize(this.record.document, order)
   }

@@ -7,7 +7,6 @@ import {
   BLOCK_BYTES,
   ByteWriter,
   compactRecordOf,
-  countConversions,
   deriveView,
   documentOf,
   encodeRecord,
@@ -18,6 +17,8 @@ import {
   type RecordLimits,
   setInView,
   sharesDocument,
+  sliceEncodedParts,
+  viewAfterConversion,
   writeItem,
 } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
@@ -136,7 +137,7 @@ export const nextState = (
   const encoded =
     recordItem?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Derive the view before the record is compacted, while its decoded form is available.
-  const view = nextView(reading, decision, next)
+  const view = nextView(reading, decision, next, encoded)
   const entry = new Entry(compactRecordOf(next, encoded), sequence, encoded.length)
   entry.view = view
   // Keep the result of the last id check, so that the next request need not hash the id again.
@@ -158,7 +159,12 @@ const hasSameIdentity = (next: SessionRecord, before: SessionRecord): boolean =>
   next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
 /** Derives the next *view* (the data that callers see) if that is cheap. Otherwise, it is built on first use. */
-const nextView = (reading: RecordRead, { sets }: Decision, next: SessionRecord): View | undefined => {
+const nextView = (
+  reading: RecordRead,
+  { sets }: Decision,
+  next: SessionRecord,
+  encoded: Uint8Array,
+): View | undefined => {
   if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
     return undefined
   const { record, view } = reading
@@ -167,9 +173,9 @@ const nextView = (reading: RecordRead, { sets }: Decision, next: SessionRecord):
   if (sets) return setInView(view, sets, order)
   const before = record.document
   const after = next.document
-  // A new list shares no item with its array, and is read faster from the bytes, if a caller needs it at all.
-  const hasNewList = countConversions(after.seen.keys()) > countConversions(before.seen.keys())
-  return hasNewList ? undefined : deriveView(view, before, after, order)
+  const { document: bytes } = sliceEncodedParts(encoded)
+  const converted = order.text === view.order.text ? viewAfterConversion(view, before, after, bytes) : undefined
+  return converted ?? deriveView(view, before, after, order)
 }
 
 /** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */

@@ -70,11 +70,8 @@ export const reconcileConversions = (register: Register): Register => {
  */
 export const MAX_CONVERSIONS = 8
 
-/** Counts the conversions among the actors of a document. */
-export const countConversions = (actors: Iterable<ActorId>): number => {
+export const hasMaxConversions = (actors: Iterable<ActorId>): boolean => {
   let count = 0
   for (const actor of actors) if (actor.startsWith(CONVERSION_ACTOR_PREFIX)) count++
-  return count
+  return count >= MAX_CONVERSIONS
 }
-
-export const hasMaxConversions = (actors: Iterable<ActorId>): boolean => countConversions(actors) >= MAX_CONVERSIONS

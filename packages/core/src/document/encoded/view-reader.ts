@@ -11,16 +11,17 @@
  */
 import { ByteReader, textAt, textOfBytes } from '../../encoding/bytes.js'
 import type { ErrorCode } from '../../errors/errors.js'
-import { isConversion } from '../arrays/conversion.js'
+import { isConversion, isConvertedList } from '../arrays/conversion.js'
 import { compareElements, POSITION, VALUE } from '../arrays/list.js'
 import { ACTOR_BYTES, type ActorId, type OpId } from '../automerge/op.js'
-import { DeferredValue, dataOfSlots } from '../deferred.js'
+import { DeferredValue, dataOfSlots, slotsOf } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
 import { freezeWithIdentity, identifyElements, setIdentity } from '../identity.js'
+import { type Register, singleValueIn } from '../live.js'
 import { type KeyOrder, keyOrderOf, SORTED } from '../order/key-order.js'
 import { inOrder } from '../order/shown-order.js'
 import { segmentFault } from '../pointer.js'
-import { type Data, fromScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
+import { type Data, fromScalar, isArrayScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
 import { materialize, View, valueIn } from '../view.js'
 import { readDocument } from './codec.js'
 import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
@@ -49,6 +50,33 @@ const MAX_SMALL_DOCUMENT_BYTES = 8_192
  */
 export const readView = (bytes: Uint8Array, code: ErrorCode, order?: KeyOrder): View =>
   new ViewReader(bytes, code).view(order)
+
+/**
+ * A cheaper `deriveView` for the first edit of a top-level array, which converts it to a list. That list can share no
+ * item with the previous view, so it is read from the new bytes at its first use. All unchanged fields stay shared.
+ * @param view the view of `before`, whose order of keys must also be that of `after`
+ * @param bytes the encoding of `after`
+ * @returns undefined for any other kind of change
+ */
+export const viewAfterConversion = (
+  view: View,
+  { registers: before }: FoldedDocument,
+  { registers: after }: FoldedDocument,
+  bytes: Uint8Array,
+): View | undefined => {
+  if (before.size !== after.size || singleValueIn(before)) return undefined
+  const keys = [...after.keys()].filter((key) => before.get(key) !== after.get(key))
+  const isConverted = (key: string) => isPlainArray(before.get(key)) && after.get(key)!.some(isConvertedList)
+  if (keys.length === 0 || !keys.every(isConverted)) return undefined
+  const slots = slotsOf(readView(bytes, 'STORE_CORRUPT', view.order).fields)
+  const shared = slotsOf(view.fields)
+  const merged: Record<string, unknown> = {}
+  for (const key of Object.keys(slots)) merged[key] = before.get(key) === after.get(key) ? shared[key] : slots[key]
+  return new View(Object.freeze(dataOfSlots(merged)), view.order)
+}
+
+const isPlainArray = (register: Register | undefined): boolean =>
+  register?.length === 1 && isArrayScalar(register[0]!.value)
 
 /** Each private method reads one part of the layout at the cursor, and throws if that part needs the general path. */
 class ViewReader extends DocumentCursor {
