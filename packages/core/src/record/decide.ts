@@ -55,7 +55,7 @@ export interface Decision {
   readonly wasVisible?: boolean
   /** For a delta from a peer: it builds on missing changes, so the whole record must be requested. */
   readonly isMissing?: boolean
-  /** For a delta from a peer: the author and the time of its first change. */
+  /** For a delta from a peer: the author and the time of its last change. */
   readonly change?: Pick<Change, 'actor' | 'time'> | undefined
   /** For an item from a peer: it is ignored, because it comes from a wrong clock or exceeds this region's limits. */
   readonly isRefused?: boolean

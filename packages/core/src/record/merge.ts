@@ -160,7 +160,8 @@ const mergeChanges = (
     document = after
   }
   const record = document === before ? current : { ...current, document }
-  return { record, conflicts: conflictSet.list, change: first?.change }
+  // Earlier changes may only prepare a list or a counter, and then have neither the writer's actor nor a time.
+  return { record, conflicts: conflictSet.list, change: decoded.at(-1)?.change }
 }
 
 /** True if a receiver with these limits accepts the encoded change. */

@@ -107,16 +107,20 @@ describe('writes that arrive after a partition', () => {
     }),
   )
 
-  it('[CONV-2] a writer does not reuse the actor of a returned change, whose successors may still be on their way', () =>
+  it.each<[string, (ap: Replica, id: string) => Promise<{ handle: string }>]>([
+    ['change', (ap, id) => ap.update(id, { edited: true })],
+    ['first increment', (ap, id) => ap.increment(id, '/views', 1)],
+  ])('[CONV-2] a writer does not reuse the actor of a returned %s, because its successors may follow', (_, write) =>
     partitioned(async (regions, id, machines) => {
       const { store, actors } = regions.ap.runtime
-      const { handle } = await regions.ap.update(id, { edited: true })
+      const { handle } = await write(regions.ap, id)
       const { record } = (await store.read(handle)) as { record: LiveRecord }
       const usedActors = [...frontierOf(record).seen.keys()]
       await outlivePurge(regions, id, machines)
       await heal(regions)
       expect(usedActors).not.toContain(actors.actorFor(handle, usedActors))
-    }))
+    }),
+  )
 
   it.each(['ap', 'us'] as const)('[CONV-5] writes that nobody can have purged are not sent back to %s', (sender) =>
     partitioned(async (regions, id, { time }) => {
