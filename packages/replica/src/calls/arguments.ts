@@ -19,10 +19,19 @@ const MAX_DEPTH = 256
 /** A field or an item takes at least this much of a session. */
 const MIN_ENTRY_BYTES = 2
 
+/** Returns options whose inherited values, such as a class's getters, are own properties, so that a copy has them. */
+export const withOwnValues = <O extends object>(options: O): O => {
+  if (isPlainObject(options)) return options
+  const own: Record<PropertyKey, unknown> = {}
+  for (let holder = options; holder && !Object.hasOwn(holder, 'isPrototypeOf'); holder = Object.getPrototypeOf(holder))
+    for (const name of Reflect.ownKeys(holder)) own[name] = Reflect.get(options, name)
+  return own as O
+}
+
 /** Copies validated options with their context. `base` stays, because it must be copied together with the new data. */
 export const copyOptions = <O extends object | undefined>(options: O): O => {
-  if (!isPlainObject(options)) return options
-  const copy: Record<string, unknown> = { ...options }
+  if (!options) return options
+  const copy: Record<string, unknown> = { ...withOwnValues<object>(options) }
   for (const name of Object.keys(copy)) if (name !== 'base') copy[name] = mutableCopy(copy[name])
   return copy as O
 }

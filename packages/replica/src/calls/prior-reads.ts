@@ -26,6 +26,7 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
+import { withOwnValues } from './arguments.js'
 import type { CallOrder } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
 
@@ -64,7 +65,7 @@ export class PriorReads {
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
     this.#order.blockUntil(key, reading)
-    return withContext(options, { priorRead })
+    return withContext(withOwnValues(options), { priorRead })
   }
 
   /**

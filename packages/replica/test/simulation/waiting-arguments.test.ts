@@ -95,3 +95,15 @@ describe('[QUO-10] after a prior read', () => {
     expect(await Promise.allSettled(calls)).toMatchObject(Array(3).fill({ status: 'fulfilled' }))
   })
 })
+
+it('[QUO-10] a write that waits keeps the options that its options object inherits', async () => {
+  await using regions = await openRegions(['eu', 'us'], {
+    consistency: { read: 'all' },
+    subjectKey: 'a key for subjects, of the tests',
+  })
+  const defaults = { subject: 'ada', write: 'all' }
+  const creating = regions.eu.create({}, Object.assign(Object.create(defaults), { id: 'chosen' }))
+  defaults.subject = 'bob'
+  await creating
+  expect((await regions.us.get('chosen', { read: 'local' }))?.subject).toBe('ada')
+})
