@@ -4,7 +4,6 @@
  */
 import { Cache, DEFAULT_LIMITS, type SessionKey } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
-import { IN_MEMORY } from '../engines/level.js'
 import type { RecordRow } from './row.js'
 
 const MAX_ROW_HEADER_BYTES = 128
@@ -71,7 +70,7 @@ export class RowCache {
    */
   #paysOnDisk(rowBytes: number): boolean {
     const { limits, index, location } = this.#context
-    if (location === IN_MEMORY || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
+    if (location === ':memory:' || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
     return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
   }
 
