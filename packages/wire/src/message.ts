@@ -31,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 7,
+  newest: 8,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,

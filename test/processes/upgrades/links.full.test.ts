@@ -97,7 +97,7 @@ describe.each([
     await miss('us', 'current', 'eu', 'current')
     // A new region of the earlier build copies from two current ones.
     await miss('ap', 'earlier', 'eu', 'current')
-    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 7 })
+    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 8 })
     // eu is rolled back while its journal keeps commits for us, and upgraded again after the earlier build has dropped them.
     await miss('us', 'current', 'eu', 'earlier')
     await regions.get('us')!.close()

@@ -96,6 +96,7 @@ export class Link {
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
+    context.intake.lateWrites.onLinked(peer.region, peer.agreement.version)
     const directFeeds = new Set([hello.feed, ...hello.linked])
     this.peer = { region: peer.region, feed: hello.feed, lineage: hello.lineage, directFeeds }
     this.vouching = new Vouching(context, this)

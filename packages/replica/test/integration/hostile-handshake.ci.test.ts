@@ -134,8 +134,8 @@ describe('unauthenticated callers', () => {
 
   test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 8, max: 9 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 8 to 9, this side versions 1 to 7')
+    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 9, max: 10 }))
+    expect(remote.ended?.reason).toContain('the other side speaks versions 9 to 10, this side versions 1 to 8')
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {

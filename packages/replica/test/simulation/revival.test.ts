@@ -70,8 +70,11 @@ describe('writes that arrive after a partition', () => {
   const DATA = Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`field number ${index}`, index]))
 
   /** Runs a test on a session of all three regions, after eu has lost its links. */
-  const partitioned = (test: (regions: Regions<Name>, id: string, machines: Machines<Name>) => Promise<void>) =>
-    withRegions(['ap', 'eu', 'us'], { ...options, seed: 1 }, async (regions, machines) => {
+  const partitioned = (
+    test: (regions: Regions<Name>, id: string, machines: Machines<Name>) => Promise<void>,
+    each = {},
+  ) =>
+    withRegions(['ap', 'eu', 'us'], { ...options, each, seed: 1 }, async (regions, machines) => {
       const { id } = await regions.us.create(DATA, { write: 'all' })
       await machines.time.sleep(2_000)
       await regions.cut('eu', 'ap')
@@ -121,6 +124,21 @@ describe('writes that arrive after a partition', () => {
       expect(usedActors).not.toContain(actors.actorFor(handle, usedActors))
     }),
   )
+
+  it('[CONV-2] only anti-entropy returns a write to an earlier version, which would reuse its actor', () =>
+    partitioned(
+      async (regions, id, machines) => {
+        await regions.ap.update(id, { edited: true })
+        await outlivePurge(regions, id, machines)
+        await expect(heal(regions)).rejects.toThrow('hold different sessions')
+        expect((await regions.eu.get(id))?.data).toEqual({ edited: true })
+        expect((await regions.ap.get(id))?.data).toEqual({})
+        await Promise.all(regions.all.map((region) => region.compareDigests()))
+        await machines.time.sleep(3_000)
+        expect((await regions.ap.get(id))?.data).toEqual({ edited: true })
+      },
+      { ap: { links: { ...options.links, maxVersion: 7 } } },
+    ))
 
   it.each(['ap', 'us'] as const)('[CONV-5] writes that nobody can have purged are not sent back to %s', (sender) =>
     partitioned(async (regions, id, { time }) => {

@@ -18,7 +18,7 @@ import type { Actors } from '../../actors.js'
 import type { Conflicts } from '../../conflicts.js'
 import type { ReplicaContext } from '../../context.js'
 import type { Outbox } from '../../outbox/outbox.js'
-import { isLateWrite, type LateWriteContext } from './late-writes.js'
+import { type LateWriteContext, LateWrites } from './late-writes.js'
 import { RefusedLogouts } from './refused-logouts.js'
 
 interface IntakeContext extends ReplicaContext, LateWriteContext {
@@ -62,6 +62,7 @@ export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
 export class Intake {
+  readonly lateWrites: LateWrites
   readonly refusedLogouts = new RefusedLogouts()
   readonly #context: IntakeContext
   /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
@@ -69,6 +70,7 @@ export class Intake {
 
   constructor(context: IntakeContext) {
     this.#context = context
+    this.lateWrites = new LateWrites(context)
   }
 
   get #mergeOptions() {
@@ -127,7 +129,7 @@ export class Intake {
       const current = reading ?? (store.read(key, 'memory') as RecordRead)
       const { next } = decision
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
-      const isLate = isLateWrite(this.#context, region, recordOf(current), decision, mergeOptions.now)
+      const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, mergeOptions.now)
       const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp, isLate })
       if (written) writes.add(written)
     }
