@@ -351,6 +351,11 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return recentActivity(this.#checkedRuntime.bind(this), () => this.#closing !== undefined)
   }
 
+  /** @internal Reports each session that `sessionsOf` has omitted during its logout, and that may count again. */
+  onRecount(listener: (key: SessionKey) => void): void {
+    this.#runtime.subjects.waitingLogouts.onRecount(listener)
+  }
+
   /** The previous process may have stopped before it enforced their limit. */
   async #checkRecentLogins({ subjects, logins }: Runtime): Promise<void> {
     for (const subject of await this.recent.subjects()) subjects.scheduleCheck(logins.hashOf(subject))

@@ -62,6 +62,7 @@ export class SubjectLimit {
     const onLogin = ({ key, origin }: Pick<SessionEvent, 'key' | 'origin'>) =>
       replica.inspect(key).then(({ subject }) => this.#enqueue(subject, origin === 'local'), this.#onError)
     replica.on('created', onLogin).on('elevated', onLogin)
+    replica.onRecount((key) => replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#onError))
     replica.recent.subjects().then((subjects) => {
       for (const subject of subjects) this.#enqueue(subject)
     }, this.#onError)

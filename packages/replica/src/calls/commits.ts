@@ -121,7 +121,7 @@ export class Commits {
     const reading = await this.#runtime.store.read(id.key)
     if (!this.#mustAskPeers(id, reading, options)) return this.#readHealed(id.key, reading)
     this.#askedCalls.add(options)
-    await this.unknownIds.opensWithin(id, options.timeout)
+    await this.unknownIds.opensWithin(id, options.timeout, 'write')
     return this.#readHealed(id.key)
   }
 
@@ -175,7 +175,7 @@ export class Commits {
         const { timeout } = options
         committed = committed.catch(async (error: unknown) => {
           if (error !== UNKNOWN_ID.refusal) throw error
-          await this.unknownIds.opensWithin(id, timeout)
+          await this.unknownIds.opensWithin(id, timeout, 'write')
           return store.transact(id.key, decideIfOpened, transactOptions)
         })
         this.order.blockUntilCommitted(id.key, committed)

@@ -93,9 +93,10 @@ export class Ends {
   }
 
   #endInOrder(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
-    const { store, settings, clock, reads } = this.#runtime
+    const { store, settings, clock, reads, subjects } = this.#runtime
     const writeOptions = this.#commits.fetchForWrite(id.key, options)
-    return this.#commits.order.runUntilCommitted([id.key], writeOptions, async (orderedOptions) => {
+    const mustWait = this.#commits.order.isPending(id.key)
+    const answer = this.#commits.order.runUntilCommitted([id.key], writeOptions, async (orderedOptions) => {
       let reading = await store.readCommitted(id.key)
       if (contextOf(options).hasSuccessor && this.#isLoggedOut(id.key, reading)) throw notFound().refusal
       if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
@@ -110,6 +111,9 @@ export class Ends {
       await store.confirmStored()
       return this.#confirmRetired(id.key, reading, orderedOptions)
     })
+    // The end of a step-up's original frees no place, and a logout of that device must still find it.
+    if (mustWait && !contextOf(options).hasSuccessor) subjects.waitingLogouts.track(id.key, answer, id)
+    return answer
   }
 
   /**

@@ -130,7 +130,7 @@ export class PriorReads {
 
   /**
    * Commits a write whose prior read has missed its quorum. If `need` regions confirm the write, the read is repeated.
-   * @throws QUORUM_UNMET, also if that read changes the session
+   * @throws QUORUM_UNMET, also if a peer's change of the session has arrived since the commit
    */
   async commitAfterMiss<T>(
     { key, tally, remainingMs }: MissedRead,
@@ -144,22 +144,25 @@ export class PriorReads {
       committed = made
       return toResult(made)
     }
-    const result = await this.#runtime.writes.run(commit, keepCommit, need, remainingMs, contextOf(options).caller)
-    // A call that has found no session has stored nothing, and a logout holds whatever it has missed.
-    if (committed.decision === NO_SESSION || committed.entry?.record.kind !== 'live') return result
-    // A successor is a copy, and the tombstone of its original would hide a missed write.
-    const isRead = committed.key === key && verdictOf(await this.#read(key, remainingMs, options)) === 'met'
-    if (isRead && (await this.#isLatest(committed))) return result
-    throw quorumUnmet(tally, true, result)
+    const merges = this.#runtime.intake.watchMerges(key)
+    try {
+      const result = await this.#runtime.writes.run(commit, keepCommit, need, remainingMs, contextOf(options).caller)
+      // A call that has found no session has stored nothing, and a logout holds whatever it has missed.
+      if (committed.decision === NO_SESSION || committed.entry?.record.kind !== 'live') return result
+      // A successor is a copy, and the tombstone of its original would hide a missed write.
+      const isRead = committed.key === key && verdictOf(await this.#read(key, remainingMs, options)) === 'met'
+      if (isRead && (await this.#isLive(key)) && merges.lastSequence <= committed.sequence) return result
+      throw quorumUnmet(tally, true, result)
+    } finally {
+      merges.stop()
+    }
   }
 
-  /** Returns true if a session is still as a commit has left it. */
-  async #isLatest({ key, sequence }: CommitResult): Promise<boolean> {
+  /** False after a cutoff, which the write may have missed, and after any end, whose tombstone hides missed writes. */
+  async #isLive(key: SessionKey): Promise<boolean> {
     const { store, subjects, clock } = this.#runtime
     const reading = await store.read(key)
-    return (
-      reading.state === 'held' && reading.sequence === sequence && subjects.isLive(key, reading.record, clock.now())
-    )
+    return reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())
   }
 
   /** Ends the pending reads, and runs `close` once their writes have had their turn. */

@@ -65,7 +65,7 @@ export class Reads {
     const { settings } = this.#runtime
     if (options?.after === UNKNOWN_WRITE)
       return this.#commits.unknownIds
-        .opensWithin(resolved, options.timeout)
+        .opensWithin(resolved, options.timeout, 'cookie')
         .then((opens) => (opens ? this.#read<T>(id, resolved, undefined) : undefined))
     const level = options?.read ?? settings.read
     const need = level === 'local' ? 1 : regionsNeeded(level, settings.members, 'read')

@@ -5,7 +5,8 @@
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
  *
  * Anybody can send made-up ids, though. So an id that no peer knows is not asked about again for a while, and such
- * questions are limited per second.
+ * questions are limited per second. Writes have a separate allowance, so that a job that writes to many stale ids does
+ * not use up that of the users' cookies.
  */
 import type { Duration, ResolvedId } from '@sojourn/core/internal'
 import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, pause, SojournError } from '@sojourn/core/internal'
@@ -21,6 +22,7 @@ const FLOOD_TEXT =
   'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
 
 type IdState = 'open' | 'ended' | 'unknown'
+type IdSource = 'cookie' | 'write'
 
 const nameOf = ({ key, secret = '' }: ResolvedId): string => key + secret
 
@@ -37,7 +39,10 @@ export class UnknownIds {
   #linksOpened = 0
   #reportedAt = Number.NEGATIVE_INFINITY
   /** The questions that may be asked now (a token bucket), and when that was computed. */
-  #allowance = { questions: 0, at: Number.NEGATIVE_INFINITY }
+  readonly #allowances = {
+    cookie: { questions: 0, at: Number.NEGATIVE_INFINITY },
+    write: { questions: 0, at: Number.NEGATIVE_INFINITY },
+  }
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
@@ -46,29 +51,29 @@ export class UnknownIds {
   }
 
   /** Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error. */
-  async opensAfterAsking(id: ResolvedId): Promise<boolean> {
+  async opensAfterAsking(id: ResolvedId, source: IdSource): Promise<boolean> {
     const state = await this.#stateOf(id)
     if (state !== 'unknown' || this.#runtime.links.syncTracker.isAlone) return state === 'open'
     const now = this.#runtime.clock.monotonic()
     const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
     if (earlier) return earlier.isFound
-    if (!this.#takeAllowance(now)) return false
+    if (!this.#takeAllowance(source, now)) return false
     const asking = this.#ask(id, now).catch(() => 'unanswered' as const)
     this.#questions.set(name, { askedAt: now, isFound: asking.then((outcome) => outcome === 'open') })
     const outcome = await asking
     if (outcome !== 'unknown') this.#questions.delete(name)
     // A question that has found its session does not count toward the limit.
-    if (outcome === 'open') this.#allowance.questions++
+    if (outcome === 'open') this.#allowances[source].questions++
     return outcome === 'open'
   }
 
   /** Like {@link opensAfterAsking}, but returns false after a call's `timeout`. The question stays open for other calls. */
-  opensWithin(id: ResolvedId, timeout: Duration | undefined): Promise<boolean> {
-    if (timeout === undefined) return this.opensAfterAsking(id)
+  opensWithin(id: ResolvedId, timeout: Duration | undefined, source: IdSource): Promise<boolean> {
+    if (timeout === undefined) return this.opensAfterAsking(id, source)
     const { clock, settings } = this.#runtime
     const deadline = pause(clock, callTimeoutMs(settings, timeout))
-    return Promise.race([this.opensAfterAsking(id), deadline.over.then(() => false)]).finally(deadline.end)
+    return Promise.race([this.opensAfterAsking(id, source), deadline.over.then(() => false)]).finally(deadline.end)
   }
 
   /** Returns true if every other region has answered that the id opens nothing. */
@@ -76,7 +81,12 @@ export class UnknownIds {
     const { links, settings } = this.#runtime
     if (settings.peers.size === 0) return true
     const areAllLinked = () => [...links].filter(this.#catchUp.isResponsive).length >= settings.peers.size
-    return areAllLinked() && !(await this.opensAfterAsking(id)) && this.#questions.has(nameOf(id)) && areAllLinked()
+    return (
+      areAllLinked() &&
+      !(await this.opensAfterAsking(id, 'cookie')) &&
+      this.#questions.has(nameOf(id)) &&
+      areAllLinked()
+    )
   }
 
   /** Returns true if the id opens nothing here, but may do so in another region. */
@@ -114,12 +124,12 @@ export class UnknownIds {
     return this.#questions
   }
 
-  /** Counts a question toward the limit. Returns false at the limit, and reports that now and then. */
-  #takeAllowance(now: number): boolean {
-    const { questions, at } = this.#allowance
+  /** Counts a question toward the limit. Returns false at the limit, and for cookies reports that now and then. */
+  #takeAllowance(source: IdSource, now: number): boolean {
+    const { questions, at } = this.#allowances[source]
     const allowed = Math.min(this.#perSecond, questions + ((now - at) / 1_000) * this.#perSecond)
-    this.#allowance = { questions: allowed < 1 ? allowed : allowed - 1, at: now }
-    if (allowed < 1 && now - this.#reportedAt >= REPORT_INTERVAL_MS) {
+    this.#allowances[source] = { questions: allowed < 1 ? allowed : allowed - 1, at: now }
+    if (allowed < 1 && source === 'cookie' && now - this.#reportedAt >= REPORT_INTERVAL_MS) {
       this.#reportedAt = now
       this.#runtime.reportFault(new SojournError('OVERLOADED', FLOOD_TEXT, { limit: this.#perSecond }))
     }

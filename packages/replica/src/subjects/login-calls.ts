@@ -347,7 +347,7 @@ export class LoginCalls {
     const earlierLogins = [...loginsInProgress]
     this.#loginsInProgress.set(subject, loginsInProgress.add(session))
     try {
-      const liveSessions = await this.#runtime.subjects.liveSessionsOf(subject)
+      const liveSessions = await this.#runtime.subjects.countedSessionsOf(subject)
       const counted = [...liveSessions.map(({ key, firstHandle }) => ({ handle: key, firstHandle })), ...earlierLogins]
       if (countOtherDevices(counted, session) < limit) return await login()
       const message = `the subject has ${limit} sessions, and session.atLimit refuses more. End one of them first`

@@ -75,18 +75,22 @@ export class SubjectCalls {
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     const { subjects, logins } = this.#runtime
-    for (const session of await subjects.liveSessionsOf(logins.hashOf(subject))) yield logins.toSubjectSession(session)
+    for (const session of await subjects.countedSessionsOf(logins.hashOf(subject)))
+      yield logins.toSubjectSession(session)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
     checkHandle(handle)
     const reason = options.reason ?? DEFAULT_END_REASON
     const writeOptions = this.#commits.fetchForWrite(handle, options)
-    return this.#commits.order.runUntilCommitted([handle], writeOptions, (orderedOptions) =>
+    const mustWait = this.#commits.order.isPending(handle)
+    const answer = this.#commits.order.runUntilCommitted([handle], writeOptions, (orderedOptions) =>
       this.#withReceipt(orderedOptions, (write, onCommit) =>
         this.#ends.endByKey(handle, reason, write, (commit) => onCommit(commit, commit.decision.wasVisible ? 1 : 0)),
       ),
     )
+    if (mustWait) this.#runtime.subjects.waitingLogouts.track(handle, answer)
+    return answer
   }
 
   async endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {

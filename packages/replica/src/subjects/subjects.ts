@@ -43,6 +43,7 @@ import { readIfSync } from '../calls/call-order.js'
 import type { ReplicaContext } from '../context.js'
 import { Cutoffs } from './cutoffs.js'
 import { ExcessSessions } from './excess-sessions.js'
+import { WaitingLogouts } from './waiting-logouts.js'
 
 /** How many sessions are checked before yielding to the event loop. */
 const SESSIONS_PER_TICK = 64
@@ -74,6 +75,7 @@ interface ProviderLogin {
 /** Finds the sessions in a scope, and runs the background task. */
 export class Subjects {
   readonly cutoffs: Cutoffs
+  readonly waitingLogouts: WaitingLogouts
   readonly #context: ReplicaContext
   readonly #displace: (key: SessionKey) => Promise<void>
   /** The scopes whose sessions must be checked. The number of sessions bounds this set. */
@@ -98,6 +100,8 @@ export class Subjects {
     this.#task = new Task(clock)
     this.#resumeTask = new Task(clock)
     this.cutoffs = new Cutoffs(context.store, (key) => this.scheduleCheck(key))
+    this.waitingLogouts = new WaitingLogouts(context)
+    this.waitingLogouts.onRecount((_, { identity }) => this.scheduleCheck(identity!.authentication!.subject!))
     const { maxPerSubject } = settings
     const recheck = (subject: SubjectHash) => this.scheduleCheck(subject)
     if (maxPerSubject !== undefined)
@@ -231,8 +235,13 @@ export class Subjects {
     return this.#context.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
   }
 
+  /** Returns the sessions that count for a subject: the live ones, except those whose logout is waiting. */
+  countedSessionsOf(subject: SubjectHash): Promise<SubjectEntry[]> {
+    return this.liveSessionsOf(subject, (key, record) => this.waitingLogouts.omit(key, record))
+  }
+
   /** Returns the live sessions of a subject or provider session, oldest login first. */
-  async liveSessionsOf(scope: SubjectHash): Promise<SubjectEntry[]> {
+  async liveSessionsOf(scope: SubjectHash, omit?: WaitingLogouts['omit']): Promise<SubjectEntry[]> {
     const { store, clock } = this.#context
     const liveSessions: SubjectEntry[] = []
     const keys = await this.#candidateKeys(scope)
@@ -246,7 +255,7 @@ export class Subjects {
       // The result omits the credentials, which share memory with the record and would keep all its data alive.
       const providerSession = providerSessionOf(entry.record)
       const isInScope = authentication?.subject === scope || providerSession === scope
-      if (authentication && isInScope && this.cutoffFor(key, entry.record) === undefined)
+      if (authentication && isInScope && this.cutoffFor(key, entry.record) === undefined && !omit?.(key, entry.record))
         liveSessions.push({
           key,
           idle,
@@ -361,7 +370,7 @@ export class Subjects {
     const list = async () =>
       store.index.keysOfSubject(subject).length <= settings.maxPerSubject!
         ? []
-        : (await this.liveSessionsOf(subject)).map(({ key, firstHandle, authentication }) => ({
+        : (await this.countedSessionsOf(subject)).map(({ key, firstHandle, authentication }) => ({
             handle: key,
             firstHandle,
             loggedInAt: authentication.timestamp.time,

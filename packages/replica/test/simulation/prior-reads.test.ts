@@ -1,5 +1,5 @@
 /** What a write fetches from other regions before it is decided, and what happens if they do not answer. */
-import { withContext } from '@sojourn/core/internal'
+import { ASK_PEERS, withContext } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
@@ -36,6 +36,23 @@ describe('[QUO-11] a write whose read misses its quorum', () => {
     expect((await eu.get(id, LOCAL_READ))!.data).toEqual({ n: 1 })
     regions.healAll()
     expect(await writing).toBe(outcome)
+  })
+
+  it.each([
+    ['nothing', 'fulfilled'],
+    ['an update', 'rejected'],
+    ['a cutoff', 'rejected'],
+  ])('is not judged by later writes of its region: after missing %s, all are %s', async (missed, status) => {
+    await using regions = await openRegions(['eu', 'us'], ALL)
+    const { eu, us } = regions
+    const { id } = await eu.create({ n: 0 }, { subject: 'ada' })
+    await regions.cutAll()
+    if (missed === 'an update') await us.update(id, { n: 5 }, { write: 'local' })
+    if (missed === 'a cutoff') await us.endSubject('ada', { write: 'local' })
+    const writing = Promise.allSettled([1, 2, 3].map((by) => eu.increment(id, '/n', by, { timeout: '1m' })))
+    expect((await eu.get(id, LOCAL_READ))!.data).toEqual({ n: 6 })
+    regions.healAll()
+    expect(await writing).toMatchObject(Array(3).fill({ status }))
   })
 
   it('fails even if it changes nothing in its stale region', async () => {
@@ -164,3 +181,19 @@ it.each(['update', 'elevate', 'rotate', 'endOthers'] as const)(
     expect(eu.now() - startedAt).toBeCloseTo(100, -1)
   },
 )
+
+it('[QUO-12] writes to unknown ids are limited, report no fault, and leave the allowance of cookies', async () => {
+  await using regions = await openRegions(
+    ['eu', 'us'],
+    { limits: { maxUnknownIdsPerSecond: 2 } },
+    { latencyMs: () => 20 },
+  )
+  const { eu, us } = regions
+  const faults: unknown[] = []
+  eu.on('fault', (fault) => faults.push(fault))
+  await Promise.allSettled(['a', 'b', 'c'].flatMap((id) => [eu.touch(`stale-${id}`), eu.rotate(`old-${id}`)]))
+  const { id } = await us.create({})
+  expect(await eu.touch(id)).toBeUndefined()
+  expect(await eu.get(id, ASK_PEERS)).toBeDefined()
+  expect(faults).toEqual([])
+})

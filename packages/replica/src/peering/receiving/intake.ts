@@ -58,6 +58,13 @@ interface DecidedItem {
   readonly bytes: Uint8Array
 }
 
+/** Observes the changes that peers make to one record. */
+export interface MergeWatch {
+  /** The sequence of the latest merge since the watch began; 0 if there was none. */
+  lastSequence: number
+  readonly stop: () => void
+}
+
 export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
@@ -67,10 +74,23 @@ export class Intake {
   readonly #context: IntakeContext
   /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
   readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
+  /** Each watch belongs to a pending call, which bounds their number. */
+  readonly #watches = new Map<SessionKey, Set<MergeWatch>>()
 
   constructor(context: IntakeContext) {
     this.#context = context
     this.lateWrites = new LateWrites(context)
+  }
+
+  watchMerges(key: SessionKey): MergeWatch {
+    const watches = this.#watches.get(key) ?? new Set()
+    const stop = () => {
+      watches.delete(watch)
+      if (watches.size === 0) this.#watches.delete(key)
+    }
+    const watch = { lastSequence: 0, stop }
+    this.#watches.set(key, watches.add(watch))
+    return watch
   }
 
   get #mergeOptions() {
@@ -167,6 +187,8 @@ export class Intake {
       this.#overwrittenDeadlines.set(key, before.idle)
     const commit = () => store.commitDecision(key, reading, decision, options)
     const committed = this.refusedLogouts.watch(options.source!, key, before, next!, commit)
+    if (this.#watches.size > 0)
+      for (const watch of this.#watches.get(key) ?? []) watch.lastSequence = committed.sequence
     conflicts.reportLostEdits(key, committed, options.source!)
     return committed.done
   }
