@@ -1,4 +1,5 @@
 /** Random sequences of calls on a response, with a slow save, beside the same app without sessions. */
+import { AsyncResource } from 'node:async_hooks'
 import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { connect as connectHttp2 } from 'node:http2'
@@ -267,7 +268,8 @@ it('[WEB-38] in Fastify with compression, a guard that awaits its reply behaves 
 
 it('[WEB-38] in Fastify, a client that leaves during the save does not get past a guard', async () => {
   const held = await startGuarded(slowed((await regionOfTest()).sessions, { turns: 30 }))
-  expect((await held({ ...PAGE_GUARD, after: [] }, /* isCancelled */ true)).seen).toEqual([])
+  for (const payload of ['text', 'stream'] as const)
+    expect((await held({ ...PAGE_GUARD, payload, after: [] }, /* isCancelled */ true)).seen).toEqual([])
 })
 
 it('[WEB-38] in Fastify over HTTP/2, `await reply` returns if the client leaves during the save', async () => {
@@ -276,7 +278,7 @@ it('[WEB-38] in Fastify over HTTP/2, `await reply` returns if the client leaves 
   const wasSent = new Promise((resolve) =>
     app.get('/', async (request, reply) => {
       Object.assign(request.session, { user: 'ada' })
-      reply.send('page').raw.stream.destroy()
+      reply.send(PAYLOADS.stream()).raw.stream.destroy()
       await reply
       resolve(reply.sent)
     }),
@@ -304,4 +306,73 @@ it('[WEB-43] in Fastify, a change right after `await reply` is saved, unless the
   const { body: id } = await app.inject('/')
   await until(async () => (await sessions.get(id))?.data.after === true, 'the late save')
   expect(onDropped).not.toHaveBeenCalled()
+})
+
+/** Returns a Fastify app with slow saves, and a function that requests its page as a user. */
+const fastifyWithUser = async () => {
+  const { sessions } = await regionOfTest()
+  const { id } = await sessions.create({ user: 'ada' })
+  const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 10 }) })
+  const visit = () => app.inject({ url: '/', cookies: { '__Host-sid': id } })
+  return { app, visit, read: async () => (await sessions.get(id))?.data }
+}
+
+it.each<[string, (session: AnyData) => unknown, object | undefined]>([
+  ['a change', (session) => Object.assign(session, { views: 2 }), { user: 'ada', views: 2 }],
+  ['a logout', (session) => session.destroy(), undefined],
+])('[WEB-43] in Fastify, %s after `await reply` is stored before the response', async (_, change, expected) => {
+  const { app, visit, read } = await fastifyWithUser()
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { views: 1 })
+    await reply.send('page')
+    await turn().then(() => turn())
+    await change(session)
+  })
+  await visit()
+  expect(await read()).toEqual(expected)
+})
+
+it('[WEB-43] in Fastify, the clean-up of an onResponse hook is not stored', async () => {
+  const { app, visit, read } = await fastifyWithUser()
+  app.addHook('onResponse', async (request) => void Object.assign(request, { session: null }))
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { views: (session as AnyData).views ? 2 : 1 })
+    return reply.send('page')
+  })
+  await visit()
+  await visit()
+  expect(await read()).toEqual({ user: 'ada', views: 2 })
+})
+
+it('[WEB-38] in Fastify, a guard holds while the error handler answers its failed save', async () => {
+  const { app, visit } = await fastifyWithUser()
+  const handler = vi.fn(async () => 'secret')
+  const failed = new Promise<void>((resolve) =>
+    app.setErrorHandler(async (_error, _request, reply) => {
+      resolve()
+      await turn()
+      return `sent: ${reply.sent}`
+    }),
+  )
+  const preHandler = async ({ session }: FastifyRequest, reply: FastifyReply) => {
+    Object.assign(session, { large: 'x'.repeat(9_000_000) })
+    await reply.code(401).send('Please log in')
+    await failed
+  }
+  app.get('/', { preHandler }, handler)
+  expect((await visit()).body).toBe('sent: false')
+  expect(handler).not.toHaveBeenCalled()
+})
+
+it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another async context', async () => {
+  const { app, visit } = await fastifyWithUser()
+  const pool = new AsyncResource('pool')
+  app.addHook('onSend', (_request, _reply, payload, done) =>
+    payload === 'page' ? pool.runInAsyncScope(() => done(new Error('failed'))) : done(),
+  )
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { views: 1 })
+    return reply.send('page')
+  })
+  expect((await visit()).statusCode).toBe(500)
 })

@@ -1,5 +1,4 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
-import type { Http2ServerResponse } from 'node:http2'
 import { types } from 'node:util'
 import { SojournError } from '@sojourn/core'
 import {
@@ -11,9 +10,9 @@ import {
   type MiddlewareOptions,
   type RequestSession,
   SessionMiddleware,
-  saveSoon,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
+import { holdStreamedReply, holdWholeReply, type ReleaseReply } from './fastify-reply.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
@@ -54,41 +53,6 @@ class FastifySession extends BaseSession {
   }
 }
 
-const SENT = { value: true, configurable: true }
-
-/**
- * Makes a reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook that has
- * already replied, and would reply again for a handler that does not return its reply.
- *
- * `await reply` still waits for the real end, because `sent` is false again while later hooks, such as a compressor,
- * work on the reply.
- * @returns a function that restores the reply. Its argument is called when an `await reply` ends
- */
-const pretendSent = (reply: FastifyReply): ((onResumed?: () => void) => void) => {
-  const deferredThens: Parameters<FastifyReply['then']>[] = []
-  const then = (...callbacks: Parameters<FastifyReply['then']>) => void deferredThens.push(callbacks)
-  Object.defineProperties(reply, {
-    sent: SENT,
-    // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
-    then: { value: then, configurable: true },
-  })
-  return (onResumed) => {
-    Reflect.deleteProperty(reply, 'then')
-    Reflect.deleteProperty(reply, 'sent')
-    for (const [onEnded, onFailed] of deferredThens) {
-      const resume = () => {
-        // If the client has left during the save, the response closes without an end.
-        if (!reply.sent) Object.defineProperty(reply, 'sent', SENT)
-        onEnded()
-        onResumed?.()
-      }
-      // Fastify would wait forever for an HTTP/2 response that has already closed.
-      if ((reply.raw as unknown as Partial<Http2ServerResponse>).stream?.destroyed) void Promise.resolve().then(resume)
-      else reply.then(resume, onFailed)
-    }
-  }
-}
-
 /** Returns the hook that saves the session before Fastify sends a reply. */
 const createSaveHook = (
   requestSession: RequestSession,
@@ -106,18 +70,14 @@ const createSaveHook = (
   const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report, cacheControl)
   return (payload, done) => {
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
-    let restore: ReturnType<typeof pretendSent> | undefined
-    const send = (error?: unknown) => {
-      // The code after `await reply.send(…)` runs once the response has ended, and may still change the session.
-      restore?.(error || isStream ? undefined : () => saveSoon(() => close(true), report))
-      done(error as Error | undefined)
-    }
+    let release: ReleaseReply = (proceed) => proceed()
+    const send = (error?: unknown) => release(() => done(error as Error | undefined))
     const sendAfter = (saved: unknown) => (types.isPromise(saved) ? saved.then(send, send) : send())
     // Unless the payload is a stream, Fastify would normally have ended `reply.raw` by now. Given `send`, `saveNow`
     // makes the response look ended while it waits for the save.
     const sending = isStream ? sendAfter(saveNow()) : saveNow(send)
     if (!sending) return
-    restore = pretendSent(reply)
+    release = isStream ? holdStreamedReply(reply) : holdWholeReply(reply)
     // After a wait, nobody else catches the errors of sending, such as that for an invalid header.
     sending.catch(onError)
   }

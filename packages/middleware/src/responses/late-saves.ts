@@ -3,7 +3,7 @@
  * compared at each of these ends (ADR 75).
  */
 import type { ServerResponse } from 'node:http'
-import { callAsPromise, sleep, systemClock, warnOnce } from '@sojourn/core/internal'
+import { sleep, systemClock, warnOnce } from '@sojourn/core/internal'
 
 /** Saves the session if it has changed. */
 type Save = () => unknown
@@ -25,10 +25,6 @@ export const saveAfterAbort = async (save: Save, report: (error: unknown) => voi
     report(error)
   }
 }
-
-/** Saves on a later turn of the event loop, for a handler that continues after its response has ended. */
-export const saveSoon = (save: Save, report: (error: unknown) => void): void =>
-  systemClock.soon(() => void callAsPromise(save).catch(report))
 
 /** Returns a body that ends only after a final save of the session, and fails if that save fails. */
 export const savingAtEnd = (body: ReadableStream, save: Save): ReadableStream => {

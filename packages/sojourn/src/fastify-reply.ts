@@ -1,0 +1,98 @@
+/**
+ * Makes a Fastify reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook
+ * that has already replied, and would reply again for a handler that does not return its reply (ADR 115).
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Http2ServerResponse } from 'node:http2'
+import type { FastifyReply } from 'fastify'
+
+/** Ends the wait for the save. `proceed` hands the reply on to the later `onSend` hooks, or to the error handler. */
+export type ReleaseReply = (proceed: () => void) => void
+
+const SENT = { value: true, configurable: true }
+
+/** Returns a function that restores the reply. */
+const pretendSent = (reply: FastifyReply, then: FastifyReply['then']): (() => void) => {
+  // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
+  Object.defineProperties(reply, { sent: SENT, then: { value: then, configurable: true } })
+  return () => {
+    Reflect.deleteProperty(reply, 'then')
+    Reflect.deleteProperty(reply, 'sent')
+  }
+}
+
+/** Like `reply.then`, which would wait forever for an HTTP/2 response that has already closed. */
+const whenEnded = (reply: FastifyReply, ...[onEnded, onFailed]: Parameters<FastifyReply['then']>): void => {
+  if ((reply.raw as unknown as Partial<Http2ServerResponse>).stream?.destroyed) void Promise.resolve().then(onEnded)
+  else reply.then(onEnded, onFailed)
+}
+
+/** Holds a reply whose payload is a stream. As without sessions, `await reply` waits for the end of the response. */
+export const holdStreamedReply = (reply: FastifyReply): ReleaseReply => {
+  const deferredThens: Parameters<FastifyReply['then']>[] = []
+  const restore = pretendSent(reply, (...callbacks) => void deferredThens.push(callbacks))
+  return (proceed) => {
+    restore()
+    for (const [onEnded, onFailed] of deferredThens) {
+      const resume = () => {
+        // If the client has left during the save, the response closes without an end.
+        if (!reply.sent) Object.defineProperty(reply, 'sent', SENT)
+        onEnded()
+      }
+      whenEnded(reply, resume, onFailed)
+    }
+    proceed()
+  }
+}
+
+/** Holds any other reply. `await reply` returns at once, so the app's next changes are saved before the response. */
+export const holdWholeReply = (reply: FastifyReply): ReleaseReply => {
+  let wasAwaited = false
+  const restore = pretendSent(reply, (onEnded) => {
+    wasAwaited = true
+    onEnded()
+  })
+  return (proceed) => {
+    restore()
+    if (wasAwaited) sendAwaited(reply, proceed)
+    else proceed()
+  }
+}
+
+/** Has the token of the reply that the running code is sending. Timers would keep the reply itself in memory. */
+const sender = new AsyncLocalStorage<symbol>()
+let repliesInFlight = 0
+
+const TOKEN = Symbol('sojourn.sender')
+
+const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<{ [TOKEN]: symbol }> = {
+  configurable: true,
+  get() {
+    return sender.getStore() !== this[TOKEN] || Reflect.get(Object.getPrototypeOf(this), 'sent', this)
+  },
+}
+
+/**
+ * Sends a reply for which `await reply` has already returned. A compressor or an error handler can delay it further.
+ * If a guard returns meanwhile, Fastify must find `sent` true, or it runs the route's handler. But an error handler can
+ * only answer if `sent` is false. So only the async context that sends the reply sees the real value.
+ */
+const sendAwaited = (reply: FastifyReply, proceed: () => void): void => {
+  const token = Symbol()
+  const { send } = reply
+  Object.defineProperty(reply, 'sent', SENT_EXCEPT_FOR_SENDER)
+  // A hook with callbacks can lose the context, and its error must still be sent.
+  Object.assign(reply, {
+    [TOKEN]: token,
+    send: (payload: unknown) => sender.run(token, () => send.call(reply, payload)),
+  })
+  // Before Node.js 24, an enabled storage slows down every promise of the process.
+  const onEnded = () => {
+    if (--repliesInFlight === 0) sender.disable()
+  }
+  repliesInFlight++
+  sender.run(token, () => {
+    whenEnded(reply, onEnded, onEnded)
+    proceed()
+  })
+}
