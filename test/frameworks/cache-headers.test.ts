@@ -115,9 +115,9 @@ it.each([true, '', 'private\r\nx: y'])('[WEB-60] cacheControl: %j is refused', a
 const ESI = 'content="ESI/1.0"'
 
 it.each([
-  ['surrogate-control', ESI, [ESI, ESI]],
-  ['surrogate-control', `max-age=60, ${ESI}`, [ESI, `max-age=60, ${ESI}`]],
-  ['surrogate-control', 'max-age=0, stale-while-revalidate=60', ['max-age=0', 'max-age=0']],
+  ['surrogate-control', ESI, [`${ESI}, no-store`, `${ESI}, no-store`]],
+  ['surrogate-control', `max-age=60, ${ESI}`, [`${ESI}, no-store`, `max-age=60, ${ESI}`]],
+  ['surrogate-control', 'max-age=0, stale-while-revalidate=60', ['max-age=0, no-store', 'max-age=0, no-store']],
   ['edge-control', 'bypass-cache', ['bypass-cache', 'bypass-cache']],
   ['edge-control', '!no-store, dca=esi', ['dca=esi', 'dca=esi']],
   ['x-litespeed-cache-control', 'no-cache,esi=on', ['no-cache,esi=on', 'no-cache,esi=on']],
@@ -142,4 +142,16 @@ it.each([
 ])('[WEB-61] beside Surrogate-Control, Vary: %s becomes %s', async (own, expected) => {
   const start: Start = (options, headers) => APPS.Express(options, { ...headers, 'surrogate-control': ESI })
   expect(await sentHeader(start, 'vary', own)).toEqual([expected, expected])
+})
+
+it.each([
+  [{ 'x-varnish': '7' }, `${ESI}, no-store`],
+  [{}, ESI],
+])('[WEB-61] a Node.js request with the headers %j gets Surrogate-Control: %s', async (headers, expected) => {
+  const app = fastify().register(onFastify, { sessions: (await regionOfTest()).sessions })
+  app.get('/', ({ session }, reply) => {
+    Object.assign(session, { user: 'ada' })
+    reply.header('surrogate-control', ESI).send()
+  })
+  expect((await app.inject({ url: '/', headers })).headers['surrogate-control']).toBe(expected)
 })

@@ -13,6 +13,8 @@ export interface ResponseHeaders {
   set(name: string, value: string): void
   delete(name: string): void
   keys(): Iterable<string>
+  /** Returns true if the request came through Varnish. Fetch's headers cannot tell, as they lack the request. */
+  isBehindVarnish?(): boolean
 }
 
 /**
@@ -125,9 +127,11 @@ export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheContro
   const kept = directives.filter(
     (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
-  // If a response has `Surrogate-Control`, Varnish ignores `private` and `no-store` in `Cache-Control`, but still obeys
-  // `s-maxage`. In case its configuration overrides that, too, `Vary: Cookie` keeps the page from other users.
-  if (headers.get('surrogate-control')?.includes('no-store') === false) {
+  // If a response has `Surrogate-Control`, Varnish ignores `Cache-Control: private`, and looks for `no-store` there. A
+  // Varnish that we do not recognize still obeys `s-maxage`, and `Vary: Cookie` keeps the page from other users.
+  const surrogateControl = headers.get('surrogate-control')
+  if (surrogateControl?.includes('no-store') === false) {
+    if (headers.isBehindVarnish?.() !== false) headers.set('surrogate-control', `${surrogateControl}, no-store`)
     kept.push('s-maxage=0')
     const varied = directivesOf(headers, 'vary')
     if (!varied.some((name) => /^(?:cookie|\*)$/i.test(name))) headers.set('vary', [...varied, 'Cookie'].join(', '))

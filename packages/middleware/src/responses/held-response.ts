@@ -338,6 +338,7 @@ export const headersOf = (response: ServerResponse): ResponseHeaders => ({
   set: (name, value) => response.setHeader(name, value),
   delete: (name) => response.removeHeader(name),
   keys: () => response.getHeaderNames(),
+  isBehindVarnish: () => response.req?.headers['x-varnish'] !== undefined,
 })
 
 /** Adds session cookies to a response, and makes it private if it has them or may show a session's data. */
