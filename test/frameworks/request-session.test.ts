@@ -60,18 +60,18 @@ describe('[WEB-43] session changes after the headers were sent', () => {
     },
   )
 
-  it.each<[string, object, Change, string | undefined]>([
-    ["a guest's login", {}, set({ user: 'ada' }), 'SESSION_NOT_FOUND'],
-    ["another user's login", { user: 'ada' }, set({ user: 'bob' }), 'SESSION_NOT_FOUND'],
-    ['a logout', { user: 'ada', a: 1 }, (session) => delete session.user, undefined],
-  ])('the callback of save() gets an error only for a dropped login: %s', async (_, start, change, code) => {
+  it.each<[string, object, Change]>([
+    ["a guest's login", {}, set({ user: 'ada' })],
+    ["another user's login", { user: 'ada' }, set({ user: 'bob' })],
+    ['a logout', { user: 'ada', a: 1 }, (session) => delete session.user],
+  ])('the callback of save() gets no error for a dropped change: %s', async (_, start, change) => {
     const callback = vi.fn()
     const changeAndSave: Change = (session, request) => {
       change(session, request)
       return session.save((error: AnyData) => callback(error?.code))
     }
     await outcomeOf(start, streaming(changeAndSave))
-    expect(callback.mock.calls).toEqual([[code]])
+    expect(callback.mock.calls).toEqual([[undefined]])
   })
 
   it('a save that fails after the headers were sent aborts the body, and reaches the error handler', async () => {

@@ -32,7 +32,7 @@ const openSocket = async (response: object = {}, isVisitor = false, handshake: {
   const onDropped = (reason: string) => dropped.push(reason)
   const middleware = session({ sessions, cookie, clock, subject: (data) => data.user, onDropped })
   await new Promise((resolve) => middleware(request as IncomingMessage, response as ServerResponse, resolve))
-  return { held: request.session, clock, dropped, read: async () => (await sessions.get(stored.id))?.data }
+  return { request, held: request.session, clock, dropped, read: async () => (await sessions.get(stored.id))?.data }
 }
 
 it.each(['touch', 'save'])(
@@ -66,7 +66,6 @@ it.each([
 const saveByCallback = (held: AnyData) => new Promise((resolve) => held.save(resolve))
 
 it.each([
-  ['a WebSocket', UPGRADE, () => ({})],
   ['a long poll with a stub', LONG_POLL, () => ({})],
   ['an answered long poll', LONG_POLL, () => new ServerResponse({ method: 'GET' } as IncomingMessage).writeHead(200)],
 ])(
@@ -82,11 +81,31 @@ it.each([
 )
 
 it('[WEB-43] after a dropped login, the callback of save() confirms no further dropped change', async () => {
-  const { held } = await openSocket()
+  const { held } = await openSocket({}, false, LONG_POLL)
   await saveByCallback(Object.assign(held, { user: 'ada' }))
   delete held.user
   held.cart.push('milk')
   expect(await saveByCallback(held)).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+})
+
+it.each([false, true])(
+  '[WEB-43] a login on a WebSocket is reported, but does not fail (regenerate: %s)',
+  async (regenerates) => {
+    const { request, dropped } = await openSocket()
+    if (regenerates) await request.session.regenerate()
+    expect([await saveByCallback(Object.assign(request.session, { user: 'ada' })), dropped]).toEqual([
+      undefined,
+      ['late'],
+    ])
+  },
+)
+
+it("[WEB-43] a long poll stores a login after regenerate(), such as Passport's", async () => {
+  const { request, dropped } = await openSocket({}, false, LONG_POLL)
+  await request.session.regenerate()
+  expect(await saveByCallback(Object.assign(request.session, { user: 'ada' }))).toBeUndefined()
+  await request.session.reload()
+  expect([request.session.user, dropped]).toEqual(['ada', []])
 })
 
 it('[WEB-12] without `subject`, a long poll stores the session that it has regenerated', async () => {

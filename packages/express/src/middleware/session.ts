@@ -106,10 +106,8 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       sessionRequest.sessionStore = sessionStore
       defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
-      // These requests cannot send a cookie, so their session must keep its id. An answered long poll needs that
-      // protection only with `subject`, because otherwise no save changes the id.
-      if (isStub || isUpgrade(request) || (options.subject && isAnsweredPoll(request, response)))
-        requestSession.withoutResponse()
+      if (isStub || isUpgrade(request)) requestSession.withoutResponse()
+      else if (isAnsweredPoll(request, response)) requestSession.pinId()
       if (!isStub)
         holdResponse(
           response,

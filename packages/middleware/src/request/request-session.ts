@@ -267,6 +267,11 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#areCookiesFinal = this.found !== undefined
   }
 
+  /** Refuses logins to the browser's session, which would change its id. A session that replaces it is still stored. */
+  pinId(): void {
+    this.#saver.pinnedId = this.found?.id
+  }
+
   /**
    * Waits for the renewal that began with the request, and for any other running save. It starts none itself. An
    * adapter calls it where its framework may never call {@link close}.

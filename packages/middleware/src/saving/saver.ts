@@ -98,7 +98,9 @@ export class Saver {
   idleTimeout: number | 'default' | undefined
   /** True once a save has had something to write, even if it was dropped. */
   hasWritten = false
-  #hasDroppedLogin = false
+  /** An id that no login may change, because the browser could not get the new one and would lose its session. */
+  pinnedId: string | undefined
+  #hasRefusedLogin = false
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
@@ -142,6 +144,10 @@ export class Saver {
   /** The stored session whose login a new one is compared with, also after `regenerate`. */
   get #previous(): Session | undefined {
     return this.live ?? this.#context.found
+  }
+
+  get #isPinned(): boolean {
+    return this.pinnedId !== undefined && this.pinnedId === this.live?.id
   }
 
   userIn(data: Data): string | undefined {
@@ -216,9 +222,9 @@ export class Saver {
       )
   }
 
-  /** @throws SESSION_NOT_FOUND if a login came too late for a new cookie, which also drops all later changes */
+  /** @throws SESSION_NOT_FOUND if a login was dropped to keep {@link pinnedId}, which also drops all later changes */
   checkLogin(): void {
-    if (this.#hasDroppedLogin && !this.live && !isEmpty(this.base.data))
+    if (this.#hasRefusedLogin && !this.live && !isEmpty(this.base.data))
       throw new SojournError(
         'SESSION_NOT_FOUND',
         'save: nothing was saved, because a login needs a new cookie. Log in over HTTP, before the response begins',
@@ -232,6 +238,7 @@ export class Saver {
    */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const change = this.loginChangeTo(next.data)
+    if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true
     const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
     // A session is stored only if it has data, or if the app has read its id.
     const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
@@ -252,7 +259,6 @@ export class Saver {
       case 'drop':
         return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
       case 'drop late':
-        this.#hasDroppedLogin ||= change === 'login' || change === 'switch'
         // Detach from the anonymous session, so that no later write can put the user into it.
         if (this.live) this.state = { name: 'displaced', id: this.live.id }
         return this.#drop(next, 'late')
@@ -263,7 +269,7 @@ export class Saver {
 
   /** Returns the way in which this save can change the session's id. */
   #idChangeFor(data: Data, change: LoginChange, id: string | undefined, isLate: boolean): IdChange {
-    if (isLate) return 'too late'
+    if (isLate || this.#hasRefusedLogin || (change === 'step-up' && this.#isPinned)) return 'too late'
     // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
     if (id !== undefined) return id === idIn(this.state) ? 'same id' : 'new session'
     // No new id is needed, and all columns of the table but 'too late' agree on the write.
