@@ -11,6 +11,8 @@ const MIN_CASES = 24
 const { testFiles, instrumented, seed, budgetMs } = workerData
 const cases = await loadCases(testFiles, instrumented, seed)
 const stryker = globalThis.__stryker__
+// Stryker creates this only when a mutated line first runs.
+stryker.mutantCoverage ??= { static: {}, perTest: {} }
 
 let strayError
 process.on('uncaughtException', (error) => {
@@ -55,4 +57,6 @@ const findFailure = async ({ id, candidates }) => {
   return {}
 }
 
-parentPort.on('message', async (job) => parentPort.postMessage(await (job.id ? findFailure(job) : measure())))
+const answer = (job) => (job.id ? findFailure(job) : measure().catch((error) => ({ failure: error.stack })))
+
+parentPort.on('message', async (job) => parentPort.postMessage(await answer(job)))
