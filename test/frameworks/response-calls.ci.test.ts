@@ -367,6 +367,7 @@ it('[WEB-38] in Fastify, a guard holds while the error handler answers its faile
 it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another async context', async () => {
   const { app, visit } = await fastifyWithUser()
   const pool = new AsyncResource('pool')
+  app.setErrorHandler(async (error) => Promise.reject(error))
   app.addHook('onSend', (_request, _reply, payload, done) =>
     payload === 'page' ? pool.runInAsyncScope(() => done(new Error('failed'))) : done(),
   )

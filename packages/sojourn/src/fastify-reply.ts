@@ -72,6 +72,13 @@ const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<{ [TOKEN]: symbol }>
   },
 }
 
+/** Runs the error handler in the context of the reply's sender, which a failed hook with callbacks may have lost. */
+export const resumeAsSender = (reply: FastifyReply, proceed: () => void): void => {
+  const token: symbol | undefined = Reflect.get(reply, TOKEN)
+  if (token) sender.run(token, proceed)
+  else proceed()
+}
+
 /**
  * Sends a reply for which `await reply` has already returned. A compressor or an error handler can delay it further.
  * If a guard returns meanwhile, Fastify must find `sent` true, or it runs the route's handler. But an error handler can
