@@ -24,7 +24,12 @@ export const withOwnValues = <O extends object>(options: O): O => {
   if (isPlainObject(options)) return options
   const own: Record<PropertyKey, unknown> = {}
   for (let holder = options; holder && !Object.hasOwn(holder, 'isPrototypeOf'); holder = Object.getPrototypeOf(holder))
-    for (const name of Reflect.ownKeys(holder)) own[name] = Reflect.get(options, name)
+    for (const name of Reflect.ownKeys(holder))
+      try {
+        own[name] = Reflect.get(options, name)
+      } catch {
+        // This getter is not an option, because the validation has read all of those.
+      }
   return own as O
 }
 

@@ -102,6 +102,7 @@ it('[QUO-10] a write that waits keeps the options that its options object inheri
     subjectKey: 'a key for subjects, of the tests',
   })
   const defaults = { subject: 'ada', write: 'all' }
+  Object.defineProperty(defaults, 'unrelated', { get: () => expect.unreachable() })
   const creating = regions.eu.create({}, Object.assign(Object.create(defaults), { id: 'chosen' }))
   defaults.subject = 'bob'
   await creating
