@@ -4,6 +4,7 @@
  */
 import { Cache, DEFAULT_LIMITS, type SessionKey } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
+import { MIN_BUFFER_BYTES } from '../engines/write-buffer.js'
 import type { RecordRow } from './row.js'
 
 const MAX_ROW_HEADER_BYTES = 128
@@ -25,13 +26,14 @@ export class CachedRow {
   }
 }
 
-type RowCacheContext = Pick<StoreContext, 'limits' | 'clock' | 'index' | 'location'>
+type RowCacheContext = Pick<StoreContext, 'limits' | 'clock' | 'index' | 'location' | 'rows'>
 
 export class RowCache {
   readonly #context: RowCacheContext
   readonly #maxBytes: number
   readonly #rows: Cache<CachedRow>
   readonly #writer: { readonly isRemote: boolean }
+  #isBufferHalved = false
 
   constructor(context: RowCacheContext, writer: { readonly isRemote: boolean }) {
     const { limits, clock } = context
@@ -54,6 +56,7 @@ export class RowCache {
    * empties it. Returns the row to use.
    */
   keep(key: SessionKey, row: CachedRow): CachedRow {
+    if (!this.#writer.isRemote) this.#limitWriteBuffer()
     if (!this.#writer.isRemote && !this.#paysOnDisk(row.encoded.length)) {
       if (this.#rows.count > 0 && !this.#isEnough(this.#context.limits.maxCacheEntries)) this.#rows.clear()
       return row
@@ -72,6 +75,15 @@ export class RowCache {
     const { limits, index, location } = this.#context
     if (location === ':memory:' || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
     return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
+  }
+
+  /** A large cache takes half the memory of the write buffer, which matters less while LevelDB is hardly read. */
+  #limitWriteBuffer(): void {
+    const { maxWriteBufferBytes: maxBytes } = this.#context.limits
+    const mustHalve = this.bytes > maxBytes && maxBytes >= 2 * MIN_BUFFER_BYTES
+    if (mustHalve === this.#isBufferHalved) return
+    this.#isBufferHalved = mustHalve
+    this.#context.rows.limitBuffer?.(mustHalve ? Math.floor(maxBytes / 2) : maxBytes)
   }
 
   #isEnough(rowCount: number): boolean {

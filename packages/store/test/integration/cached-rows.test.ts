@@ -13,7 +13,7 @@ const ROW_BYTES = 5_100
 
 /** Opens a region that makes a checkpoint after each write, and decodes a session for each read. */
 const open = async (limits: Partial<Limits>, disk = true) => {
-  const seen = { reads: 0, largestBatchBytes: 0 }
+  const seen = { reads: 0, largestBatchBytes: 0, bufferLimits: [] as number[] }
   const storage: StorageEngine = {
     async open(location, region) {
       const opened = await levelEngine.open(location, region)
@@ -28,6 +28,7 @@ const open = async (limits: Partial<Limits>, disk = true) => {
         seen.largestBatchBytes = Math.max(seen.largestBatchBytes, bytes)
         return write(writes, sync)
       }
+      rows.limitBuffer = (bytes) => void seen.bufferLimits.push(bytes / MB)
       return opened
     },
   }
@@ -73,6 +74,16 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
     const { store, create } = await open(limits, disk)
     await create(SESSIONS)
     expect(store().rowCacheBytes).toBe(0)
+  })
+
+  it('take half of the write buffer while they are larger than it', async () => {
+    const { seen, create } = await open({ maxWriteBufferBytes: 16 * MB, maxCacheEntries: 3_600 })
+    for (let round = 0; round < 3; round++) await create(1_000)
+    expect(seen.bufferLimits).toEqual([16])
+    await create(1_000)
+    expect(seen.bufferLimits).toEqual([16, 8])
+    await create(1_000)
+    expect(seen.bufferLimits).toEqual([16, 8, 16])
   })
 
   it('are dropped when the store outgrows the cache', async () => {
