@@ -8,8 +8,6 @@ import { showFigure, showTable } from '../../../bench/src/table.js'
 import { judge, TARGETS } from '../../../bench/src/targets.js'
 
 const results = savedResults()
-/** False while a suite awaits its first run, which also brings the other missing figures. */
-const isMeasured = results.every(({ seconds }) => seconds > 0)
 const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
 
 describe('[BENCH-1] the benchmark pages', () => {
@@ -27,12 +25,7 @@ describe('[BENCH-1] the benchmark pages', () => {
   })
 
   it('each headline and each line of the sizing ends with a figure', () => {
-    const withFigures = (result: Result) => ({
-      ...result,
-      rows: result.rows.map((row) => ({ ...row, values: { Sojourn: 1, Redis: 1, ...row.values } })),
-    })
-    const shown = (name: string) =>
-      fill(`<!-- figures: ${name} -->\n<!-- /figures -->`, isMeasured ? results : results.map(withFigures))
+    const shown = (name: string) => fill(`<!-- figures: ${name} -->\n<!-- /figures -->`, results)
     expect(shown('headlines') + shown('disk-sizing')).not.toContain('–')
     expect(shown('sizing')).not.toMatch(/– \|$/m)
   })
@@ -99,8 +92,7 @@ describe('[BENCH-1] the benchmark pages', () => {
 describe('[BENCH-1] the benchmark targets', () => {
   it('all benchmark targets refer to figures in the saved results', () => {
     const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
-    const due = own.filter(({ column }) => isMeasured || column !== 'Sojourn with a server')
-    expect(due.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
+    expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
   })
 
   it.each([
