@@ -35,7 +35,7 @@ const ROW_OVERHEAD_BYTES = 256
 
 /**
  * The bytes of a batch for a local engine that keeps up. LevelDB copies a batch twice, and the allocator keeps the
- * memory of those copies.
+ * memory of those copies. A store without cached rows can spare that memory, and large batches save it disk writes.
  */
 const SMALL_BATCH_BYTES = 1024 * 1024
 
@@ -319,9 +319,9 @@ export class Checkpoint {
 
   /** Returns as many of these dirty keys as fit into one batch. */
   #firstBatchOf(dirtyKeys: Iterable<SessionKey>): SessionKey[] {
-    const { writer, limits } = this.#context
+    const { writer, limits, rowCache } = this.#context
     const isBehind = 2 * this.#dirtyBytes >= limits.maxUncheckpointedBytes
-    let bytesLeft = writer.isRemote || isBehind ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES
+    let bytesLeft = writer.isRemote || isBehind || rowCache.bytes === 0 ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES
     const keys: SessionKey[] = []
     const count = this.#rowsPerBatch
     for (const key of dirtyKeys) {

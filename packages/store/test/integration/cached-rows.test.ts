@@ -96,10 +96,12 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
 })
 
 it.each([
-  ['keeps up writes batches of 1 MB', 64 * MB, 1],
-  ['has fallen behind writes larger batches', 4 * MB, 3],
-])('[MEMORY-3] a checkpoint that %s', async (_, maxUncheckpointedBytes, batchMb) => {
-  const { seen, create } = await open({ maxUncheckpointedBytes })
+  ['keeps up writes batches of 1 MB', {}, 1],
+  ['caches no rows writes larger batches', { maxRowCacheBytes: 1 }, 2],
+  ['has fallen behind writes larger batches', { maxUncheckpointedBytes: 4 * MB }, 3],
+])('[MEMORY-3] a checkpoint that %s', async (_, limits, batchMb) => {
+  const { seen, create } = await open(limits)
+  await create(1)
   await create(700)
   expect(Math.round(seen.largestBatchBytes / MB)).toBe(batchMb)
 })
