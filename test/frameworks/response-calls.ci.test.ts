@@ -9,6 +9,7 @@ import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { setImmediate as turn } from 'node:timers/promises'
 import { type AnyData, type SessionApi, SojournError } from '@sojourn/core'
+import { deferred } from '@sojourn/core/internal'
 import express from 'express'
 import fc from 'fast-check'
 import fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
@@ -376,4 +377,34 @@ it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another a
     return reply.send('page')
   })
   expect((await visit()).statusCode).toBe(500)
+})
+
+it('[WEB-38] in Fastify, handlerTimeout ends an awaited reply whose onSend hook hangs, and the guard still holds', async () => {
+  const { app, visit } = await fastifyWithUser()
+  const hanging = deferred()
+  const timedOut = deferred()
+  app.addHook('onSend', async (_request, _reply, payload) => {
+    if (payload === 'Please log in') {
+      hanging.resolve()
+      await new Promise(() => {})
+    }
+    timedOut.resolve()
+    await turn()
+  })
+  const handler = vi.fn(async () => 'secret')
+  const preHandler = async ({ session }: FastifyRequest, reply: FastifyReply) => {
+    Object.assign(session, { views: 1 })
+    await reply.code(401).send('Please log in')
+    await timedOut.promise
+  }
+  app.get('/', { handlerTimeout: 3_600_000, preHandler }, handler)
+  const timers = vi.spyOn(globalThis, 'setTimeout')
+  onTestFinished(() => timers.mockRestore())
+  const visiting = visit()
+  await hanging.promise
+  // Fake timers would run the callback outside its async context, so the real timer is made to fire now.
+  const timer = timers.mock.results[timers.mock.calls.findIndex(([, ms]) => ms === 3_600_000)]!.value
+  Object.assign(timer, { _idleTimeout: 1 }).refresh()
+  expect((await visiting).json()).toMatchObject({ code: 'FST_ERR_HANDLER_TIMEOUT' })
+  expect(handler).not.toHaveBeenCalled()
 })

@@ -2,9 +2,9 @@
  * Makes a Fastify reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook
  * that has already replied, and would reply again for a handler that does not return its reply (ADR 115).
  */
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, executionAsyncResource } from 'node:async_hooks'
 import type { Http2ServerResponse } from 'node:http2'
-import type { FastifyReply } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 
 /** Ends the wait for the save. `proceed` hands the reply on to the later `onSend` hooks, or to the error handler. */
 export type ReleaseReply = (proceed: () => void) => void
@@ -65,10 +65,17 @@ let repliesInFlight = 0
 
 const TOKEN = Symbol('sojourn.sender')
 
-const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<{ [TOKEN]: symbol }> = {
+/** True while the timer of Fastify's option `handlerTimeout` runs. It was set before the reply had a sender. */
+const isTimingOut = (request: FastifyRequest): boolean => {
+  const key = Object.getOwnPropertySymbols(request).find((each) => each.description === 'fastify.request.timeoutTimer')
+  return key !== undefined && Reflect.get(request, key) === executionAsyncResource()
+}
+
+const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<FastifyReply & { [TOKEN]: symbol }> = {
   configurable: true,
   get() {
-    return sender.getStore() !== this[TOKEN] || Reflect.get(Object.getPrototypeOf(this), 'sent', this)
+    const maySend = sender.getStore() === this[TOKEN] || isTimingOut(this.request)
+    return !maySend || Reflect.get(Object.getPrototypeOf(this), 'sent', this)
   },
 }
 
@@ -82,7 +89,8 @@ export const resumeAsSender = (reply: FastifyReply, proceed: () => void): void =
 /**
  * Sends a reply for which `await reply` has already returned. A compressor or an error handler can delay it further.
  * If a guard returns meanwhile, Fastify must find `sent` true, or it runs the route's handler. But an error handler can
- * only answer if `sent` is false. So only the async context that sends the reply sees the real value.
+ * only answer if `sent` is false. So only the async context that sends the reply sees the real value, and so does
+ * Fastify's timeout, which must end a hook that hangs.
  */
 const sendAwaited = (reply: FastifyReply, proceed: () => void): void => {
   const token = Symbol()
