@@ -69,6 +69,8 @@ export interface RegionSettings {
   readonly createOptions: { readonly idleTimeout: Duration } | undefined
   readonly session: ParsedOptions['session']
   readonly levels: { readonly read: Level; readonly write: Level }
+  /** How long a call waits for other regions, unless it has its own `timeout`. */
+  readonly quorumTimeoutMs: number
   /** In bytes. */
   readonly memory: number
   readonly limits: Limits
@@ -127,6 +129,7 @@ export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHos
     },
     session,
     levels: { read: consistency.read, write: consistency.write },
+    quorumTimeoutMs: consistency.timeout,
     memory: settings.memory,
     limits,
     clock,

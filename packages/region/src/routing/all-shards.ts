@@ -181,11 +181,11 @@ export class AllShards {
   /** Reads the session of a call from a quorum if its shard would do so for a write, and otherwise locally. */
   async #readForWrite(call: Call): Promise<Session | undefined> {
     const local = (await this.dispatch(new Call('get', [call.args[0], { read: 'local' }]))) as Session | undefined
-    const { levels } = this.#router
+    const { levels, quorumTimeoutMs } = this.#router.consistency
     const { write = levels.write, timeout } = (call.options ?? {}) as WriteOptions
     if (!isAboveLocal(levels.read) || !isAboveLocal(write)) return local
-    const timeoutMs = optionalDuration(timeout, 'timeout')
-    return this.#readFromPeers(call, { timeout: timeoutMs && Math.min(timeoutMs, MAX_LOOKUP_MS) }, local)
+    const timeoutMs = optionalDuration(timeout, 'timeout') ?? quorumTimeoutMs
+    return this.#readFromPeers(call, { timeout: Math.min(timeoutMs, MAX_LOOKUP_MS) }, local)
   }
 
   /** @param fallback the result if too few regions answer */

@@ -155,8 +155,9 @@ export class Router {
     for (const order of this.#orderByShard) order.confirm(forwarder)
   }
 
-  get levels(): RegionSettings['levels'] {
-    return this.#settings.levels
+  /** The defaults for a call that asks other regions. */
+  get consistency(): Pick<RegionSettings, 'levels' | 'quorumTimeoutMs'> {
+    return this.#settings
   }
 
   get isForwarding(): boolean {

@@ -9,7 +9,7 @@ import { Opened } from '#support/regions/serve.js'
 const openPair = async (level: 'local' | 'all') => {
   const opened = new Opened()
   const consistency = { read: level, write: level, timeout: '1m' } as const
-  const common = { shards: 2, secret: 'a secret of the tests', consistency }
+  const common = { shards: 2, secret: 'a secret of the tests', consistency, links: { timeout: '5m' } } as const
   const eu = opened.add(
     await openRegion({
       ...common,
@@ -46,4 +46,15 @@ it('[QUO-10] at a quorum, endOthers refuses an id that another region has just e
   const ending = us.endOthers(id)
   proxy.flow()
   await expect(ending).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+})
+
+it('[QUO-11] at a quorum, endOthers does not delay other calls for the whole of a long consistency.timeout', async () => {
+  await using pair = await openPair('all')
+  const { eu, us, proxy } = pair
+  const { id } = await eu.create({}, { subject: 'ada' })
+  proxy.stall()
+  const started = performance.now()
+  const [receipt] = await Promise.all([us.endOthers(id), us.create({}, { write: 'local' }).then(() => proxy.flow())])
+  expect(performance.now() - started).toBeLessThan(50_000)
+  expect(receipt.ended).toBe(0)
 })
