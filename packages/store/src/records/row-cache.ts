@@ -77,10 +77,15 @@ export class RowCache {
     return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
   }
 
-  /** A large cache takes half the memory of the write buffer, which matters less while LevelDB is hardly read. */
+  /**
+   * A large cache takes half the memory of the write buffer, which matters less while LevelDB is hardly read. It returns
+   * that memory only when it is much smaller again: each change reopens LevelDB, and changed rows leave the cache until
+   * their checkpoint, so its size swings.
+   */
   #limitWriteBuffer(): void {
     const { maxWriteBufferBytes: maxBytes } = this.#context.limits
-    const mustHalve = this.bytes > maxBytes && maxBytes >= 2 * MIN_BUFFER_BYTES
+    const threshold = this.#isBufferHalved ? maxBytes / 4 : maxBytes
+    const mustHalve = this.bytes > threshold && maxBytes >= 2 * MIN_BUFFER_BYTES
     if (mustHalve === this.#isBufferHalved) return
     this.#isBufferHalved = mustHalve
     this.#context.rows.limitBuffer?.(mustHalve ? Math.floor(maxBytes / 2) : maxBytes)

@@ -86,6 +86,18 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
     expect(seen.bufferLimits).toEqual([16, 8, 16])
   })
 
+  it('do not return the write buffer when they shrink a little, because each change reopens LevelDB', async () => {
+    const { eu, seen, create } = await open({ maxWriteBufferBytes: 16 * MB })
+    const ids: string[] = []
+    for (let round = 0; round < 4; round++) ids.push(...(await create(1_000)))
+    await Promise.all(ids.splice(2_000).map((id) => eu.end(id)))
+    await create(1)
+    expect(seen.bufferLimits).toEqual([16, 8])
+    await Promise.all(ids.splice(100).map((id) => eu.end(id)))
+    await create(1)
+    expect(seen.bufferLimits).toEqual([16, 8, 16])
+  })
+
   it('are dropped when the store outgrows the cache', async () => {
     const { store, create } = await open({ maxCacheEntries: 40 })
     await create(SESSIONS)
