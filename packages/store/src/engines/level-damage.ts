@@ -22,16 +22,34 @@ export const lacksManifest = (directory: string): boolean => {
   return !names.includes(readFileSync(join(directory, 'CURRENT'), 'utf8').trim())
 }
 
+export interface TruncatedTable {
+  readonly path: string
+  /** True if there is no other table. Only then may a repair drop it: others can have the sessions that it has ended. */
+  readonly isOnly: boolean
+}
+
 /**
- * True if a table is shorter than the manifest says. An unlisted table does not count, because any crash can leave one.
- * @param tables LevelDB's property `leveldb.sstables`, whose lines begin with a table's number and size
+ * Finds a table that is shorter than the manifest says. An unlisted table does not count, because any crash can leave one.
+ * @param listing LevelDB's property `leveldb.sstables`, whose lines begin with a table's number and size
  */
-export const hasTruncatedTable = (directory: string, tables: string): boolean =>
-  [...tables.matchAll(/^ (\d+):(\d+)\[/gm)].some(([, number, bytes]) => {
+export const findTruncatedTable = (directory: string, listing: string): TruncatedTable | undefined => {
+  const tables = [...listing.matchAll(/^ (\d+):(\d+)\[/gm)]
+  for (const [, number, bytes] of tables) {
+    const path = join(directory, `${number!.padStart(6, '0')}.ldb`)
     // A compaction may have removed the table by now.
-    const file = statSync(join(directory, `${number!.padStart(6, '0')}.ldb`), { throwIfNoEntry: false })
-    return file !== undefined && file.size < Number(bytes)
-  })
+    const file = statSync(path, { throwIfNoEntry: false })
+    if (file !== undefined && file.size < Number(bytes)) return { path, isOnly: tables.length === 1 }
+  }
+  return undefined
+}
+
+/** Adds the cause and its remedies to an I/O error of a database with a truncated table. */
+export const blameTable = (failure: SojournError, { path }: TruncatedTable): SojournError =>
+  new SojournError(
+    failure.code,
+    `${failure.message}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the directory away: the region then starts empty, and its peers send it their sessions`,
+    { cause: failure.cause },
+  )
 
 /** Throws if a repair would lose intact data: it drops each file that it cannot read, and each log that it cannot copy. */
 export const checkRepairable = (directory: string, logBytes: number): void => {

@@ -11,7 +11,14 @@ import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/
 import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { fileError, tryOrUndefined } from '../directory/small-files.js'
-import { checkRepairable, dataFilesIn, hasTruncatedTable, lacksManifest } from './level-damage.js'
+import {
+  blameTable,
+  checkRepairable,
+  dataFilesIn,
+  findTruncatedTable,
+  lacksManifest,
+  type TruncatedTable,
+} from './level-damage.js'
 import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
@@ -109,6 +116,7 @@ const syncLogs = async (directory: string): Promise<void> => {
 export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
   readonly #isTakenOver: () => boolean
+  readonly #truncatedTable: TruncatedTable | undefined
   #level: Database
   /** Resolves when all writes so far have ended. */
   #lastWrite: Promise<void> = Promise.resolve()
@@ -132,7 +140,9 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     bufferBytes: number,
     isRepaired: boolean,
     isTakenOver: () => boolean,
+    truncatedTable?: TruncatedTable,
   ) {
+    this.#truncatedTable = truncatedTable
     this.#bufferBytes = bufferBytes
     this.#directory = directory
     this.#isTakenOver = isTakenOver
@@ -152,8 +162,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
       if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
       const level = await openLevel(directory, bufferBytes)
-      if (!tryOrUndefined(() => hasTruncatedTable(directory, level.getProperty('leveldb.sstables'))))
-        return new LevelRows(directory, level, bufferBytes, false, isTakenOver)
+      const truncated = tryOrUndefined(() => findTruncatedTable(directory, level.getProperty('leveldb.sstables')))
+      if (!truncated?.isOnly) return new LevelRows(directory, level, bufferBytes, false, isTakenOver, truncated)
       await level.close()
     } catch (error) {
       const failure = translateError(error, `opening ${directory}`)
@@ -176,7 +186,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     try {
       return this.#level.getSync(key)
     } catch (error) {
-      throw translateError(error, 'reading a row')
+      throw this.#translateError(error, 'reading a row')
     }
   }
 
@@ -203,7 +213,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       if (this.#bytesUntilResizeCheck <= 0) await this.#resizeBuffer()
       await this.#write(writes, sync)
     } catch (error) {
-      const failure = translateError(error, 'writing rows')
+      const failure = this.#translateError(error, 'writing rows')
       if (failure.code !== 'STORE_CORRUPT' || this.#wasRepaired) {
         this.#needsReopen = true
         throw failure
@@ -213,6 +223,12 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       await this.#reopen(repairLevel)
       await this.#write(writes, sync)
     }
+  }
+
+  #translateError(error: unknown, operation: string): SojournError {
+    const failure = translateError(error, operation)
+    const isIoError = failure !== error && failure.code === 'STORE_FAILED'
+    return isIoError && this.#truncatedTable ? blameTable(failure, this.#truncatedTable) : failure
   }
 
   #checkOwner(): void {
@@ -320,7 +336,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
         yield rows
       }
     } catch (error) {
-      throw translateError(error, 'scanning rows')
+      throw this.#translateError(error, 'scanning rows')
     } finally {
       await iterator.close()
     }
@@ -371,7 +387,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     try {
       await this.#level.compactRange(start, end, { keyEncoding: 'view' })
     } catch (error) {
-      throw translateError(error, 'compacting the rows')
+      throw this.#translateError(error, 'compacting the rows')
     }
   }
 

@@ -1,7 +1,7 @@
 /** Files of LevelDB that are missing or cut short, as after a power loss. */
-import { readdirSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openReplica } from '@sojourn/replica'
+import { openReplica, type Replica } from '@sojourn/replica'
 import { afterEach, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
@@ -40,13 +40,33 @@ it.each([/^CURRENT/, /^MANIFEST/])('[ROT-4] a store without the file %s keeps it
   expect(await store.read()).toEqual(INTACT)
 })
 
-it.each([0, 100])('[ROT-4] a store whose table has only %i bytes opens, and reports the loss', async (bytes) => {
+it.each([0, 100])('[ROT-4] a store whose only table has %i bytes opens, and reports the loss', async (bytes) => {
   const store = await closedStore(await temporary())
   truncateSync(store.file(/\.ldb$/), bytes)
   expect((await store.read()).losses).toHaveLength(1)
 })
 
-it('[ROT-4] a peer supplies the logins and logouts of an empty table', async () => {
+it('[ROT-4] a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
+  const location = await temporary()
+  const run = async <T>(call: (replica: Replica) => Promise<T>) => {
+    await using replica = await openReplica({ region: 'eu', location })
+    return await call(replica)
+  }
+  const { id } = await run((replica) => replica.create({}))
+  await run((replica) => replica.end(id))
+  const table = newestFile(location, /\.ldb$/)
+  const bytes = readFileSync(table)
+  for (const _ of [1, 2]) await run((replica) => replica.create({}))
+  truncateSync(table, bytes.length - 100)
+  await expect(run((replica) => replica.get(id))).rejects.toMatchObject({
+    code: 'STORE_FAILED',
+    message: expect.stringContaining(`${table} is truncated. Stop the region, and restore`),
+  })
+  writeFileSync(table, bytes)
+  expect(await run((replica) => replica.get(id))).toBeUndefined()
+})
+
+it('[ROT-4] a peer supplies the logins and logouts once a directory with an empty table is removed', async () => {
   await using regions = await openRegions(['eu', 'us'], { disk: true })
   const ended = await regions.eu.create({})
   await regions.reopen('eu')
@@ -55,6 +75,8 @@ it('[ROT-4] a peer supplies the logins and logouts of an empty table', async () 
   await regions.settled()
   await regions.shut('eu')
   truncateSync(newestFile(regions.location('eu'), /\.ldb$/))
+  await expect(regions.reopen('eu')).rejects.toThrow('move the directory away')
+  rmSync(regions.location('eu'), { recursive: true })
   await regions.reopen('eu')
   await regions.settled()
   expect([await regions.eu.get(ended.id), (await regions.eu.get(live.id))?.id]).toEqual([undefined, live.id])
