@@ -12,6 +12,8 @@ const MAX_ROW_HEADER_BYTES = 128
 const OVERHEAD_BYTES = 512
 /** A directory's rows are cached only if this share of them fits. */
 const MIN_FITTING_SHARE = 0.8
+/** The mean size of a directory's rows is estimated from about this many, the latest that were read or written. */
+const SAMPLED_ROWS = 1_024
 
 /** The bytes of a record, in memory of their own. A class: see ADR 80. */
 export class CachedRow {
@@ -34,6 +36,8 @@ export class RowCache {
   readonly #rows: Cache<CachedRow>
   readonly #writer: { readonly isRemote: boolean }
   #isBufferHalved = false
+  #meanRowBytes = 0
+  #sampledRows = 0
 
   constructor(context: RowCacheContext, writer: { readonly isRemote: boolean }) {
     const { limits, clock } = context
@@ -56,23 +60,32 @@ export class RowCache {
    * empties it. Returns the row to use.
    */
   keep(key: SessionKey, row: CachedRow): CachedRow {
-    if (!this.#writer.isRemote) this.#limitWriteBuffer()
-    if (!this.#writer.isRemote && !this.#paysOnDisk(row.encoded.length)) {
-      if (this.#rows.count > 0 && !this.#isEnough(this.#context.limits.maxCacheEntries)) this.#rows.clear()
-      return row
+    if (!this.#writer.isRemote) {
+      this.#sample(row)
+      this.#limitWriteBuffer()
+      if (!this.#paysOnDisk) {
+        if (this.#rows.count > 0 && !this.#isEnough(this.#context.limits.maxCacheEntries)) this.#rows.clear()
+        return row
+      }
     }
     const own = new CachedRow(row)
     this.#rows.set(key, own, own.encoded.length + OVERHEAD_BYTES)
     return own
   }
 
+  #sample({ encoded }: CachedRow): void {
+    this.#sampledRows = Math.min(this.#sampledRows + 1, SAMPLED_ROWS)
+    this.#meanRowBytes += (encoded.length - this.#meanRowBytes) / this.#sampledRows
+  }
+
   /**
-   * Returns true if a row of this size is worth keeping although the system caches LevelDB's files. Most of the gain is
-   * that LevelDB compacts less when it is hardly read, so nearly all rows must fit. And they are not needed if the cache
-   * of decoded sessions has room for all.
+   * True if rows are worth keeping although the system caches LevelDB's files. Most of the gain is that LevelDB compacts
+   * less when it is hardly read, so nearly all rows must fit. And they are not needed if the cache of decoded sessions
+   * has room for all.
    */
-  #paysOnDisk(rowBytes: number): boolean {
+  get #paysOnDisk(): boolean {
     const { limits, index, location } = this.#context
+    const rowBytes = this.#meanRowBytes
     if (location === ':memory:' || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
     return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
   }

@@ -98,6 +98,15 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
     expect(seen.bufferLimits).toEqual([16, 8, 16])
   })
 
+  it('take no memory if the small ones would fit, but most of the bytes are in large ones', async () => {
+    const { eu, store, checkpointed, create } = await open({ maxRowCacheBytes: 100 * ROW_BYTES })
+    await Promise.all(Array.from({ length: 30 }, () => eu.create({ token: token.repeat(8) })))
+    await checkpointed()
+    const { rowCacheBytes } = store()
+    await create(30)
+    expect(store().rowCacheBytes).toBe(rowCacheBytes)
+  })
+
   it('are dropped when the store outgrows the cache', async () => {
     const { store, create } = await open({ maxCacheEntries: 40 })
     await create(SESSIONS)
