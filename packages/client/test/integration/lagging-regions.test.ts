@@ -50,6 +50,15 @@ describe.each(WAYS)('%s', (way) => {
     expect((await ap.update(id, spend)).data).toEqual({ credit: 0 })
     await expect(ap.update(id, spend)).rejects.toThrow('no credit')
   })
+
+  it("[QUO-10] an app's second update sees a write that another region has made since its first", async () => {
+    await using cluster = await openSlowCluster({ ...MAJORITY, way })
+    const [eu, , ap] = cluster.apps as [SessionApi, SessionApi, SessionApi]
+    const { id } = await eu.create({ credit: 2 }, { write: 'all' })
+    await ap.update(id, spend)
+    await eu.update(id, { credit: 10 })
+    expect((await ap.update(id, spend)).data).toEqual({ credit: 9 })
+  })
 })
 
 describe.each(['embedded', 'socket', 'fetch'] as const)('%s', (way) => {

@@ -1,4 +1,5 @@
 /** An app may reuse the arguments of a call as soon as it has made the call, even if that waits for other regions. */
+import { withContext } from '@sojourn/core/internal'
 import { describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
@@ -68,6 +69,41 @@ describe('[QUO-10] after a prior read', () => {
     const { user, cart } = (await eu.get(id))!.data
     expect(user).toEqual({ name: 'bob' })
     expect(cart).toHaveLength(3)
+  })
+
+  it('replace removes the item that the app has removed from an edited array with dates', async () => {
+    await using regions = await openAt('all')
+    const { eu } = regions
+    const item = (n: number) => ({ n, at: new Date(0) })
+    const { id } = await eu.create({ cart: [item(1), item(2)] })
+    const { data: base } = await eu.update(id, (draft) => void draft.cart.unshift(item(0)))
+    await eu.update(id, (draft) => void draft.cart.push(item(3)))
+    const { data } = await eu.replace(id, { cart: base.cart.slice(1) }, { base })
+    expect(data.cart).toEqual([1, 2, 3].map(item))
+  })
+
+  it('update keeps an object atomic if its options said so', async () => {
+    await using regions = await openAt('all')
+    const { eu, us } = regions
+    const { id } = await eu.create({ point: { x: 0, y: 0 } })
+    const options = { atomic: ['/point'] }
+    const writes = [eu.update(id, { point: { x: 1 } }, options), us.update(id, { point: { y: 1 } }, options)]
+    options.atomic.pop()
+    await Promise.all(writes)
+    const { x, y } = (await eu.get(id))!.data.point
+    expect([x, y].sort()).toEqual([0, 1])
+  })
+
+  it('an expired key gets the data with which it was reopened', async () => {
+    await using regions = await openAt('all')
+    const { eu } = regions
+    const reopening = withContext({ id: 'chosen', subject: 'ada' }, { reopens: true })
+    await eu.create({ n: 0 }, { ...reopening, idleTimeout: '1s' })
+    await new Promise<void>((resolve) => eu.runtime.clock.after(1_100, resolve))
+    const data = { n: 1 }
+    const writing = eu.create(data, reopening)
+    data.n = 2
+    expect((await writing).data).toEqual({ n: 1 })
   })
 
   it.each(['create', 'elevate'] as const)('%s logs in the user that it was given', async (call) => {

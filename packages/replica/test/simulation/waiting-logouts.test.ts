@@ -1,5 +1,6 @@
 /** How a session counts for its user while its logout waits for a prior read. */
 import type { Session } from '@sojourn/core'
+import { withContext } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
@@ -44,6 +45,16 @@ describe.each(['refuse', 'endOldest'] as const)('[QUO-15] with atLimit %s', (atL
     const { id, handle } = await eu.create({}, ADA)
     await eu.rotate(id)
     expect(await Promise.all([eu.end(id), handlesIn(eu)])).toEqual([false, [handle]])
+  })
+
+  it('a session stays listed while a step-up waits to end it, so that its device can be logged out', async () => {
+    await using regions = await open()
+    const { eu } = regions
+    const { id, handle } = await eu.create({}, ADA)
+    const ending = eu.end(id, withContext({ reason: 'rotated' } as const, { hasSuccessor: true }))
+    // The first round trip of 40 ms asks for a logout, and the second is the prior read.
+    await new Promise<void>((resolve) => eu.runtime.clock.after(60, resolve))
+    expect(await Promise.all([handlesIn(eu), ending])).toEqual([[handle], true])
   })
 
   it('a session counts again if its logout fails', async () => {
