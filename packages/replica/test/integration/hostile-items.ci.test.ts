@@ -119,6 +119,12 @@ describe('invalid input from an authenticated peer', () => {
   ])("[HOST-7] a region refuses a peer's change of the field __proto__ %s", (_, ops) =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops })))),
   )
+  test.each<[string, Op[]]>([
+    ['of the session', [put('a'), put('a')]],
+    ['of an object', [made('cart'), put('a', map(1)), put('a', map(1))]],
+  ])("[HOST-7] a region refuses a peer's change that writes one field %s twice", (_, ops) =>
+    refused('CHANGE_INVALID', () => items(changesOf(change({ ops })))),
+  )
   test("[HOST-7] a region refuses a peer's change that nests objects 2,000 levels deep", () =>
     refused('CHANGE_INVALID', () => {
       const ops = Array.from({ length: 2_000 }, (_, index) => made('a', index === 0 ? undefined : map(index)))

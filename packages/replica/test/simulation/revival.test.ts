@@ -140,6 +140,21 @@ describe('writes that arrive after a partition', () => {
       { ap: { links: { ...options.links, maxVersion: 7 } } },
     ))
 
+  it('[CONV-5] a write returns to its writer once that region has been upgraded from an earlier version', () => {
+    const each = { ap: { links: { ...options.links, maxVersion: 7 } } }
+    return withRegions(['ap', 'eu', 'us'], { ...options, each, seed: 1 }, async (regions, machines) => {
+      await regions.reopen('ap', { links: options.links })
+      await regions.settled()
+      const { id } = await regions.us.create(DATA, { write: 'all' })
+      await machines.time.sleep(2_000)
+      for (const peer of ['ap', 'us'] as const) await regions.cut('eu', peer)
+      await regions.ap.update(id, { edited: true })
+      await outlivePurge(regions, id, machines)
+      await heal(regions)
+      expect((await regions.ap.get(id))?.data).toEqual({ edited: true })
+    })
+  })
+
   it.each(['ap', 'us'] as const)('[CONV-5] writes that nobody can have purged are not sent back to %s', (sender) =>
     partitioned(async (regions, id, { time }) => {
       const { store } = regions.eu.runtime
