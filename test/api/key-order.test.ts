@@ -34,6 +34,13 @@ describe('the order of keys', () => {
     }
   })
 
+  it('[DATA-4] the first edit of an array keeps the order of the keys in a new item', async () => {
+    await using regions = await openRegions(['eu'])
+    const { id } = await regions.eu.create({ cart: [{ name: 'tea', price: 1 }] })
+    const session = await regions.eu.update(id, (draft) => void draft.cart.push({ price: 2, name: 'jam' }))
+    expect(textOf(session)).toBe('{"cart":[{"name":"tea","price":1},{"price":2,"name":"jam"}]}')
+  })
+
   it('[DATA-4] a restart keeps the order', async () => {
     const location = await temporary()
     const before = await open({ location })

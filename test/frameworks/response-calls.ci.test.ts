@@ -379,6 +379,18 @@ it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another a
   expect((await visit()).statusCode).toBe(500)
 })
 
+it('[WEB-38] in Fastify, the error handler of an awaited reply can answer from another async context', async () => {
+  const { app, visit } = await fastifyWithUser()
+  const pool = new AsyncResource('pool')
+  app.addHook('onSend', (_request, _reply, payload, done) => (payload === 'page' ? done(new Error('failed')) : done()))
+  app.setErrorHandler((_error, _request, reply) => void pool.runInAsyncScope(() => reply.code(503).send('Try again')))
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { views: 1 })
+    return reply.send('page')
+  })
+  expect(await visit()).toMatchObject({ statusCode: 503, body: 'Try again' })
+})
+
 it('[WEB-38] in Fastify, handlerTimeout ends an awaited reply whose onSend hook hangs, and the guard still holds', async () => {
   const { app, visit } = await fastifyWithUser()
   const hanging = deferred()

@@ -103,6 +103,23 @@ describe('[PROC-3] a directory of several shards', () => {
   })
 })
 
+it('[MEMORY-7] a directory of several shards caches rows in half of limits.maxRowCacheBytes', async () => {
+  const maxRowCacheBytes = 600_000
+  const region = await enter(await place(), {
+    shards: 2,
+    limits: { maxRowCacheBytes, maxCacheBytes: 1, checkpointBytes: 1 },
+  })
+  const stores = () => region.status().shards.map(({ replica }) => replica!.store)
+  /** Adds sessions whose rows take about 5 kB each, and returns the bytes of all cached rows. */
+  const cachedAfter = async (count: number) => {
+    await Promise.all(Array.from({ length: count }, () => region.create({ token: 'x'.repeat(4_400) })))
+    await until(() => stores().every(({ uncheckpointed }) => uncheckpointed.records === 0), 'the checkpoints')
+    return stores().reduce((sum, { rowCacheBytes }) => sum + rowCacheBytes!, 0)
+  }
+  expect(await cachedAfter(20)).toBeGreaterThan(0)
+  expect(await cachedAfter(70)).toBeLessThanOrEqual(maxRowCacheBytes / 2)
+})
+
 describe('[PROC-2] the socket of a process that seems dead', () => {
   if (process.platform === 'linux')
     it('a process counts as dead only after it has exited, not while it is too busy to accept connections', async () => {
