@@ -4,7 +4,7 @@
  */
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { messageOf, SojournError } from '@sojourn/core/internal'
 
 /** The space for a new manifest, and for the indexes of the tables that a repair makes from the logs. */
 const REPAIR_MARGIN_BYTES = 1024 * 1024
@@ -47,7 +47,7 @@ export const findTruncatedTable = (directory: string, listing: string): Truncate
 export const blameTable = (failure: SojournError, { path }: TruncatedTable): SojournError =>
   new SojournError(
     failure.code,
-    `${failure.message}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the directory away: the region then starts empty, and its peers send it their sessions`,
+    `${messageOf(failure)}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the directory away: the region then starts empty, and its peers send it their sessions`,
     { cause: failure.cause },
   )
 
