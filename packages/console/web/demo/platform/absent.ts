@@ -76,7 +76,13 @@ export class Spacing {
 export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
-export class UnknownIds {}
+
+/** A write that finds no session fails at once, without asking the peers. */
+export class UnknownIds {
+  mayOpenElsewhere(): boolean {
+    return false
+  }
+}
 
 /** The demo has only one key for subjects. */
 export class ForeignLogins {
