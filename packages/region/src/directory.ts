@@ -302,8 +302,8 @@ class SharedDirectory implements SharedStorage {
       if (!this.#isDirectoryGone) rmSync(file, { force: true })
       await storage.close()
     }
-    const { journal, rows, place, isEmptied } = storage
-    return { journal, rows, place, isEmptied, isReleased: formerOwner === undefined, formerOwner, close }
+    const { journal, rows, place, isEmptied, lacksFile } = storage
+    return { journal, rows, place, isEmptied, lacksFile, isReleased: formerOwner === undefined, formerOwner, close }
   }
 
   async freeBytes(): Promise<number | undefined> {

@@ -128,6 +128,8 @@ export interface Storage {
   readonly place?: string | undefined
   /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
   readonly isEmptied?: boolean | undefined
+  /** @internal True if the opening found a file of rows missing. Its rows are gone, or back at an earlier state. */
+  readonly lacksFile?: boolean | undefined
   close(): Promise<void>
 }
 

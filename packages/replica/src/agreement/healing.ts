@@ -95,7 +95,9 @@ export const describeLosses = (
   { recovered, counts }: Pick<RecordStore, 'recovered' | 'counts'>,
   hasNoPeers: boolean,
 ): string[] => {
-  const { corrupt, lostEntries, isStateLost } = recovered
+  const { corrupt, lostEntries, isStateLost, lacksFile } = recovered
+  // A file with the newest state shows as one of the first two losses, and is not reported twice.
+  const lacksOlderFile = lacksFile && !isStateLost && lostEntries === 0
   const losses = [
     isStateLost && [
       'the state of the store is lost or corrupt',
@@ -105,6 +107,7 @@ export const describeLosses = (
       `${lostEntries} entries of the journal are lost or corrupt`,
       'The peers send their records again',
     ],
+    lacksOlderFile && ['a file of the store is missing', 'The peers send the records that differ'],
     hasNoPeers && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
   const advice = `Sessions and logouts may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`

@@ -14,8 +14,9 @@ const MAX_KEYS_PER_READ = 1_024
  * @example const { journal, rows } = completeStorage(await engine.open('./sessions'))
  */
 export const completeStorage = (storage: Storage): CompleteStorage => {
-  const { journal, rows, place, isEmptied } = storage
-  return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, close: () => storage.close() }
+  const { journal, rows, place, isEmptied, lacksFile } = storage
+  const close = () => storage.close()
+  return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, lacksFile, close }
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Recognizes damage that LevelDB reports as an ordinary I/O error. Its error cannot tell a lost file from a missing
- * permission or a full disk, so these functions look at the files.
+ * Recognizes the damage behind LevelDB's errors. An I/O error cannot tell a lost file from a missing permission or a
+ * full disk, so most of these functions look at the files.
  */
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,6 +21,9 @@ export const lacksManifest = (directory: string): boolean => {
   if (!names.includes('CURRENT')) return dataFilesIn(directory).length > 0
   return !names.includes(readFileSync(join(directory, 'CURRENT'), 'utf8').trim())
 }
+
+/** True if LevelDB refused to open because a table that its manifest lists is gone. Only its message says so. */
+export const isTableMissing = (failure: SojournError): boolean => / \d+ missing files; /.test(failure.message)
 
 export interface TruncatedTable {
   readonly path: string

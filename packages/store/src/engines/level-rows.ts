@@ -16,6 +16,7 @@ import {
   checkRepairable,
   dataFilesIn,
   findTruncatedTable,
+  isTableMissing,
   lacksManifest,
   type TruncatedTable,
 } from './level-damage.js'
@@ -113,10 +114,19 @@ const syncLogs = async (directory: string): Promise<void> => {
   }
 }
 
+/** What the opening found, and whether it repaired the database. */
+interface Damage {
+  readonly isRepaired?: boolean
+  readonly lacksTable?: boolean
+  readonly truncatedTable?: TruncatedTable | undefined
+}
+
 export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
+  /** True if a table was missing at the opening, and the database was repaired without it. */
+  readonly lacksTable: boolean
   #level: Database
   /** Resolves when all writes so far have ended. */
   #lastWrite: Promise<void> = Promise.resolve()
@@ -138,10 +148,10 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     directory: string,
     level: Database,
     bufferBytes: number,
-    isRepaired: boolean,
     isTakenOver: () => boolean,
-    truncatedTable?: TruncatedTable,
+    { isRepaired = false, lacksTable = false, truncatedTable }: Damage,
   ) {
+    this.lacksTable = lacksTable
     this.#truncatedTable = truncatedTable
     this.#bufferBytes = bufferBytes
     this.#directory = directory
@@ -157,21 +167,24 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
    */
   static async open(directory: string, isTakenOver = () => false): Promise<LevelRows> {
     let bufferBytes = MIN_BUFFER_BYTES
+    let lacksTable = false
     try {
       // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
       const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
       if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
       const level = await openLevel(directory, bufferBytes)
-      const truncated = tryOrUndefined(() => findTruncatedTable(directory, level.getProperty('leveldb.sstables')))
-      if (!truncated?.isOnly) return new LevelRows(directory, level, bufferBytes, false, isTakenOver, truncated)
+      const truncatedTable = tryOrUndefined(() => findTruncatedTable(directory, level.getProperty('leveldb.sstables')))
+      if (!truncatedTable?.isOnly) return new LevelRows(directory, level, bufferBytes, isTakenOver, { truncatedTable })
       await level.close()
     } catch (error) {
       const failure = translateError(error, `opening ${directory}`)
       const isManifestLost = failure.code === 'STORE_FAILED' && tryOrUndefined(() => lacksManifest(directory))
       if (failure.code !== 'STORE_CORRUPT' && !isManifestLost) throw failure
+      lacksTable = isTableMissing(failure)
     }
     try {
-      return new LevelRows(directory, await repairLevel(directory, bufferBytes), bufferBytes, true, isTakenOver)
+      const level = await repairLevel(directory, bufferBytes)
+      return new LevelRows(directory, level, bufferBytes, isTakenOver, { isRepaired: true, lacksTable })
     } catch (error) {
       throw translateError(error, `repairing ${directory}`)
     }

@@ -79,6 +79,7 @@ const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<Comple
       // `place` identifies the files on the disk. A clone of the directory gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
+      lacksFile: rows.lacksTable,
       async close() {
         try {
           await journal.close()

@@ -48,6 +48,8 @@ export interface RecoveryResult {
   readonly lostEntries: number
   /** True if the state row is lost or corrupt, and with it the replication progress. Peers then resend everything. */
   readonly isStateLost: boolean
+  /** True if a file of rows is missing. Anti-entropy finds the records that are gone or outdated. */
+  readonly lacksFile: boolean
   /** The number of replayed commits. */
   readonly replayed: number
 }
@@ -158,6 +160,7 @@ class Recovery {
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
       isStateLost: this.#isStateLost,
+      lacksFile: this.#context.storage.lacksFile === true,
       replayed: this.#replayedCommits,
     }
   }

@@ -1,7 +1,8 @@
 /** Files of LevelDB that are missing or cut short, as after a power loss. */
 import { readdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openReplica, type Replica } from '@sojourn/replica'
+import { openReplica } from '@sojourn/replica'
+import { openRegion, type Region } from 'sojourn'
 import { afterEach, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
@@ -46,24 +47,52 @@ it.each([0, 100])('[ROT-4] a store whose only table has %i bytes opens, and repo
   expect((await store.read()).losses).toHaveLength(1)
 })
 
-it('[ROT-4] a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
+/** Returns a closed region whose `table` has a logout. An older table has that session, and newer ones have others. */
+const regionWithLogout = async () => {
   const location = await temporary()
-  const run = async <T>(call: (replica: Replica) => Promise<T>) => {
-    await using replica = await openReplica({ region: 'eu', location })
-    return await call(replica)
+  const run = async <T>(call: (region: Region) => Promise<T>) => {
+    await using region = await openRegion({ region: 'eu', location })
+    return await call(region)
   }
-  const { id } = await run((replica) => replica.create({}))
-  await run((replica) => replica.end(id))
+  const { id } = await run((region) => region.create({}))
+  await run((region) => region.end(id))
   const table = newestFile(location, /\.ldb$/)
+  for (const _ of [1, 2]) await run((region) => region.create({}))
+  return { run, id, table }
+}
+
+it('[ROT-4] a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
+  const { run, id, table } = await regionWithLogout()
   const bytes = readFileSync(table)
-  for (const _ of [1, 2]) await run((replica) => replica.create({}))
   truncateSync(table, bytes.length - 100)
-  await expect(run((replica) => replica.get(id))).rejects.toMatchObject({
+  await expect(run((region) => region.get(id))).rejects.toMatchObject({
     code: 'STORE_FAILED',
     message: expect.stringContaining(`${table} is truncated. Stop the region, and restore`),
   })
   writeFileSync(table, bytes)
-  expect(await run((replica) => replica.get(id))).toBeUndefined()
+  expect(await run((region) => region.get(id))).toBeUndefined()
+})
+
+it('[ROT-3] a missing table is reported, because its logouts are lost with it', async () => {
+  const { run, table } = await regionWithLogout()
+  rmSync(table)
+  const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
+  expect(losses).toEqual([expect.stringMatching(/^a file of the store is missing\. Sessions and logouts may be lost/)])
+})
+
+it('[ROT-3] a peer supplies the logouts of a missing table', async () => {
+  await using regions = await openRegions(['eu', 'us'], { disk: true, links: { digestInterval: 50 } })
+  const { id } = await regions.eu.create({})
+  await regions.reopen('eu')
+  await regions.eu.end(id)
+  await regions.settled()
+  await regions.reopen('eu')
+  const table = newestFile(regions.location('eu'), /\.ldb$/)
+  await regions.eu.create({})
+  await regions.shut('eu')
+  rmSync(table)
+  await regions.reopen('eu')
+  await expect.poll(() => regions.eu.get(id), { timeout: 30_000 }).toBeUndefined()
 })
 
 it('[ROT-4] a peer supplies the logins and logouts once a directory with an empty table is removed', async () => {
