@@ -178,30 +178,33 @@ export class AllShards {
     }
   }
 
-  /** Reads the session of a call from a quorum if its shard would do so for a write, and otherwise locally. */
+  /** Reads the session of a call after all earlier calls. It asks a quorum if its shard would do so for a write. */
   async #readForWrite(call: Call): Promise<Session | undefined> {
-    const local = (await this.dispatch(new Call('get', [call.args[0], { read: 'local' }]))) as Session | undefined
+    const localGet = () => new Call('get', [call.args[0], { read: 'local' }])
+    const local = this.dispatch(localGet()) as Session | undefined | Promise<Session | undefined>
     const { levels, quorumTimeoutMs } = this.#router.consistency
     const { write = levels.write, timeout } = (call.options ?? {}) as WriteOptions
     if (!isAboveLocal(levels.read) || !isAboveLocal(write)) return local
     const timeoutMs = optionalDuration(timeout, 'timeout') ?? quorumTimeoutMs
-    return this.#readFromPeers(call, { timeout: Math.min(timeoutMs, MAX_LOOKUP_MS) }, local)
+    // Ask the peers at once. After the earlier calls, the waits of several `endOthers` would add up.
+    await Promise.all([local, this.#readFromPeers(call, { timeout: Math.min(timeoutMs, MAX_LOOKUP_MS) })])
+    // The shard now has both the peers' answers and the earlier calls.
+    return this.#getUnordered(localGet())
   }
 
-  /** @param fallback the result if too few regions answer */
-  async #readFromPeers(
-    { args: [id], key }: Call,
-    options: ReadOptions,
-    fallback?: Session,
-  ): Promise<Session | undefined> {
-    const get = new Call('get', [id, options])
+  /** Returns undefined if too few regions answer. */
+  async #readFromPeers({ args: [id] }: Call, options: ReadOptions): Promise<Session | undefined> {
     try {
-      // If the call has its place in the order, an ordered read would wait for it for ever.
-      return (await this.#router.routeUnordered(shardOf(key!, this.#shards.count), get)) as Session | undefined
+      return await this.#getUnordered(new Call('get', [id, options]))
     } catch (error) {
-      if (isUnanswered(error)) return fallback
+      if (isUnanswered(error)) return undefined
       throw error
     }
+  }
+
+  /** Reads for a call that has its place in the order. An ordered read would wait for that call for ever. */
+  #getUnordered(get: Call): Promise<Session | undefined> {
+    return this.#router.routeUnordered(shardOf(get.key!, this.#shards.count), get) as Promise<Session | undefined>
   }
 
   /**

@@ -37,6 +37,17 @@ it('[QUO-12] at local, endOthers fetches a new session from another region, and 
   expect(receipt.ended).toBe(0)
 })
 
+it('[QUO-10] at a quorum, endOthers refuses an id that an earlier, waiting call ends', async () => {
+  await using pair = await openPair('all')
+  const { us } = pair
+  const bob = await us.create({}, { subject: 'bob' })
+  const [kept, other] = [await us.create({}, { subject: 'ada' }), await us.create({}, { subject: 'ada' })]
+  const calls = [us.endOthers(bob.id), us.end(kept.id), us.endOthers(kept.id)]
+  await expect(calls[2]).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+  await Promise.allSettled(calls)
+  expect(await us.get(other.id)).toBeDefined()
+})
+
 it('[QUO-10] at a quorum, endOthers refuses an id that another region has just ended', async () => {
   await using pair = await openPair('all')
   const { eu, us, proxy } = pair
@@ -57,4 +68,16 @@ it('[QUO-11] at a quorum, endOthers does not delay other calls for the whole of 
   const [receipt] = await Promise.all([us.endOthers(id), us.create({}, { write: 'local' }).then(() => proxy.flow())])
   expect(performance.now() - started).toBeLessThan(50_000)
   expect(receipt.ended).toBe(0)
+})
+
+it('[QUO-11] the quorum reads of many endOthers overlap, so their waits do not add up for other calls', async () => {
+  await using pair = await openPair('all')
+  const { us, proxy } = pair
+  const sessions = await Promise.all(Array.from({ length: 15 }, (_, user) => us.create({}, { subject: `${user}` })))
+  proxy.stall()
+  const started = performance.now()
+  const ends = sessions.map(({ id }) => us.endOthers(id))
+  await Promise.all([...ends, us.create({}, { write: 'local' }).then(() => proxy.flow())])
+  // One after another, the reads would take 30 seconds.
+  expect(performance.now() - started).toBeLessThan(25_000)
 })
