@@ -64,7 +64,7 @@ export class RowCache {
       this.#sample(row)
       this.#limitWriteBuffer()
       if (!this.#paysOnDisk) {
-        if (this.#rows.count > 0 && !this.#isEnough(this.#context.limits.maxCacheEntries)) this.#rows.clear()
+        if (this.#rows.count > 0 && this.#isOutgrown) this.#rows.clear()
         return row
       }
     }
@@ -85,9 +85,17 @@ export class RowCache {
    */
   get #paysOnDisk(): boolean {
     const { limits, index, location } = this.#context
-    const rowBytes = this.#meanRowBytes
-    if (location === ':memory:' || index.counts.sessions * rowBytes <= limits.maxCacheBytes) return false
-    return this.#isEnough(Math.min(limits.maxCacheEntries, this.#maxBytes / (rowBytes + OVERHEAD_BYTES)))
+    if (location === ':memory:' || index.counts.sessions * this.#meanRowBytes <= limits.maxCacheBytes) return false
+    return this.#isEnough(Math.min(limits.maxCacheEntries, this.#fittingRows))
+  }
+
+  /** True if the store is too large for the cache. The mean size of its rows swings, so that gets a wide margin. */
+  get #isOutgrown(): boolean {
+    return !this.#isEnough(Math.min(this.#context.limits.maxCacheEntries, 2 * this.#fittingRows))
+  }
+
+  get #fittingRows(): number {
+    return this.#maxBytes / (this.#meanRowBytes + OVERHEAD_BYTES)
   }
 
   /**

@@ -114,6 +114,15 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
     await create(1)
     expect(store().rowCacheBytes).toBe(0)
   })
+
+  it('are dropped when far too few would fit by their size, but not when the store is just too large', async () => {
+    const { store, create } = await open({ maxRowCacheBytes: SESSIONS * ROW_BYTES })
+    await create(SESSIONS)
+    await create(SESSIONS)
+    expect(store().rowCacheBytes).toBeGreaterThan(0)
+    await create(SESSIONS)
+    expect(store().rowCacheBytes).toBe(0)
+  })
 })
 
 it.each([
