@@ -128,7 +128,7 @@ export interface Storage {
   readonly place?: string | undefined
   /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
   readonly isEmptied?: boolean | undefined
-  /** @internal True if the opening found a file of rows missing. Its rows are gone, or back at an earlier state. */
+  /** @internal True if the opening found a file of rows missing or truncated. Its rows are gone, or outdated. */
   readonly lacksFile?: boolean | undefined
   close(): Promise<void>
 }

@@ -107,7 +107,7 @@ export const describeLosses = (
       `${lostEntries} entries of the journal are lost or corrupt`,
       'The peers send their records again',
     ],
-    lacksOlderFile && ['a file of the store is missing', 'The peers send the records that differ'],
+    lacksOlderFile && ['a file of the store is missing or truncated', 'The peers send the records that differ'],
     hasNoPeers && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
   const advice = `Sessions and logouts may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`

@@ -2,12 +2,27 @@
  * Recognizes the damage behind LevelDB's errors. An I/O error cannot tell a lost file from a missing permission or a
  * full disk, so most of these functions look at the files.
  */
-import { accessSync, constants, existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  statfsSync,
+  statSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { messageOf, SojournError } from '@sojourn/core/internal'
 
 /** The space for a new manifest, and for the indexes of the tables that a repair makes from the logs. */
 const REPAIR_MARGIN_BYTES = 1024 * 1024
+
+/** The last bytes of every complete table. */
+const TABLE_END = Buffer.from('57fb808b247547db', 'hex')
 
 /** Returns the paths of the tables and logs. */
 export const dataFilesIn = (directory: string): string[] =>
@@ -46,11 +61,29 @@ export const findTruncatedTable = (directory: string, listing: string): Truncate
   return undefined
 }
 
+/** Finds a truncated table without the manifest. It may also be the harmless remains of an interrupted compaction. */
+export const findUnfinishedTable = (directory: string): TruncatedTable | undefined => {
+  const tables = dataFilesIn(directory).filter((path) => path.endsWith('.ldb'))
+  const path = tables.find((table) => !hasTableEnd(table))
+  return path === undefined ? undefined : { path, isOnly: tables.length === 1 }
+}
+
+const hasTableEnd = (path: string): boolean => {
+  const file = openSync(path, 'r')
+  try {
+    const end = Buffer.alloc(TABLE_END.length)
+    readSync(file, end, 0, end.length, Math.max(0, fstatSync(file).size - end.length))
+    return end.equals(TABLE_END)
+  } finally {
+    closeSync(file)
+  }
+}
+
 /** Adds the cause and its remedies to an I/O error of a database with a truncated table. */
 export const blameTable = (failure: SojournError, { path }: TruncatedTable): SojournError =>
   new SojournError(
     failure.code,
-    `${messageOf(failure)}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the directory away: the region then starts empty, and its peers send it their sessions`,
+    `${messageOf(failure)}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the whole directory of its \`location\` away: the region then starts empty, and its peers send it their sessions`,
     { cause: failure.cause },
   )
 

@@ -16,6 +16,7 @@ import {
   checkRepairable,
   dataFilesIn,
   findTruncatedTable,
+  findUnfinishedTable,
   isTableMissing,
   lacksManifest,
   type TruncatedTable,
@@ -86,7 +87,11 @@ const openLevel = async (directory: string, writeBufferSize: number): Promise<Da
 const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
   checkRepairable(directory, sizeOfFiles(directory, '.log'))
   await (await loadLevel()).repair(directory)
-  return openLevel(directory, bufferBytes)
+  const level = await openLevel(directory, bufferBytes)
+  // The repair puts all tables on one level, where a read takes the newest file, which may have an older row. So merge
+  // them first. If that fails, the next write reports the cause.
+  await level.compactRange(RANGE_ENDS[0]!, KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
+  return level
 }
 
 const syncData = promisify(fdatasync)
@@ -125,7 +130,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
-  /** True if a table was missing at the opening, and the database was repaired without it. */
+  /** True if a table was missing or truncated at the opening, and the database was repaired without it. */
   readonly lacksTable: boolean
   #level: Database
   /** Resolves when all writes so far have ended. */
@@ -180,7 +185,9 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       const failure = translateError(error, `opening ${directory}`)
       const isManifestLost = failure.code === 'STORE_FAILED' && tryOrUndefined(() => lacksManifest(directory))
       if (failure.code !== 'STORE_CORRUPT' && !isManifestLost) throw failure
-      lacksTable = isTableMissing(failure)
+      const unfinished = tryOrUndefined(() => findUnfinishedTable(directory))
+      if (isManifestLost && unfinished && !unfinished.isOnly) throw blameTable(failure, unfinished)
+      lacksTable = isTableMissing(failure) || unfinished !== undefined
     }
     try {
       const level = await repairLevel(directory, bufferBytes)

@@ -48,7 +48,7 @@ export interface RecoveryResult {
   readonly lostEntries: number
   /** True if the state row is lost or corrupt, and with it the replication progress. Peers then resend everything. */
   readonly isStateLost: boolean
-  /** True if a file of rows is missing. Anti-entropy finds the records that are gone or outdated. */
+  /** True if a file of rows is missing or truncated. Anti-entropy finds the records that are gone or outdated. */
   readonly lacksFile: boolean
   /** The number of replayed commits. */
   readonly replayed: number

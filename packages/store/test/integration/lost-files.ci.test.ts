@@ -2,6 +2,8 @@
 import { readdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
+import { levelEngine } from '@sojourn/store'
+import { Level } from 'level'
 import { openRegion, type Region } from 'sojourn'
 import { afterEach, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
@@ -58,7 +60,7 @@ const regionWithLogout = async () => {
   await run((region) => region.end(id))
   const table = newestFile(location, /\.ldb$/)
   for (const _ of [1, 2]) await run((region) => region.create({}))
-  return { run, id, table }
+  return { run, id, table, location }
 }
 
 it('[ROT-4] a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
@@ -73,11 +75,48 @@ it('[ROT-4] a truncated table is not dropped, because the older tables have the 
   expect(await run((region) => region.get(id))).toBeUndefined()
 })
 
-it('[ROT-3] a missing table is reported, because its logouts are lost with it', async () => {
-  const { run, table } = await regionWithLogout()
-  rmSync(table)
-  const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
-  expect(losses).toEqual([expect.stringMatching(/^a file of the store is missing\. Sessions and logouts may be lost/)])
+it.each([/^CURRENT/, /^MANIFEST/])(
+  '[ROT-4] a truncated table is not dropped if %s is missing, too',
+  async (pattern) => {
+    const { run, id, table, location } = await regionWithLogout()
+    const bytes = readFileSync(table)
+    truncateSync(table, bytes.length - 100)
+    rmSync(newestFile(location, pattern))
+    await expect(run((region) => region.get(id))).rejects.toThrow(`${table} is truncated`)
+    writeFileSync(table, bytes)
+    expect(await run((region) => region.get(id))).toBeUndefined()
+  },
+)
+
+it.each(['missing', 'truncated'])(
+  '[ROT-3] a repair without a %s table reports that logouts may be lost',
+  async (damage) => {
+    const { run, table, location } = await regionWithLogout()
+    if (damage === 'missing') rmSync(table)
+    else for (const file of [table, newestFile(location, /^MANIFEST/)]) truncateSync(file)
+    const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
+    expect(losses).toEqual([
+      expect.stringMatching(/^a file of the store is missing or truncated\. Sessions and logouts may/),
+    ])
+  },
+)
+
+it('[ROT-4] after a repair, a row has its latest value, even if an older one is in a newer file', async () => {
+  const location = await temporary()
+  const level = new Level(join(location, 'rows')) as Level & { compactRange(from: string, to: string): Promise<void> }
+  for (const batch of [{ a: 'first', z: 'first' }, { a: 'second', z: 'second' }, { z: 'latest' }]) {
+    for (const [key, value] of Object.entries(batch)) await level.put(key, value)
+    // A range without rows only flushes the batch to a table.
+    await level.compactRange('~', '~')
+  }
+  // This merges the first two tables into a new one.
+  await level.compactRange('a', 'a')
+  await level.close()
+  rmSync(newestFile(location, /^MANIFEST/))
+  const storage = await levelEngine.open(location)
+  const value = await storage.rows.get(Buffer.from('z'))
+  await storage.close()
+  expect(Buffer.from(value!).toString()).toBe('latest')
 })
 
 it('[ROT-3] a peer supplies the logouts of a missing table', async () => {
@@ -104,7 +143,7 @@ it('[ROT-4] a peer supplies the logins and logouts once a directory with an empt
   await regions.settled()
   await regions.shut('eu')
   truncateSync(newestFile(regions.location('eu'), /\.ldb$/))
-  await expect(regions.reopen('eu')).rejects.toThrow('move the directory away')
+  await expect(regions.reopen('eu')).rejects.toThrow('move the whole directory')
   rmSync(regions.location('eu'), { recursive: true })
   await regions.reopen('eu')
   await regions.settled()
