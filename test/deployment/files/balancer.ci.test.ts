@@ -9,22 +9,13 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { Browser } from '#support/adapters/browser.js'
+import { freePort } from '#support/free-port.js'
 import { has, run } from '#support/processes/program.js'
 import { readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const isThere = await has('nginx', ['-v'], "the balancer's configuration was not given to nginx")
 const TEMPLATE = 'deploy/nginx/shops.conf.template'
-
-/** A free port; nginx does not accept 0. */
-const freePort = async (): Promise<number> => {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
-  return port
-}
 
 /** Stands for a region's shop: answers with the region's name, and begins a new session at a login. */
 const openShop = async (region: string): Promise<Server> => {

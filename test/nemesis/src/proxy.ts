@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { Lane, type LaneFault } from './lane.js'
 
@@ -57,15 +56,6 @@ export const openProxy = async (target: Target): Promise<TcpProxy> => {
   const proxy = new SpoiledProxy(target)
   await proxy.listen()
   return proxy
-}
-
-/** Finds a port for a listener whose address must be known before it starts. */
-export const freePort = async (): Promise<number> => {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
 }
 
 class SpoiledProxy implements TcpProxy {

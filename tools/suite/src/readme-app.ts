@@ -5,11 +5,12 @@
  */
 import { deepStrictEqual, match } from 'node:assert'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { createRequire } from 'node:module'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -29,10 +30,14 @@ const running = new Set<ChildProcess>()
 const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8').replaceAll('\r', '')
 const snippet = (name: string): string => readme.split(`<!-- run: ${name} -->\n\`\`\`js\n`)[1]!.split('```')[0]!
 
+/** Below the ports that the system hands out, because another program's connection could get one of those meanwhile. */
+let nextPort = randomInt(20_000, 30_000)
+
 const freePort = async (): Promise<string> => {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
+  const port = nextPort++
+  const server = createServer().listen(port, '127.0.0.1')
+  const isFree = await once(server, 'listening').then(Boolean, () => false)
+  if (!isFree) return freePort()
   await once(server.close(), 'close')
   return String(port)
 }

@@ -5,8 +5,9 @@
 
 import { Instance, type Request, type Response } from '../app/instance.js'
 import type { Exit, StopSignal } from '../child.js'
+import { freePort } from '../free-port.js'
 import { holdsWithin, pause } from '../pause.js'
-import { freePort, openProxy, type TcpProxy } from '../proxy.js'
+import { openProxy, type TcpProxy } from '../proxy.js'
 import { ServeProcess } from '../serve-process.js'
 
 const HOST = '127.0.0.1'
