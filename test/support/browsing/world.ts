@@ -125,7 +125,7 @@ class Play {
   readonly #store: Replica
   readonly #isStoreSlow: boolean
   readonly #jars = BROWSERS.map(() => new CookieJar())
-  /** The browsers' ids that have opened nothing after a wait, which lasts over a minute. */
+  /** The browsers' ids that have opened nothing after a wait, which lasts over a minute, or after a refused login. */
   readonly #deadIds = new Set<string>()
   /** The asset, if the cache that both browsers share has kept it. */
   #cached: Answer | undefined
@@ -155,7 +155,7 @@ class Play {
     this.#time += wait
     for (const id of [0, 1].flatMap((browser) => this.#idsOf(browser))) {
       if (job) await this.#store.touch(id)
-      if (wait > 0 && !(await this.#store.get(id))) this.#deadIds.add(id)
+      if ((wait > 0 || this.#isOfRefusedLogin(id)) && !(await this.#store.get(id))) this.#deadIds.add(id)
     }
     this.#fault = fault
     this.#callsBefore = callsBefore
@@ -183,6 +183,14 @@ class Play {
 
   #idsOf(browser: number): string[] {
     return this.#jars[browser]!.getCookiesSync(SITE).map(({ value }) => idIn(value))
+  }
+
+  /** True if a response set the id before the store refused its login, so that no session may ever have had it. */
+  #isOfRefusedLogin(id: string): boolean {
+    return this.exchanges.some(
+      ({ steps, status, sentIds, setIds }) =>
+        steps.includes('login too large') && status === 0 && setIds.includes(id) && !sentIds.includes(id),
+    )
   }
 
   async #send(plan: Plan): Promise<void> {
