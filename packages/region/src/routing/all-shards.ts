@@ -186,9 +186,9 @@ export class AllShards {
     const { write = levels.write, timeout } = (call.options ?? {}) as WriteOptions
     if (!isAboveLocal(levels.read) || !isAboveLocal(write)) return local
     const timeoutMs = optionalDuration(timeout, 'timeout') ?? quorumTimeoutMs
-    // Ask the peers at once. After the earlier calls, the waits of several `endOthers` would add up.
+    // Ask the peers without waiting for earlier calls. Otherwise, the waits of several `endOthers` would add up.
     await Promise.all([local, this.#readFromPeers(call, { timeout: Math.min(timeoutMs, MAX_LOOKUP_MS) })])
-    // The shard now has both the peers' answers and the earlier calls.
+    // The shard has now stored the peers' answers, and performed the earlier calls.
     return this.#getUnordered(localGet())
   }
 

@@ -96,7 +96,7 @@ export const describeLosses = (
   hasNoPeers: boolean,
 ): string[] => {
   const { corrupt, lostEntries, isStateLost, lacksFile } = recovered
-  // A file with the newest state shows as one of the first two losses, and is not reported twice.
+  // Losing the newest file also loses the state or journal entries. Report that loss only once.
   const lacksOlderFile = lacksFile && !isStateLost && lostEntries === 0
   const losses = [
     isStateLost && [

@@ -61,7 +61,10 @@ export const findTruncatedTable = (directory: string, listing: string): Truncate
   return undefined
 }
 
-/** Finds a truncated table without the manifest. It may also be the harmless remains of an interrupted compaction. */
+/**
+ * Finds a table that lacks its last bytes, for use when the manifest cannot be read. It is either truncated, or the
+ * harmless remains of an interrupted compaction: only the manifest could tell which.
+ */
 export const findUnfinishedTable = (directory: string): TruncatedTable | undefined => {
   const tables = dataFilesIn(directory).filter((path) => path.endsWith('.ldb'))
   const path = tables.find((table) => !hasTableEnd(table))

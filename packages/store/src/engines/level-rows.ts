@@ -88,8 +88,8 @@ const repairLevel = async (directory: string, bufferBytes: number): Promise<Data
   checkRepairable(directory, sizeOfFiles(directory, '.log'))
   await (await loadLevel()).repair(directory)
   const level = await openLevel(directory, bufferBytes)
-  // The repair puts all tables on one level, where a read takes the newest file, which may have an older row. So merge
-  // them first. If that fails, the next write reports the cause.
+  // After a repair, LevelDB reads each row from the newest file that has it, and that copy may be outdated. Merging
+  // the files leaves only the latest copy. If that fails, the next write reports the cause.
   await level.compactRange(RANGE_ENDS[0]!, KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
   return level
 }
@@ -119,7 +119,7 @@ const syncLogs = async (directory: string): Promise<void> => {
   }
 }
 
-/** What the opening found, and whether it repaired the database. */
+/** The damage that `open` has found or repaired. */
 interface Damage {
   readonly isRepaired?: boolean
   readonly lacksTable?: boolean
