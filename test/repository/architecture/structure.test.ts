@@ -154,6 +154,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
       'node:fs': [
         'packages/store/src/engines/level.ts',
         'packages/store/src/engines/level-damage.ts',
+        'packages/store/src/engines/level-manifest.ts',
         'packages/store/src/engines/level-rows.ts',
         'packages/store/src/engines/segment-journal.ts',
         'packages/store/src/directory/private-directory.ts',

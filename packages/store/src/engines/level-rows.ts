@@ -1,7 +1,7 @@
 /**
  * Stores rows in LevelDB, and hides LevelDB's quirks from the store:
  * - After a disk error, it accepts no writes until it is reopened. After corruption, it must be repaired.
- * - Its write buffer can be resized only by reopening it (see `write-buffer.ts`).
+ * - Only a reopening resizes its write buffer (`write-buffer.ts`), and shortens its manifest (`level-manifest.ts`).
  * - Deleted data stays in its files until a compaction is forced.
  */
 import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
@@ -11,6 +11,7 @@ import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/
 import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { fileError, tryOrUndefined } from '../directory/small-files.js'
+import { queueCompaction } from './compaction-queue.js'
 import {
   blameTable,
   checkRepairable,
@@ -21,6 +22,7 @@ import {
   lacksManifest,
   type TruncatedTable,
 } from './level-damage.js'
+import { manifestBytesIn, maxManifestBytes, warnOfLongManifest } from './level-manifest.js'
 import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
@@ -142,7 +144,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #wasRepaired: boolean
   #lastCompaction: Promise<void> = Promise.resolve()
   #compactionCount = 0
-  #isClosing = false
+  readonly #closing = new AbortController()
+  #maxManifestBytes: number
   /** The size of the write buffer, which LevelDB accepts only when it is opened. */
   #bufferBytes: number
   /** The limit of the write buffer, or undefined to keep its size. */
@@ -163,6 +166,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#isTakenOver = isTakenOver
     this.#level = level
     this.#wasRepaired = isRepaired
+    this.#maxManifestBytes = maxManifestBytes(manifestBytesIn(directory))
   }
 
   /**
@@ -173,6 +177,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   static async open(directory: string, isTakenOver = () => false): Promise<LevelRows> {
     let bufferBytes = MIN_BUFFER_BYTES
     let lacksTable = false
+    warnOfLongManifest(directory)
     try {
       // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
       const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
@@ -230,7 +235,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#checkOwner()
     if (this.#needsReopen) await this.#reopen(openLevel)
     try {
-      if (this.#bytesUntilResizeCheck <= 0) await this.#resizeBuffer()
+      if (this.#bytesUntilResizeCheck <= 0 || this.#isManifestLong) await this.#renew()
       await this.#write(writes, sync)
     } catch (error) {
       const failure = this.#translateError(error, 'writing rows')
@@ -266,14 +271,19 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     return maxBufferBytesOn(disk ? disk.blocks * disk.bsize : 0)
   }
 
+  get #isManifestLong(): boolean {
+    return manifestBytesIn(this.#directory) > this.#maxManifestBytes
+  }
+
   /**
-   * Resizes the write buffer by reopening LevelDB, unless a compaction is running or disk space is short. Reads wait
-   * during the reopening, so the buffer is flushed first, which leaves no log to replay.
+   * Reopens LevelDB if it needs another write buffer or a new manifest, unless a compaction is running or disk space is
+   * short. Reads wait during the reopening, so the buffer is flushed first, which leaves no log to replay.
    */
-  async #resizeBuffer(): Promise<void> {
+  async #renew(): Promise<void> {
     this.#bytesUntilResizeCheck = RESIZE_CHECK_BYTES
     const bufferBytes = this.#nextBufferBytes
-    if (bufferBytes === this.#bufferBytes || this.#compactionCount > 0 || !this.#hasSpace()) return
+    const isDue = bufferBytes !== this.#bufferBytes || this.#isManifestLong
+    if (!isDue || this.#compactionCount > 0 || !this.#hasSpace()) return
     await this.#flushBuffer()
     this.#checkOwner()
     await this.#reopen(openLevel, bufferBytes)
@@ -330,6 +340,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       await this.#level.close()
       this.#level = await open(this.#directory, bufferBytes)
       this.#bufferBytes = bufferBytes
+      this.#maxManifestBytes = maxManifestBytes(manifestBytesIn(this.#directory))
       makeFilesPrivate(this.#directory)
       this.#needsReopen = false
     })()
@@ -393,7 +404,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Deletes two unused keys, before the first row and after the last, so that the next table spans all keys. */
   async #touchKeyRangeEnds(): Promise<void> {
-    if (this.#isClosing) return
+    if (this.#closing.signal.aborted) return
     const ends = [RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!]
     await this.write(
       ends.map((key) => ({ type: 'del', key })),
@@ -401,18 +412,19 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     )
   }
 
-  async #compactRange(start: Uint8Array, end: Uint8Array): Promise<void> {
-    while (this.#reopening) await this.#reopening.catch(() => {})
-    if (this.#isClosing) return
-    try {
-      await this.#level.compactRange(start, end, { keyEncoding: 'view' })
-    } catch (error) {
-      throw this.#translateError(error, 'compacting the rows')
-    }
+  #compactRange(start: Uint8Array, end: Uint8Array): Promise<void> {
+    return queueCompaction(async () => {
+      while (this.#reopening) await this.#reopening.catch(() => {})
+      try {
+        await this.#level.compactRange(start, end, { keyEncoding: 'view' })
+      } catch (error) {
+        throw this.#translateError(error, 'compacting the rows')
+      }
+    }, this.#closing.signal)
   }
 
   async close(): Promise<void> {
-    this.#isClosing = true
+    this.#closing.abort()
     await this.#lastCompaction
     await this.#lastWrite
     // Leave no log. A flipped bit in it would drop a whole batch, and bring back the previous states of its rows.
