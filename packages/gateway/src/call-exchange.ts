@@ -2,10 +2,12 @@
  * Serves one `POST /calls` request (an "exchange"). It runs the calls in the body concurrently, and streams each answer
  * back as a line of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
  * Answers to writes go into the *reply cache* (`host.requestReplies`), so that a retry does not apply them twice.
+ *
+ * A request to `POST /calls/<name>` is an exchange with a single call, whose outcome decides the HTTP status.
  */
 import type { ServerResponse } from 'node:http'
 import type { Call, SessionApi } from '@sojourn/core/internal'
-import { asUncertain, SojournError } from '@sojourn/core/internal'
+import { asUncertain, httpStatusOf, SojournError } from '@sojourn/core/internal'
 import {
   type CALLS_BODY,
   callFromJson,
@@ -21,9 +23,13 @@ import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
 import type { ClientReplies, ReplyCache, ReplyTarget } from './reply-cache.js'
+import { parseSingleCall, singleErrorToJson, singleResultToJson } from './single-call.js'
 import type { Bearer } from './tokens.js'
 
 export type CallsBody = JsonOf<typeof CALLS_BODY>
+
+/** Returns the bytes that carry one entry of a list. */
+type EncodeItem = (item: object) => Buffer
 
 const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
 
@@ -87,6 +93,30 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
   }
 
+  /** Makes one call, and answers with its result or error. A list is streamed as one JSON array. */
+  async serveSingle(name: string, body: string): Promise<void> {
+    this.#inFlight = 1
+    this.#host.totals.requests++
+    this.#response.setHeader('content-type', 'application/json').setHeader('cache-control', 'no-store')
+    let itemCount = 0
+    const encodeItem = (item: object) => Buffer.from((itemCount++ === 0 ? '[' : ',\n') + JSON.stringify(item))
+    let text: string
+    try {
+      const call = parseSingleCall(name, body)
+      const result = await this.#perform(call, body.length, this, encodeItem)
+      if (call.declaration.returns === 'list') text = itemCount === 0 ? '[]' : ']'
+      else text = JSON.stringify(singleResultToJson(call.declaration, result))
+    } catch (cause) {
+      this.#host.reportIfBug(cause)
+      // The status has been sent with the first item, and a partial list must not look complete.
+      if (itemCount > 0) return this.destroy()
+      const error = toClientError(cause)
+      this.#response.statusCode = httpStatusOf(error.code)
+      text = JSON.stringify(singleErrorToJson(error))
+    }
+    this.answer(Buffer.from(`${text}\n`))
+  }
+
   /** Returns false if this server or another one may have received the request before. A retry has an `ageMs`. */
   #isFirstDelivery({ server, ageMs }: CallsBody): boolean {
     const { clock, limits, requestReplies } = this.#host
@@ -121,7 +151,9 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       // The session itself shows whether a login or rotation with a next id was applied.
       if (mayHaveRunElsewhere && retryPolicy === 'same server' && call.context.nextId === undefined)
         throw connectionLostError(call, 'and another server may have received it')
-      answer = { result: await this.#perform(call, callIndex, bytes, cachedReplies ?? this) }
+      const encodeItem = (item: object) => toJsonLine({ call: callIndex, item })
+      const result = await this.#perform(call, bytes, cachedReplies ?? this, encodeItem)
+      answer = { result: resultToJson(call.declaration, result) }
     } catch (error) {
       reportIfBug(error)
       const clientError = toClientError(error)
@@ -137,13 +169,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
    * @param caller identifies the call while it waits for other regions, so that it can be abandoned
    * @throws SCOPE_REFUSED, OVERLOADED, and the errors of the session API
    */
-  async #perform(call: Call, callIndex: number, bytes: number, caller: object): Promise<unknown> {
+  async #perform(call: Call, bytes: number, caller: object, encodeItem: EncodeItem): Promise<unknown> {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
       const result = call.withContext({ caller }).on(this.#sessions)
-      if (declaration.returns !== 'list') return resultToJson(declaration, await result)
-      await this.#streamList(result as AsyncIterable<object>, callIndex)
+      if (declaration.returns !== 'list') return await result
+      await this.#streamList(result as AsyncIterable<object>, encodeItem)
       return null
     } finally {
       this.#quota.releaseRequest(reservation)
@@ -151,11 +183,11 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   }
 
   /** Streams a list no faster than the client reads it. */
-  async #streamList(items: AsyncIterable<object>, callIndex: number): Promise<void> {
+  async #streamList(items: AsyncIterable<object>, encodeItem: EncodeItem): Promise<void> {
     this.#quota.reserveScan()
     try {
       for await (const item of items) {
-        this.#write(toJsonLine({ call: callIndex, item: itemToJson(item) }))
+        this.#write(encodeItem(itemToJson(item)))
         if (this.#response.writableNeedDrain) await new Promise<void>((resolve) => this.#pausedLists.push(resolve))
         if (this.#isEnded) return
       }

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoint `POST /calls`, for clients that cannot keep a connection open, such as edge functions. It
- * authenticates and validates a request, and then hands it to a `CallExchange`.
+ * The HTTP routes `POST /calls` and `POST /calls/<name>`, for clients that keep no connection open, such as edge
+ * functions and curl. This file authenticates and validates a request, and then hands it to a `CallExchange`.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, SojournError } from '@sojourn/core/internal'
@@ -10,6 +10,8 @@ import { toClientError } from './answers.js'
 import { CallExchange } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
 import { overloadedError } from './limits.js'
+
+const SINGLE_CALL_PREFIX = `${CALLS_PATH}/`
 
 /** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
@@ -35,7 +37,7 @@ const checkVersion = (body: unknown, limit: number): void => {
 export const callRequests = (host: ConnectionHost): RequestHandler => ({
   maxConnections: host.limits.maxConnections,
   answer(request, response, onAuthenticated) {
-    if (request.url !== CALLS_PATH) return false
+    if (request.url !== CALLS_PATH && !request.url?.startsWith(SINGLE_CALL_PREFIX)) return false
     serve(host, request, response, onAuthenticated).catch((error: unknown) => refuse(host, response, error))
     return true
   },
@@ -47,7 +49,7 @@ const serve = async (
   response: ServerResponse,
   onAuthenticated: () => void,
 ): Promise<void> => {
-  const { headers, method } = request
+  const { headers, method, url = '' } = request
   // Only browsers send Origin, and a web page must never hold a server token.
   if (headers.origin !== undefined)
     throw new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions')
@@ -66,6 +68,7 @@ const serve = async (
   const text = await readBody(request, maxFrameBytes)
   exchange.setReceivedBytes(0)
   totals.bytesIn += text.length
+  if (url !== CALLS_PATH) return exchange.serveSingle(url.slice(SINGLE_CALL_PREFIX.length), text)
   const json = parseJson(text, 'the body')
   checkCallCount(json, limits.maxInFlight)
   checkVersion(json, host.version)

@@ -1,7 +1,7 @@
 /** Serves the session API to clients over WebSockets and HTTP, and manages the listener's lifetime. */
 import { type SessionKey, Task } from '@sojourn/core/internal'
 import { listenForWebSockets } from '@sojourn/net'
-import { CLIENT_PROTOCOL, type ClientsStatus, type ShardOwners } from '@sojourn/wire'
+import { CALLS_PATH, CLIENT_PROTOCOL, type ClientsStatus, PUBLIC_CALLS, type ShardOwners } from '@sojourn/wire'
 import { callRequests } from './call-requests.js'
 import { ClientConnection } from './connection.js'
 import {
@@ -13,8 +13,12 @@ import {
 
 /** How long the WebSocket handshake may take. */
 const UPGRADE_TIMEOUT_MS = 5_000
-/** The response to plain HTTP requests. */
+/** The first line of the response to an unknown path. Other servers recognize a client port by it. */
 export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
+const CALLS_NOTICE = `It also takes calls over HTTP: POST ${CALLS_PATH}/<name>, with Authorization: Bearer <token> and the arguments as JSON.
+The calls are ${PUBLIC_CALLS.join(', ')}.
+See "HTTP API" in the manual, at /manual/ of the admin port.
+`
 
 export interface ClientListener {
   readonly address: { readonly host: string; readonly port: number }
@@ -45,7 +49,7 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
       host: listen.host ?? '127.0.0.1',
       port: listen.port,
       protocol: CLIENT_PROTOCOL,
-      notice: CLIENTS_NOTICE,
+      notice: grants ? CLIENTS_NOTICE : CLIENTS_NOTICE + CALLS_NOTICE,
       // The processes of a region only use WebSockets, so their listener has no HTTP endpoint.
       requests: grants ? undefined : callRequests(host),
       name: 'clients',

@@ -47,6 +47,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: first shop': ['js'],
   'run: transcript of the first shop': ['console'],
   'run: framework': ['js', 'ts'],
+  'run: transcript of the HTTP API': ['console'],
   'run: client': ['js', 'ts'],
   'run: app from redis': ['js'],
   'run: types only, for the module declares and does nothing': ['ts'],

@@ -21,9 +21,14 @@ export const NOT_FOUND = {
   json: { error: { code: 'NOT_FOUND', message: 'there is nothing at this path' } },
 }
 
+/** The address is relative, so that it works behind a proxy that adds a prefix. */
+const TO_CONSOLE = { status: 302, text: 'The console is at /console/\n', headers: { location: 'console/' } }
+
 /** Answers a request that matches no route, with a static file of the console or the demo, or with 404. */
-export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer =>
-  ((method === 'GET' || method === 'HEAD') && pageAnswer(url, headers['accept-encoding'])) || NOT_FOUND
+export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer => {
+  if (method !== 'GET' && method !== 'HEAD') return NOT_FOUND
+  return url.split('?')[0] === '/' ? TO_CONSOLE : (pageAnswer(url, headers['accept-encoding']) ?? NOT_FOUND)
+}
 
 export interface ConsoleOptions extends Pick<AdminCallOptions, 'onAudit'> {
   readonly region: string

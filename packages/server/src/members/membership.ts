@@ -94,7 +94,7 @@ export class MembershipPart implements Part {
         async (answer) => {
           // A WebSocket listener answers plain HTTP with 426. The body tells a client listener from a link listener.
           const isWebSocketListener = answer.statusCode === 426
-          const isClientListener = isWebSocketListener && (await readBody(answer)) === CLIENTS_NOTICE
+          const isClientListener = isWebSocketListener && (await readBody(answer)).startsWith(CLIENTS_NOTICE)
           answer.destroy()
           if (isClientListener) refuse('where clients connect. Give the address of its links.port')
           if (!isWebSocketListener)

@@ -5,6 +5,7 @@
 import {
   addContext,
   addLineage,
+  CALL_NAMES,
   CALLS,
   Call,
   type CallContext,
@@ -37,6 +38,12 @@ import { MAX_REGION_BYTES } from '../region-name.js'
 import { MAX_SHARDS } from '../shard-of.js'
 import { holdsData, isJsonContext, type JsonError, type JsonSession } from './json-calls.js'
 import { fromTwoCopies } from './two-copies.js'
+
+/** The calls that only Sojourn's own middleware makes. */
+const INTERNAL_CALLS: readonly CallName[] = ['turn', 'isDead', 'recentEnds']
+
+/** The calls of the session API. */
+export const PUBLIC_CALLS = CALL_NAMES.filter((name) => !INTERNAL_CALLS.includes(name))
 
 /** The body of a request. Its calls are validated later, one by one. */
 export const CALLS_BODY = strictStruct({
@@ -74,7 +81,10 @@ export const callFromJson = (json: unknown): Call => {
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
   const { call: name, options = {}, context, ...namedArgs } = json
   if (!Object.hasOwn(CALLS, name as string))
-    throw new SojournError('LINK_VERSION', `the server has no call ${formatValue(name)}. Upgrade it`)
+    throw new SojournError(
+      'LINK_VERSION',
+      `the server has no call ${formatValue(name)}. Upgrade it, or use one of ${PUBLIC_CALLS.join(', ')}`,
+    )
   const call = CALLS[name as CallName]
   const unknownParameter = Object.keys(namedArgs).find((parameter) => !call.parameters.includes(parameter as Parameter))
   if (unknownParameter !== undefined || !isObject(options))
