@@ -97,6 +97,7 @@ describe('the status of a replica', () => {
         conflicts: 0,
         reused: 0,
         expiredYoung: 0,
+        collected: 0,
         refusedItems: 0,
         catchUps: expect.any(Number),
         fullCatchUps: 0,

@@ -230,7 +230,10 @@ describe('end', () => {
     const expired = await eu.create({}, { idleTimeout: '1m' })
     clock.advance(MINUTE)
     expect(await eu.end(expired.id)).toBe(false)
-    expect(emitted[0]).toEqual(['ended', { key: sessionKey(id), origin: 'local', reason: 'revoked' }])
+    expect(emitted[0]).toEqual([
+      'ended',
+      { handle: sessionKey(id), key: sessionKey(id), origin: 'local', reason: 'revoked' },
+    ])
   })
 
   it('[API-1] `end` leaves no tombstone for an id that all regions confirm as unknown', async () => {
@@ -285,12 +288,12 @@ describe('rotate', () => {
     const [key, next] = [sessionKey(old.id), sessionKey(rotated.id)]
     expect(key === next).toBe(chosen === undefined)
     expect(emitted).toEqual([
-      ['created', { key, origin: 'local' }],
+      ['created', { handle: key, key, origin: 'local' }],
       ...(chosen === undefined
-        ? [['rotated', { key, origin: 'local' }]]
+        ? [['rotated', { handle: key, key, origin: 'local' }]]
         : [
-            ['created', { key: next, origin: 'local' }],
-            ['ended', { key, origin: 'local', reason: 'rotated' }],
+            ['created', { handle: next, key: next, origin: 'local' }],
+            ['ended', { handle: key, key, origin: 'local', reason: 'rotated' }],
           ]),
     ])
     await eu.touch(rotated.id)
@@ -335,9 +338,10 @@ describe('calls on all sessions', () => {
         .sort(),
     )
     for (const session of listed) {
-      expect(Object.keys(session).sort()).toEqual(['createdAt', 'data', 'expiresAt', 'key'])
+      expect(Object.keys(session).sort()).toEqual(['createdAt', 'data', 'expiresAt', 'handle', 'key'])
       const original = made[session.data.n as number]!
       expect(session).toEqual({
+        handle: original.handle,
         key: sessionKey(original.id),
         data: original.data,
         createdAt: original.createdAt,

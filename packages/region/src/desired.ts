@@ -1,4 +1,4 @@
-/** Holds the peers and encryption keys that the app has set at run time, and applies them to each shard that opens. */
+/** Holds the peers, keys and isolation that the app has set at run time, and applies them to each shard that opens. */
 import { isSojournError, SojournError, sleep } from '@sojourn/core/internal'
 import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/replica'
 import { fetchKeys, isKeyProvider } from './fetched-keys.js'
@@ -13,6 +13,7 @@ const POLL_MS = 100
 export class DesiredSettings {
   /** The replica options for the next shard that opens. */
   replicaOptions: RegionSettings['replica']
+  isIsolated = false
   readonly #settings: RegionSettings
   readonly #onError: (error: unknown) => void
   /** Each shard's re-encryption (*rekey*) since the last call of `Region.rekey`. Undefined before the first call. */
@@ -42,11 +43,12 @@ export class DesiredSettings {
     return true
   }
 
-  /** Gives a shard the desired peers and keys. */
+  /** Gives a shard the desired peers, keys and isolation. */
   apply(ownShard: OwnShard): void {
     const { replica } = ownShard
     const { peers = {}, encryption } = this.replicaOptions
     const status = replica.status()
+    if (this.isIsolated) ownShard.setIsolated(true)
     for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
     for (const peer of Object.keys(status.links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
     // The shard's previous owner has not finished a rekey, or never started one.

@@ -6,6 +6,7 @@ import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import { reportPublicCalls } from './own-address.js'
 import type { Region } from './region.js'
+import type { WidenedOptions } from './widened-options.js'
 
 /**
  * Joins a region: all processes with the same `location` are one region, and each has the whole session API.
@@ -16,7 +17,9 @@ import type { Region } from './region.js'
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, STORE_MOVED,
  * ENCRYPTION_KEY, UNAVAILABLE
  */
-export const openRegion = async <D = AnyData>(options: RegionOptions): Promise<Region<DeclaredData<D>>> => {
+export const openRegion = async <D = AnyData, Text extends string = string>(
+  options: WidenedOptions<RegionOptions, Text>,
+): Promise<Region<DeclaredData<D>>> => {
   const region = await openShared('region', options, () => hostRegion(options, {}))
   reportUnsafeLinks(options)
   warnOfRelativeLocation(options.location)
@@ -26,6 +29,7 @@ export const openRegion = async <D = AnyData>(options: RegionOptions): Promise<R
 
 export { ownAddress } from '@sojourn/net'
 export type { MoveStatus } from '@sojourn/wire'
+export type { InspectedSession } from './admin/inspected-session.js'
 export { notedOptions, notedSession, regionAt, visitRegion } from './attach.js'
 export { fillRegion } from './fill-region.js'
 export type { Health } from './health/health-check.js'

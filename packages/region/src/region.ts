@@ -1,6 +1,11 @@
 /** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
-import type { AnyData, Lifetimes, Limits, Member, Roster } from '@sojourn/core/internal'
+import type { AnyData, Lifetimes, Limits, Member, Roster, SessionKey } from '@sojourn/core/internal'
+import { checkOptions, DURATION_RULE, optionalDuration, optionTable } from '@sojourn/core/internal'
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
+import { shardOf } from '@sojourn/wire'
+import { ALL_DATA, type InspectedSession, inspectedSession } from './admin/inspected-session.js'
+import { waitForReplication } from './admin/replication-wait.js'
+import { WholeRegion } from './admin/whole-region.js'
 import type { Health } from './health/health-check.js'
 import type { RegionHost } from './host.js'
 import { proveKeys } from './key-proof.js'
@@ -9,7 +14,11 @@ import { OPEN_TIMEOUT_MS } from './placement.js'
 import type { RegionEventMap } from './region-events.js'
 import { RegionInternals } from './region-internals.js'
 import type { Shards } from './shards/shards.js'
-import { memoryStatus, type RegionStatus } from './status.js'
+import { memoryStatus, type RegionStatus, recordTotals } from './status.js'
+
+const REPLICATED_OPTIONS = optionTable({ timeout: DURATION_RULE })
+/** Twice the default of `links.maxReconnectDelay`, so that a peer has time to dial again after a partition. */
+const REPLICATED_TIMEOUT_MS = 10_000
 
 export class Region<D extends object = AnyData> extends RegionInternals<D> implements AsyncDisposable {
   #hasOpened = false
@@ -59,7 +68,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     return this.settings.region
   }
 
-  /** Returns the region's processes, and the owner and status of each shard. */
+  /** Returns the region's totals and processes, and the owner and status of each shard. */
   status(): RegionStatus {
     const { region, roster, member, move } = this
     const shards = Array.from({ length: this.#shards.count }, (_, number) => {
@@ -72,6 +81,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     const memory = memoryStatus(this.settings.memory, replicas, this.membership.processes.nearCacheBytes)
     return {
       region,
+      ...(replicas.length === shards.length && recordTotals(replicas)),
       processes: roster.members.map((process) => {
         const passedOver = this.membership.candidacy.passedOverReason(process.id)
         return passedOver ? { ...process, passedOver } : process
@@ -100,6 +110,61 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    */
   isCaughtUp(): Promise<boolean> {
     return this.parts.phase.isCaughtUp()
+  }
+
+  /**
+   * Resolves once every peer has stored the writes that this region has answered so far, in any of its processes.
+   * @example await Promise.all([eu.replicated(), us.replicated({ timeout: '30s' })])
+   * @throws QUORUM_UNMET after `timeout` (default: 10 seconds), with the missing regions in its message; TIMEOUT or
+   * UNAVAILABLE if a process of this region does not answer
+   */
+  async replicated(options: { readonly timeout?: number | string | undefined } = {}): Promise<void> {
+    checkOptions(options, REPLICATED_OPTIONS, 'replicated')
+    const timeoutMs = optionalDuration(options.timeout, 'timeout') ?? REPLICATED_TIMEOUT_MS
+    const askShards = () => this.#wholeRegion().onShards('replication', [])
+    await waitForReplication({ region: this.region, clock: this.settings.clock, timeoutMs, askShards })
+  }
+
+  /**
+   * Reads a session by its handle, without renewing it. Returns undefined if it is not live in this region.
+   * @example sessions.on('updated', async ({ handle }) => console.log((await sessions.inspect(handle))?.data))
+   */
+  async inspect<T extends object = D>(handle: SessionKey): Promise<InspectedSession<T> | undefined> {
+    // This also validates the handle, waits for earlier calls, and fetches the session while the region catches up.
+    if (!(await this.isLive(handle))) return undefined
+    const wholeRegion = this.#wholeRegion()
+    const shard = shardOf(handle, wholeRegion.shardCount)
+    const inspections = await wholeRegion.onShards('inspect', [handle, [ALL_DATA]], [shard])
+    return inspectedSession(handle, inspections.get(shard)!)
+  }
+
+  #wholeRegion() {
+    this.checkOpen()
+    return new WholeRegion(this, {})
+  }
+
+  /**
+   * Cuts the links of this process's shards until {@link rejoin}, as a network partition would. That includes shards
+   * that it takes over later. To isolate a region, call it in every process.
+   */
+  isolate(): void {
+    this.#setIsolated(true)
+    if (!this.settings.processes.runsShards)
+      this.parts.events.warn(
+        'SOJOURN_NO_ISOLATION',
+        'isolate() cuts no link in a process with processes.runsShards set to false. Call it where the shards run',
+      )
+  }
+
+  /** Ends {@link isolate}. The links return in the background, and {@link replicated} waits for the writes. */
+  rejoin(): void {
+    this.#setIsolated(false)
+  }
+
+  #setIsolated(isIsolated: boolean): void {
+    this.checkOpen()
+    this.parts.desired.isIsolated = isIsolated
+    for (const ownShard of this.#shards.all) ownShard.setIsolated(isIsolated)
   }
 
   /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */

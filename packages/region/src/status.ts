@@ -1,4 +1,4 @@
-/** Declares the result of `Region.status`, adds up its memory, and collects the status of each shard from its owner. */
+/** Declares the result of `Region.status`, adds up its figures, and collects the status of each shard from its owner. */
 import { cacheWeight } from '@sojourn/core/internal'
 import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
@@ -15,6 +15,14 @@ export interface ShardStatus {
 
 export interface RegionStatus {
   readonly region: string
+  /** The region's live sessions. This total and the next three are missing unless this process runs every shard. */
+  readonly sessions?: number
+  /** Expired sessions that garbage collection has not deleted yet. */
+  readonly expired?: number
+  /** The records of ended sessions. */
+  readonly tombstones?: number
+  /** The records that garbage collection has deleted since this process opened their shard. */
+  readonly collected?: number
   /** The ids and addresses of all processes. */
   readonly processes: readonly {
     readonly id: string
@@ -35,9 +43,22 @@ export interface RegionStatus {
   readonly move?: MoveStatus
 }
 
+const sumOver = (replicas: readonly ReplicaStatus[]) => (figureOf: (replica: ReplicaStatus) => number) =>
+  replicas.reduce((all, one) => all + figureOf(one), 0)
+
+export const recordTotals = (replicas: readonly ReplicaStatus[]) => {
+  const sum = sumOver(replicas)
+  return {
+    sessions: sum(({ sessions }) => sessions),
+    expired: sum(({ expired }) => expired),
+    tombstones: sum(({ tombstones }) => tombstones),
+    collected: sum(({ totals }) => totals.collected ?? 0),
+  }
+}
+
 /** Adds up what a process holds. @param cached the bytes of the sessions that it caches for the shards of others */
 export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], cached: number): MemoryStatus => {
-  const sum = (bytesOf: (replica: ReplicaStatus) => number) => replicas.reduce((all, one) => all + bytesOf(one), 0)
+  const sum = sumOver(replicas)
   const parts = {
     cache: sum(({ cache, store }) => cacheWeight(cache) + (store.rowCacheBytes ?? 0)),
     copies: cached,

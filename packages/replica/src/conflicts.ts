@@ -116,6 +116,6 @@ export class Conflicts {
       return declared !== undefined && isAtOrBelow(declared, pointer)
     }
     if (hasRemedy) warnAboutField(conflict, store.format.current, isDeclared)
-    events.emit('conflict', { key, origin, ...conflict })
+    events.emit('conflict', { handle: key, key, origin, ...conflict })
   }
 }

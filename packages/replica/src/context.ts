@@ -32,4 +32,6 @@ export const newTotals = () => ({
   reused: 0,
   /** The sessions that expired at an age of less than twice their idle timeout. */
   expiredYoung: 0,
+  /** The records that garbage collection has deleted. */
+  collected: 0,
 })

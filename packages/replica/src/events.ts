@@ -8,12 +8,15 @@ import {
   type EndReason,
   type ErrorCode,
   FUNCTION_RULE,
+  type ListedHandle,
   type SessionKey,
 } from '@sojourn/core/internal'
 import type { LinkChange } from './peering/connecting/link-history.js'
 
 export interface SessionEvent {
-  /** The session's handle (see `sessionKey`). Events contain no ids, because ids are secrets. */
+  /** The session's public name, a string. Events contain no ids, because ids are secrets. */
+  readonly handle?: ListedHandle
+  /** The former name of `handle`. */
   readonly key: SessionKey
   /** `'local'`, or the region that sent the write. */
   readonly origin: string

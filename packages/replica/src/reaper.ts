@@ -135,7 +135,7 @@ export class Reaper {
     // If the journal refuses the event, mark the expiry as unreported again.
     expiryWrite?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
     if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) totals.expiredYoung++
-    events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
+    events.emit('expired', { handle: key, key, origin: 'local', cause: causeOfExpiry(record) })
   }
 
   /** Resolves when the journal has all expiries reported so far. @throws STORE_FAILED, STORE_FENCED */
@@ -147,9 +147,9 @@ export class Reaper {
 
   /** Purges a record. Its next check is scheduled first, so that the purge is retried if the disk refuses it. */
   #purge(key: SessionKey, now: number): void {
-    const { store, clock, reportFault } = this.#context
+    const { store, clock, totals, reportFault } = this.#context
     store.postponeCheck(key, now + (this.#isCliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
-    if (clock.mayPurge && !this.#isCliCommand) store.purge(key).catch(reportFault)
+    if (clock.mayPurge && !this.#isCliCommand) store.purge(key).then(() => totals.collected++, reportFault)
   }
 
   async close(): Promise<void> {

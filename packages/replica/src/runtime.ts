@@ -203,8 +203,8 @@ export class Runtime implements ReplicaContext {
     this.#pumpLinks()
     if (this.events.has('committed')) this.events.emit('committed', this.subjects.keysAffectedBy(commits))
     for (const { key, event, source: origin } of commits)
-      if (event?.name === 'ended') this.events.emit('ended', { key, origin, reason: event.reason })
-      else if (event) this.events.emit(event.name, { key, origin })
+      if (event?.name === 'ended') this.events.emit('ended', { handle: key, key, origin, reason: event.reason })
+      else if (event) this.events.emit(event.name, { handle: key, key, origin })
   }
 
   #pumpLinks(): void {

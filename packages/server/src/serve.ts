@@ -174,9 +174,8 @@ class Server implements ServerContext {
   }
 
   isolate(isCutOff: boolean): void {
-    for (const replica of this.opened.region.replicas.values())
-      if (isCutOff) replica.isolate()
-      else replica.rejoin()
+    if (isCutOff) this.opened.region.isolate()
+    else this.opened.region.rejoin()
   }
 
   status(): AdminStatus {

@@ -17,6 +17,7 @@ export {
 export type { AppSession, MiddlewareOptions, SessionMethods } from '@sojourn/middleware'
 export {
   type Health,
+  type InspectedSession,
   type MoveStatus,
   openRegion,
   type ProcessSockets,

@@ -37,6 +37,7 @@ export {
   type Health,
   /** @deprecated Internal. */
   hostRegion,
+  type InspectedSession,
   /** @deprecated Internal. */
   isRestored,
   type MoveStatus,

@@ -123,6 +123,41 @@ it('[PACK-4] a store with a type checks all calls, and one without takes any dat
   expect(await errorsOf({ 'app.ts': TYPED_STORES })).toBe('')
 })
 
+const WITHOUT_CASTS = `import { isSojournError, openRegion, type RegionOptions } from 'sojourn'
+declare const typed: RegionOptions
+const place = { region: 'eu', location: ':memory:' }
+const shared = { session: { maxLifetime: '3d' }, consistency: { write: 'majority' }, fsync: 'always', memory: '1GB' }
+await openRegion({ ...place, ...shared })
+await openRegion({ ...place, purgeGrace: '1s', session: { idleTimeout: process.env.TTL ?? '30m' } })
+await openRegion({ ...typed, session: { idleTimeout: process.env.TTL } })
+const region = await openRegion<{ views: number }>({ ...place, ...shared })
+// @ts-expect-error
+await openRegion({ ...place, session: { idleTimeout: 'soon' } })
+// @ts-expect-error
+await openRegion({ ...place, session: { idleTimout: process.env.TTL } })
+region.on('updated', async ({ handle }) => (await region.inspect(handle))?.data.views.toFixed())
+for await (const { handle } of region.sessions()) await region.endHandle(handle)
+export const idOf = (error: unknown): string | undefined => (isSojournError(error) ? error.session?.id : undefined)`
+
+const MOCKS = `import { openRegion, type Region, type RegionOptions, type RegionStatus, type ReplicaEvents } from 'sojourn'
+declare const region: Region
+const seen: RegionOptions[] = []
+export const spy: typeof openRegion = (options) => (seen.push(options), openRegion(options))
+export const wrap = (...args: Parameters<typeof openRegion>) => (seen.push(args[0]), openRegion(...args))
+export const extend = <O extends RegionOptions>(options: O) => openRegion(options)
+export const regions: Promise<Region>[] = seen.map(openRegion)
+export const event: ReplicaEvents['ended'][0] = { key: '', origin: 'local', reason: 'logout' }
+declare const status: Omit<RegionStatus, 'sessions' | 'expired' | 'tombstones' | 'collected'>
+export const mock: Pick<Region, 'sessions' | 'status'> = {
+  async *sessions() { yield { key: '', data: {}, createdAt: 0, expiresAt: 0 } },
+  status: () => status,
+}
+for await (const entry of region.sessions()) console.log({ handle: entry.key, ...entry })`
+
+it("[PACK-4] a region's options, handles and an error's session need no cast, and mocks need no new fields", async () => {
+  expect(await errorsOf({ 'app.ts': WITHOUT_CASTS, 'mocks.ts': MOCKS })).toBe('')
+})
+
 const EXPRESS_APPS = {
   "has the members of Sojourn's middleware": `import { promisify } from 'node:util'
 import 'sojourn/express'

@@ -33,9 +33,9 @@ export const resultOf = ({ returns }: CallDeclaration, result: unknown, id: unkn
   return sessionOf(json.id ?? (id as string), json, now)
 }
 
-/** Converts an entry of a list. */
+/** Converts an entry of a list. An older server sends the handle of a stored session only as `key`. */
 export const itemOf = (item: object): unknown =>
-  'data' in item ? ({ ...item, data: dataFromJson(item.data) } as StoredSession) : item
+  'data' in item ? { handle: (item as StoredSession).key, ...item, data: dataFromJson(item.data) } : item
 
 /** Rebuilds an error. */
 export const errorOf = ({ code, message, session, ...details }: JsonError) =>

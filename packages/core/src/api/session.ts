@@ -84,8 +84,18 @@ export interface EndReceipt {
   readonly regions: { readonly [region: string]: 'held' | 'pending' }
 }
 
+/**
+ * A session's handle in a list or an event. It is always a string, but the field is optional, because apps' tests build
+ * such objects with only `key`. This type lets everybody else use it without a check for `undefined`.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: no other type is optional for writers, and present for readers.
+export type ListedHandle = any
+
 /** A session without its id, which is not stored. */
 export interface StoredSession {
+  /** The session's public name, a string. */
+  readonly handle?: ListedHandle
+  /** The former name of `handle`. */
   readonly key: SessionKey
   readonly data: Data
   readonly createdAt: number

@@ -128,7 +128,9 @@ export class SojournError extends Error {
   declare readonly limit?: number
   declare readonly state?: 'live' | 'ended' | 'expired'
   declare readonly reason?: string
-  declare readonly session?: unknown
+  /** QUORUM_UNMET of a write: the `Session`, as this region has stored it. */
+  // biome-ignore lint/suspicious/noExplicitAny: apps cast it to their own types, which `Session` would refuse.
+  declare readonly session?: any
   readonly #code: ErrorCode
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {

@@ -22,7 +22,8 @@ type Unit = keyof typeof UNIT_MS
 
 /**
  * Milliseconds, or a number with a unit: `'500ms'`, `'90s'`, `'30m'`, `'30 min'`, `'1.5h'`, `'7 days'`, `'2w'`. The
- * compiler refuses other strings, such as `'5 fortnights'`. Strings from run time need a cast, and are checked on use.
+ * compiler refuses other strings, such as `'5 fortnights'`. Strings from run time are checked on use, and need a
+ * cast, except in the options of `openRegion`.
  */
 export type Duration = number | `${number}${Unit}` | `${number} ${Unit}`
 

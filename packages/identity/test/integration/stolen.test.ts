@@ -71,7 +71,7 @@ describe('[CRED-1] a stolen cookie', () => {
     clock.advance(10 * 60_000)
     const reused = listen(eu, 'reused')
     expect(await eu.get(stolen)).toBeUndefined()
-    expect(reused).toEqual([['reused', { key: session.handle, origin: 'local' }]])
+    expect(reused).toEqual([['reused', { handle: session.handle, key: session.handle, origin: 'local' }]])
     await until(async () => (await eu.get(rotated.id)) === undefined, 'the session to end')
   })
 

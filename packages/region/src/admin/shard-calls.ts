@@ -2,6 +2,7 @@
 import type { EventKind } from '@sojourn/core/internal'
 import type { EventPage, Replica, ReplicaStatus, ShardReport } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type Probe, type RecentSession, withRelayedAs } from '@sojourn/wire'
+import { shardMovedError } from '../shards/own-shard.js'
 import { needsRekey } from '../status.js'
 
 /** A shard's number, and the total number of shards. */
@@ -52,6 +53,31 @@ const latestSessions = async (
   return { sessions, rest: 0 }
 }
 
+export interface ShardReplication {
+  readonly feed: string
+  /** The sequence of the latest commit. */
+  readonly head: number
+  /** For each peer, the sequence up to which it has stored this region's writes. */
+  readonly storedThrough: readonly (readonly [peer: string, sequence: number])[]
+}
+
+const replication = async ({ runtime }: Replica, { shard }: ShardIdentity): Promise<ShardReplication> => {
+  const { settings, store, links, backlogs } = runtime
+  // After a lapsed lease, another process may have made later commits.
+  if (!settings.isOwner()) throw shardMovedError(shard)
+  const storedBy = (peer: string): number => {
+    const link = links.get(peer)
+    if (link) return store.committed - link.status.unacked
+    const acked = backlogs.ackedBy(peer) ?? 0
+    if (!store.tail.covers(acked)) return acked
+    // Commits that came from other regions are acknowledged late, and are not this region's writes.
+    for (const { sequence, origin } of store.tail.after(acked)) if (origin === undefined) return sequence - 1
+    return store.committed
+  }
+  const storedThrough = Array.from(settings.peers.keys(), (peer) => [peer, storedBy(peer)] as const)
+  return { feed: store.actor, head: store.committed, storedThrough }
+}
+
 /** Arguments and results are sent as JSON. */
 export const SHARD_CALLS = {
   status: async (replica: Replica): Promise<ReplicaStatus> => withRelayedAs('down', replica.status()),
@@ -65,6 +91,7 @@ export const SHARD_CALLS = {
   inspect: (replica: Replica, _: ShardIdentity, handle: string, pointers: readonly string[]) =>
     replica.inspect(handle, pointers),
   latest: latestSessions,
+  replication,
   probe: async (replica: Replica, { shard, shards }: ShardIdentity, probe: Probe): Promise<ShardReport> =>
     replica.probeShard(probe, shard, shards),
   events: async (

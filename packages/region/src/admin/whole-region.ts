@@ -1,10 +1,19 @@
 /** Routes an operator's calls to all shards or processes of a region, and answers such calls from other processes. */
-import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
+import {
+  ByteReader,
+  ByteWriter,
+  isSojournError,
+  type Member,
+  type Roster,
+  type Row,
+  SojournError,
+} from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
+import type { Replica } from '@sojourn/replica'
 import { endsBackup } from '@sojourn/store'
 import { askForReports, REPORT_REQUEST } from '../health/owner-reports.js'
 import { unmatchedOptions } from '../owner-options.js'
-import type { Region } from '../region.js'
+import type { RegionInternals } from '../region-internals.js'
 import { type AskOwner, askOwners } from '../routing/ask-owners.js'
 import { encodeJson } from '../routing/process-requests.js'
 import { isOwnerGone } from '../routing/retry-choice.js'
@@ -16,6 +25,13 @@ import { SHARD_CALLS } from './shard-calls.js'
 const HANDOVER_WAIT_MS = 10_000
 /** How often a backup starts a shard again, if the shard keeps changing its owner. */
 const MAX_BACKUP_ATTEMPTS = 5
+
+/** The part of a `Region` that this file uses. That class imports this one. */
+type RegionProcess = RegionInternals<object> & {
+  readonly roster: Roster
+  readonly member: Member
+  readonly replicas: ReadonlyMap<number, Replica>
+}
 
 /** Calls by their names. Arguments and results are sent as JSON. */
 interface Calls {
@@ -56,12 +72,12 @@ const findCall = (calls: Calls, name: string) => {
  * @typeParam S the calls that a shard answers
  */
 export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> {
-  readonly #region: Region
+  readonly #region: RegionProcess
   readonly #processCalls: Calls
   readonly #shardCalls: Calls
 
   /** @param processCalls this process's calls. An app lacks those that only servers answer */
-  constructor(region: Region, processCalls: Partial<P>, shardCalls?: S) {
+  constructor(region: RegionProcess, processCalls: Partial<P>, shardCalls?: S) {
     this.#region = region
     this.#processCalls = processCalls as Calls
     this.#shardCalls = shardCalls ?? SHARD_CALLS
@@ -73,7 +89,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   /** The processes with `runsShards: false`. */
-  get callers(): Region['roster']['members'] {
+  get callers(): Roster['members'] {
     const { roster, membership } = this.#region
     return roster.members.filter(({ id }) => membership.nonOwners.roleOf(id) === 'caller')
   }

@@ -58,6 +58,12 @@ export class OwnShard {
     return standing === 'alone' && !isAwaited ? 'absent' : undefined
   }
 
+  /** Cuts or restores the links. A shard that is leaving may have lost its store, so it never links again. */
+  setIsolated(isIsolated: boolean): void {
+    if (isIsolated) this.#links.isolate()
+    else if (!this.isLeaving && this.#links.isIsolated) this.#links.rejoin()
+  }
+
   /** True once the shard will never take calls here again. */
   get isLeaving(): boolean {
     return (this.#states.stateOf(this) ?? 'leaving') === 'leaving'

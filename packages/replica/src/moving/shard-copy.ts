@@ -9,6 +9,9 @@ import { type Encryption, StoreCopy, Successor } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { EventCopy } from './event-copy.js'
 
+/** The reason why a frozen shard has no links. */
+const MOVING = 'the region moves'
+
 export interface ShardCopyOptions {
   /** The storages of the successors, whose leases this process holds. The caller closes them. */
   readonly storages: readonly Storage[]
@@ -20,8 +23,6 @@ export interface ShardCopyOptions {
 }
 
 interface FreezeAttempt {
-  /** True if this attempt closed the links, and so must reopen them if it is cancelled. */
-  hasIsolated: boolean
   /** The write of the move marker, once it has started. */
   markerWrite: Promise<void> | undefined
 }
@@ -107,12 +108,12 @@ export class ShardCopy {
    */
   async freeze(attempt: string): Promise<void> {
     const { links } = this.#runtime
-    const freezing: FreezeAttempt = { hasIsolated: !links.isIsolated, markerWrite: undefined }
+    const freezing: FreezeAttempt = { markerWrite: undefined }
     const throwIfCancelled = () => {
       if (this.#freezing !== freezing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
     }
     this.#freezing = freezing
-    links.isolate('the region moves')
+    links.isolate(MOVING)
     await this.#recordCopy.blockWrites()
     do throwIfCancelled()
     while (!(await this.#eventCopy.step()))
@@ -134,7 +135,7 @@ export class ShardCopy {
     this.#freezing = undefined
     await freezing.markerWrite?.catch(() => {})
     await this.#recordCopy.unblockWrites(freezing.markerWrite !== undefined)
-    if (freezing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
+    if (!this.#runtime.fenced) this.#runtime.links.rejoin(MOVING)
   }
 
   /** Call it when the region has moved, or may have. Afterwards the replica can only be closed. */

@@ -53,6 +53,7 @@ const hasBeenAccepted = (link: Link | undefined): boolean =>
 /** The longest wait of {@link Links.flush}. */
 const MAX_FLUSH_MS = 1_000
 const FLUSH_POLL_MS = 5
+const SELF_ISOLATED = 'the region isolates itself'
 
 export class Links implements LinkHost<Link> {
   readonly #context: LinksContext
@@ -69,7 +70,8 @@ export class Links implements LinkHost<Link> {
   /** Unauthenticated connections, oldest first. */
   readonly #pendingLinks = new Set<PendingLink>()
   #listener: Listener | undefined
-  #isIsolated = false
+  /** The reasons for refusing all links. A move and an app each end only their own. */
+  readonly #isolations = new Set<string>()
   #isClosed = false
 
   constructor(context: LinksContext, handoffState: HandoffState, onChange: (change: LinkChange) => void) {
@@ -84,7 +86,7 @@ export class Links implements LinkHost<Link> {
     this.#dialers = new Dialers({
       settings,
       transportOptions: this.#transportOptions,
-      shouldDial: (region) => !this.#isClosed && !this.#isIsolated && !this.#links.has(region),
+      shouldDial: (region) => !this.#isClosed && !this.isIsolated && !this.#links.has(region),
       handleConnection: (connection, region) => this.#handleConnection(connection, region),
     })
   }
@@ -194,7 +196,7 @@ export class Links implements LinkHost<Link> {
   }
 
   get isIsolated(): boolean {
-    return this.#isIsolated
+    return this.#isolations.size > 0
   }
 
   /**
@@ -233,13 +235,13 @@ export class Links implements LinkHost<Link> {
   }
 
   /** Closes all links and refuses new ones until {@link rejoin}. */
-  isolate(why = 'the region isolates itself'): void {
-    this.#isIsolated = true
+  isolate(why = SELF_ISOLATED): void {
+    this.#isolations.add(why)
     this.#closeAll(new SojournError('LINK_CLOSED', why))
   }
 
-  rejoin(): void {
-    this.#isIsolated = false
+  rejoin(why = SELF_ISOLATED): void {
+    this.#isolations.delete(why)
     this.dialAll()
   }
 
@@ -312,9 +314,9 @@ export class Links implements LinkHost<Link> {
     })
     this.#pendingLinks.add(pending)
     // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
-    if (pending.isIncoming && (this.#isIsolated || !settings.isOwner()))
+    if (pending.isIncoming && (this.isIsolated || !settings.isOwner()))
       clock.soon(() =>
-        pending.refuse(new SojournError('LINK_CLOSED', this.#isIsolated ? 'the region is isolated' : LEASE_LAPSED)),
+        pending.refuse(new SojournError('LINK_CLOSED', this.isIsolated ? 'the region is isolated' : LEASE_LAPSED)),
       )
     else if (this.#unauthenticatedIncoming.length > settings.limits.maxHandshakes) this.#refuseOldestHandshake()
     return pending
@@ -336,7 +338,7 @@ export class Links implements LinkHost<Link> {
   /** Dials a region's address only to read the hello of the store that answers there. No link changes. */
   async #probe(region: string): Promise<Hello | undefined> {
     const url = this.#context.settings.peers.get(region)
-    if (!url || this.#isClosed || this.#isIsolated) return undefined
+    if (!url || this.#isClosed || this.isIsolated) return undefined
     return new Promise((resolve) => {
       this.#dialers.connect(url, (connection) => {
         const pending = new PendingLink({
@@ -377,7 +379,7 @@ export class Links implements LinkHost<Link> {
   /** Called when a connection ended before it became a link. */
   #onHandshakeFailed({ region, code, fault, why, isStoreRefused }: ConnectionEnd, isDialed: boolean): void {
     // These failures are expected after closing, isolating, or changing an address.
-    if (isDialed && (this.#isClosed || this.#isIsolated || !this.#dialers.has(region))) return
+    if (isDialed && (this.#isClosed || this.isIsolated || !this.#dialers.has(region))) return
     // Not a failure: both sides dialed at once, or the process behind an existing link is still being probed.
     if (code === 'LINK_DUPLICATE') return
     // The refusal of a clone must not become the link's last error, which says how the real peer treats us.

@@ -35,7 +35,7 @@ it('[CONFLICT-1] a region counts an edit lost to a concurrent write, and emits i
   await replica.update(id, { step: 'b' })
   const key = await overlap(replica, 'wizard', 'step')
   await until(() => emitted.length > 0, 'the event')
-  expect(emitted).toEqual([{ key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten' }])
+  expect(emitted).toEqual([{ handle: key, key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten' }])
   expect(replica.status()).toMatchObject({ conflicts: { '/wizard/step': 1 }, totals: { conflicts: 1 } })
 })
 
@@ -48,7 +48,7 @@ it('[CONFLICT-1] a conflict between regions names the other region, and is not c
   regions.healAll()
   await regions.settled()
   await until(() => emitted.length > 0, 'the event')
-  expect(emitted).toEqual([{ key: handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
+  expect(emitted).toEqual([{ handle, key: handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
   await regions.reopen('eu')
   await regions.settled()
   expect(regions.eu.status().totals.conflicts).toBe(0)

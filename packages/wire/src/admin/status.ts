@@ -242,6 +242,8 @@ const replica = struct({
     reused: maybe(count),
     /** Sessions that expired younger than twice their idle timeout. */
     expiredYoung: maybe(count),
+    /** Records that garbage collection has deleted. */
+    collected: maybe(count),
   }),
 })
 
