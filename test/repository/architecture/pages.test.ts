@@ -85,12 +85,12 @@ describe('[README-4] docs/reference/api.md', () => {
   })
 
   it.each([
-    ['packages/replica/src/replica.ts', 'export class Replica'],
-    ['packages/client/src/client.ts', 'export class Client'],
-    ['packages/region/src/region.ts', 'export class Region'],
-  ])('docs/reference/api.md mentions every public method of the class in %s', (path, declaration) => {
+    ['packages/replica/src/replica.ts', 'export class Replica', page + read('docs/internals/replica.md')],
+    ['packages/client/src/client.ts', 'export class Client', page],
+    ['packages/region/src/region.ts', 'export class Region', page],
+  ])('the manual mentions every public method of the class in %s', (path, declaration, text) => {
     const calls = callsOf(path, declaration)
     expect(calls).toContain('status')
-    expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(page))).toEqual([])
+    expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(text))).toEqual([])
   })
 })

@@ -71,6 +71,21 @@ describe('[DRILL-1] [DRILL-2] partitions and replication', () => {
     expect(await countAtEnd).toBe(COUNT)
   })
 
+  it('an isolation and a wait outlast a move of the region', async () => {
+    const { world, open } = start()
+    const [old, { region: us }] = [await open('eu-1'), await open('us-1')]
+    const { region: eu } = await open('eu-2', { location: 'db', movedFrom: 'dir-eu' })
+    for (const process of [eu, old.region]) process.isolate()
+    await fill(eu)
+    const countAtEnd = eu.replicated({ timeout: '5m' }).then(() => us.status().sessions)
+    await world.stop(old)
+    await world.moved(2)
+    await world.after(6_000)
+    expect([eu.move?.state, us.status().sessions]).toEqual(['done', 0])
+    eu.rejoin()
+    expect(await countAtEnd).toBe(COUNT)
+  })
+
   it('a wait fails at its timeout, and names only the regions that lack the writes', async () => {
     const { world, open } = start(['eu', 'us', 'ap'])
     const [{ region: eu }] = [await open('eu-1'), await open('us-1')]
