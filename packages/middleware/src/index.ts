@@ -132,5 +132,6 @@ export {
   type ResilientSessions,
   renewLocally,
   replaceSession,
+  withFallback,
   writesAllFields,
 } from './store/store-calls.js'

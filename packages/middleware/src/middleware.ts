@@ -10,6 +10,7 @@ import {
   isPositionToken,
   isProduction,
   isSojournError,
+  isUnreadableRecord,
   type MaybePromise,
   printUnsafe,
   refuseOption,
@@ -38,6 +39,7 @@ import {
   ignoreRefusal,
   type OpenSessions,
   type ResilientSessions,
+  withFallback,
 } from './store/store-calls.js'
 
 /** The request property with the cookie name of the middleware that has handled the request. */
@@ -227,7 +229,10 @@ export class SessionMiddleware {
       })
     const found = this.#findFirstLive(opening.cookies, request)
     if (formerId === undefined) return found
-    return andThen(found, (session) => session ?? andThen(this.#adopt(formerId), this.#boundToUser))
+    return andThen(
+      found,
+      (session) => session ?? andThen(withFallback(this.#adopt(formerId), isUnreadableRecord), this.#boundToUser),
+    )
   }
 
   /** Continues a request whose session has been read. With the option `lock`, it waits for the lock first. */
@@ -276,14 +281,17 @@ export class SessionMiddleware {
     return { state: { name: 'displaced', id: firstRead.id, ...last }, lock }
   }
 
-  /** Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`. */
+  /**
+   * Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`.
+   * A corrupt session is skipped. Its cookie does not count as dead, so it works again after a repair.
+   */
   #findFirstLive(
     [value, ...others]: readonly CookieValue[],
     request: IncomingRequest,
   ): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
     return andThen(
-      andThen(this.#readSession(value, request), this.#boundToUser),
+      andThen(withFallback(this.#readSession(value, request), isUnreadableRecord), this.#boundToUser),
       (session) => session ?? this.#findFirstLive(others, request),
     )
   }

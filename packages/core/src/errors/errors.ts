@@ -210,3 +210,16 @@ export const UNKNOWN_END_TEXT = 'the logout was not stored: no reachable region 
 /** Recognizes that refusal by its message, which crosses every version of the client protocol. */
 export const isUnknownEndRefusal = (error: unknown): boolean =>
   isSojournError(error, 'OVERLOADED') && error.message.includes(UNKNOWN_END_TEXT)
+
+/** The start of the message for a corrupt record that no peer has repaired so far. */
+export const UNREADABLE_TEXT = 'the stored record cannot be read'
+/** The same, once it is certain that no peer can repair it. */
+export const LOST_RECORD_TEXT = `${UNREADABLE_TEXT}, and no other region has a good copy`
+
+/** True if the record of one session is corrupt. STORE_CORRUPT can also concern the whole store. */
+export const isUnreadableRecord = (error: unknown): error is SojournError =>
+  isSojournError(error, 'STORE_CORRUPT') && error.message.includes(UNREADABLE_TEXT)
+
+/** True if the record of one session is corrupt, and will stay so. */
+export const isLostRecord = (error: unknown): boolean =>
+  isUnreadableRecord(error) && error.message.includes(LOST_RECORD_TEXT)

@@ -13,6 +13,7 @@ import {
   callAsPromise,
   type Data,
   fieldsOf,
+  isLostRecord,
   isPlainObject,
   isSojournError,
   isUnknownEndRefusal,
@@ -39,6 +40,7 @@ import {
   Sources,
   userIdOf,
   warnOfDefaultLifetime,
+  withFallback,
   withOutageStatus,
 } from '@sojourn/middleware'
 import session, { type Session, type SessionData } from 'express-session'
@@ -195,7 +197,8 @@ export class SojournStore extends session.Store {
     if (followed?.position === LOGGED_OUT) return undefined
     const saving = this.#tracker.pendingIds.outcomeOf(sid)
     if (saving) return saving.then(() => this.#find(sid, followed))
-    return findOrAdopt(this.#settings, this.adoption, sid, followed)
+    // A visitor's session would replace the cookie, so a corrupt session fails for as long as a peer may repair it.
+    return withFallback(findOrAdopt(this.#settings, this.adoption, sid, followed), isLostRecord)
   }
 
   /**

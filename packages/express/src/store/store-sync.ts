@@ -12,6 +12,7 @@ import {
   type Data,
   type EndOptions,
   isSojournError,
+  isUnreadableRecord,
   type ReplaceOptions,
   type Session,
   sameInOrder,
@@ -40,6 +41,7 @@ import {
   type SyncedStore,
   type TypedValue,
   versionOfEntry,
+  withFallback,
   withMarker,
 } from '@sojourn/middleware'
 import { EntryTypes } from './entry-types.js'
@@ -235,7 +237,7 @@ export class StoreSync implements StoreSource {
    * of a session that it has.
    */
   async #end(id: string, options: EndOptions): Promise<boolean> {
-    if ((await this.previous.get(id)).stored) await this.#read(id)
+    if ((await this.previous.get(id)).stored) await withFallback(this.#read(id), isUnreadableRecord)
     // After a login has copied this session, end it in Sojourn before deleting its entry. Otherwise, a concurrent read
     // could take the missing entry for a logout, which would undo a step-up.
     if (options.reason === 'rotated') return this.#sessions.end(id, options).finally(() => this.previous.destroy(id))

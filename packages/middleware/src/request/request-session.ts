@@ -11,6 +11,7 @@ import {
   fieldsOf,
   headerOf,
   isSojournError,
+  isUnreadableRecord,
   LazySession,
   type Lifetimes,
   type MaybePromise,
@@ -35,7 +36,7 @@ import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { decodeUserAgent } from '../saving/subject.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
-import { getSession, type OpenSessions } from '../store/store-calls.js'
+import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import type { ReloadOptions } from './method-options.js'
 import { ReplacedSession } from './replaced-session.js'
@@ -420,7 +421,9 @@ export class RequestSession implements SessionOwner, SaverContext {
    */
   #logoutsOf(cookies: readonly { readonly id: string }[], isOptional: boolean): SessionToEnd[] {
     const find = (id: string, at: number) =>
-      at === 0 ? { id } : andThen(this.#options.sessions(), (store) => store.get(id))
+      at === 0
+        ? { id }
+        : andThen(this.#options.sessions(), (store) => withFallback(store.get(id), isUnreadableRecord, { id }))
     // The state `away` makes the queue end a session that the request knows only by its id.
     return cookies.map(({ id }, at) => ({
       state: { name: 'away', find: () => find(id, at) },

@@ -89,6 +89,14 @@ export const ignoring =
     if (!isSojournError(error, code)) throw error
   }
 
+/** Returns the result of a read, or `fallback` if its promise rejects with an error that `isExpected`. */
+export const withFallback = <T, F = undefined>(
+  read: MaybePromise<T>,
+  isExpected: (error: unknown) => boolean,
+  fallback?: F,
+): MaybePromise<T | F> =>
+  types.isPromise(read) ? read.catch((error) => (isExpected(error) ? (fallback as F) : Promise.reject(error))) : read
+
 /** A handler for `catch`, for work that a read does on the side. If the store refuses it, the read still has its answer. */
 export const ignoreRefusal = (error: unknown): undefined => {
   if (!isSojournError(error)) throw error

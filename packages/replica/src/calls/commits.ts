@@ -30,6 +30,7 @@ import {
   isSojournError,
   isVisible,
   LazySession,
+  LOST_RECORD_TEXT,
   matchSecret,
   NO_SESSION,
   notFound,
@@ -39,6 +40,7 @@ import {
   resolveId,
   SojournError,
   UNCHANGED,
+  UNREADABLE_TEXT,
   type WriteId,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/store'
@@ -59,7 +61,7 @@ export type Decide = (record: SessionRecord | undefined, now: number, entry: Ent
 export const UNREADABLE: Refusal = {
   refusal: new SojournError(
     'STORE_CORRUPT',
-    'the stored record cannot be read, and no peer could supply a good copy. Check the disk. The user can log in again after deleting the cookie',
+    `${UNREADABLE_TEXT}, and no peer could supply a good copy. Check the disk, and the links to any peers`,
   ),
 }
 
@@ -277,18 +279,24 @@ export class Commits {
     }
   }
 
-  /** Requests a corrupt record from the peers. */
-  async heal(key: SessionKey): Promise<void> {
-    const { settings, reads } = this.#runtime
-    await reads.askRegions(key, 'linked', settings.timeoutMs)
+  /** Requests a corrupt record from the peers. Returns true if all have responded, even with a corrupt copy. */
+  async heal(key: SessionKey): Promise<boolean> {
+    const { settings, reads, links } = this.#runtime
+    const { answered, failed } = await reads.askRegions(key, 'linked', settings.timeoutMs)
+    const isReachable = (peer: string) => links.get(peer) !== undefined && !links.syncTracker.isOutOfReach(peer)
+    return [...settings.peers.keys()].every(
+      (peer) => answered.includes(peer) || (failed.includes(peer) && isReachable(peer)),
+    )
   }
 
   /** Reads a record, and heals it if it is corrupt. @throws STORE_CORRUPT if no peer has it */
   async #readHealed(key: SessionKey, firstRead = this.#runtime.store.read(key)): Promise<Entry | undefined> {
     let reading = await firstRead
     if (reading.state === 'corrupt') {
-      await this.heal(key)
+      const haveAllResponded = await this.heal(key)
       reading = await this.#runtime.store.read(key)
+      if (reading.state === 'corrupt' && haveAllResponded)
+        throw new SojournError('STORE_CORRUPT', `${LOST_RECORD_TEXT}. Check the disk. The user must log in again`)
     }
     if (reading.state === 'corrupt') throw UNREADABLE.refusal
     return reading.state === 'held' ? reading : undefined
