@@ -1,5 +1,5 @@
 /** Exports a session as an Automerge document, for tools that read Automerge's format. */
-import { change, type Doc, Float64, init } from '@automerge/automerge'
+import { change, type Doc, Float64, free, getHeads, init } from '@automerge/automerge'
 import { type SessionApi, sessionKey } from '@sojourn/core'
 import { isPlainObject, mutableCopy } from '@sojourn/core/internal'
 
@@ -14,10 +14,17 @@ const assignLargeNumbers = (target: object, source: object): void => {
     else if (Array.isArray(value) || isPlainObject(value)) assignLargeNumbers(Reflect.get(target, key), value)
 }
 
+const ACTOR_DIGITS = 32
+
+const documentOf = (data: object, actor: string): Doc<Record<string, unknown>> =>
+  change(init<Record<string, unknown>>({ actor }), { time: 0 }, (document) => {
+    Object.assign(document, mutableCopy(data))
+    assignLargeNumbers(document, data)
+  })
+
 /**
  * Creates an Automerge document with a session's data, or undefined if the session does not exist. Sojourn keeps no
- * history, so the document has one change. Its actor is the session's key, and the same data gives the same bytes
- * in every region.
+ * history, so the document has one change. It is a snapshot, and the same data gives the same bytes in every region.
  *
  * @example const bytes = save(await exportDocument(replica, id)) // save: of @automerge/automerge
  * @param sessions a replica or a client
@@ -29,8 +36,11 @@ export const exportDocument = async (
 ): Promise<Doc<Record<string, unknown>> | undefined> => {
   const session = await sessions.get(id)
   if (!session) return undefined
-  return change(init<Record<string, unknown>>({ actor: sessionKey(id) }), { time: 0 }, (document) => {
-    Object.assign(document, mutableCopy(session.data))
-    assignLargeNumbers(document, session.data)
-  })
+  // Automerge refuses two different first changes of one actor. So the actor is a hash of the data, as Automerge encodes it.
+  const trial = documentOf(session.data, sessionKey(id))
+  const [hash] = getHeads(trial)
+  // Empty data makes no change.
+  if (hash === undefined) return trial
+  free(trial)
+  return documentOf(session.data, hash.slice(0, ACTOR_DIGITS))
 }

@@ -1,5 +1,5 @@
 /** Automerge can load a session of Sojourn as a document. */
-import { load, save } from '@automerge/automerge'
+import { clone, load, merge, save } from '@automerge/automerge'
 import { exportDocument } from '@sojourn/automerge'
 import { describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
@@ -19,6 +19,17 @@ describe('exportDocument', () => {
     const expected = { user: 'ada', n: 5, cart: { items: ['x', { y: 1 }, 'z'] }, at: new Date(5), eu: true }
     expect(load(bytes)).toEqual(expected)
     expect(await exportDocument(eu, 'unknown')).toBeUndefined()
+  })
+
+  it('[API-1] Automerge merges the exports of one session with different data', async () => {
+    await using regions = await openRegions(['eu'])
+    const { id } = await regions.eu.create({})
+    let merged = clone((await exportDocument(regions.eu, id))!)
+    for (const data of [{ user: 'ada' }, { at: new Date(5) }, { at: new Date(5).toJSON() }, { theme: 'dark' }]) {
+      await regions.eu.replace<object>(id, data)
+      merged = merge(merged, (await exportDocument(regions.eu, id))!)
+    }
+    expect(merged).toMatchObject({ user: 'ada', theme: 'dark' })
   })
 
   it('[API-1] exportDocument preserves every number, in fields, nested objects and arrays', async () => {
