@@ -259,3 +259,29 @@ describe("[WEB-7] the members of express-session's store", () => {
     expect([await get.status('/attach'), await get.sessions.count()]).toEqual([500, 0])
   })
 })
+
+it.each([
+  ['/browse', { cart: ['tea'] }],
+  ['/login', {}],
+])('[WEB-43] after %s, the callback of save() gets an error for a login after the headers', async (first, left) => {
+  const saveLate =
+    (fields: object): Handler =>
+    async (req, res) => {
+      await new Promise((resolve) => res.write(' ', resolve))
+      Object.assign(req.session, fields).save((error?: { code: string }) =>
+        res.end(JSON.stringify(error?.code ?? 'saved')),
+      )
+      return res
+    }
+  const get = await visitor({
+    '/browse': (req) => Object.assign(req.session, { cart: [] }),
+    '/late-change': saveLate({ cart: ['tea'] }),
+    '/late-login': saveLate({ user: 'bob' }),
+  })
+  await get(first)
+  expect([await get('/late-change'), await get('/late-login'), await get('/')]).toEqual([
+    'saved',
+    'SESSION_NOT_FOUND',
+    left,
+  ])
+})

@@ -49,6 +49,10 @@ const CLOSED_TEXT = 'changes were dropped: a handler was still running when the 
  */
 const MAX_REPLACED = 8
 
+/** True for the handshake of a WebSocket, and for a long poll of Socket.IO, which has `_query`. */
+const isOfSocket = (request: IncomingRequest): boolean =>
+  Boolean(headerOf(request.headers, 'upgrade')) || '_query' in request
+
 /** Attaches the session object to the request, and its successor after `destroy`. Without it, the object is reused. */
 export type ExposeSession = (session: AppSession) => void
 
@@ -289,7 +293,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     try {
       await this.#save(this.#session, this.#areCookiesFinal, quorum)
       // A promise still resolves: socket libraries do not catch a handler's rejection, so it would end the process.
-      if (hasCallback) saver.checkLogin()
+      if (hasCallback) saver.checkLogin(/* allowsLateLogin */ isOfSocket(this.request))
     } catch (error) {
       this.#options.send?.(this.failureCookies())
       throw withStatus(error)

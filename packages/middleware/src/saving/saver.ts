@@ -101,6 +101,8 @@ export class Saver {
   /** An id that no login may change, because the browser could not get the new one and would lose its session. */
   pinnedId: string | undefined
   #hasRefusedLogin = false
+  /** True once a login to a stored session has been dropped, because the headers had been sent. */
+  #hasLateLogin = false
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
@@ -222,9 +224,14 @@ export class Saver {
       )
   }
 
-  /** @throws SESSION_NOT_FOUND if a login was dropped to keep {@link pinnedId}, which also drops all later changes */
-  checkLogin(): void {
-    if (this.#hasRefusedLogin && !this.live && !isEmpty(this.base.data))
+  /**
+   * @param allowsLateLogin true for a socket, which an app may log in without its browser
+   * @throws SESSION_NOT_FOUND if a login was dropped, after the headers or to keep {@link pinnedId}. That also drops all
+   * later changes
+   */
+  checkLogin(allowsLateLogin: boolean): void {
+    const isLoginLost = this.#hasRefusedLogin || (this.#hasLateLogin && !allowsLateLogin)
+    if (isLoginLost && !this.live && !isEmpty(this.base.data))
       throw new SojournError(
         'SESSION_NOT_FOUND',
         'save: nothing was saved, because a login needs a new cookie. Log in over HTTP, before the response begins',
@@ -239,6 +246,7 @@ export class Saver {
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const change = this.loginChangeTo(next.data)
     if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true
+    if (isLate && this.live && (change === 'login' || change === 'switch')) this.#hasLateLogin = true
     const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
     // A session is stored only if it has data, or if the app has read its id.
     const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
