@@ -74,7 +74,7 @@ USER node
 VOLUME /var/lib/sojourn
 # Peers, clients, admin.
 EXPOSE 7400 7401 7402
-# Whether it lives, not whether it is ready: who is killed while it catches up never gets there.
+# Checks liveness, not readiness: a server that is killed while it catches up would never become ready.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["node", "/app/deploy/docker/health.mjs"]
 ENTRYPOINT ["sojourn"]
 CMD ["serve"]

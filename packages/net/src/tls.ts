@@ -2,7 +2,7 @@
  * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
  * that a renewed certificate needs no restart.
  */
-import { X509Certificate } from 'node:crypto'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
@@ -40,6 +40,12 @@ export interface PemContents extends TlsOptions {
   readonly ca?: string
 }
 
+/** A mistake in one file. A start only warns of it, but a reload keeps the previous files. */
+interface Flaw {
+  readonly option: string
+  readonly message: string
+}
+
 /**
  * The current certificate files of one listener, and the servers that use them.
  *
@@ -56,6 +62,7 @@ export class TlsFiles {
   #onHandshakeFailed: (why: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
+  #flaws: readonly Flaw[]
 
   /**
    * @param option the option with the files, such as `clients.tls`, for errors
@@ -69,6 +76,7 @@ export class TlsFiles {
     this.#settings = settings
     this.#ownHost = ownHost
     this.#credentials = this.#read()
+    this.#flaws = this.#flawsOf(this.#credentials)
   }
 
   get credentials(): PemContents {
@@ -89,16 +97,29 @@ export class TlsFiles {
     return { ...this.#credentials, ...(servername !== undefined && { servername }) }
   }
 
-  /** Describes a problem with a certificate that can still be used. */
+  /** Describes the problems of the files in use that do not prevent a start. */
   get warning(): string | undefined {
-    return this.#usageFault(this.#credentials)
+    return this.#flaws.map(({ message }) => message).join('. ') || undefined
   }
 
-  /** Checks for the usage clientAuth. Public authorities have dropped it, so a renewal could break all links. */
-  #usageFault({ cert }: PemContents): string | undefined {
-    if (!this.#isDialing || !this.#settings.requireClientCertificate || cert === undefined) return undefined
-    if (isForClients(new X509Certificate(cert))) return undefined
-    return `${this.#option}.certFile: this certificate has only the extended key usage serverAuth. Links with requireClientCertificate need clientAuth, too. Use a private authority, because public ones no longer issue such certificates`
+  /** Finds the mistakes that Node.js accepts in silence, although they make handshakes fail. */
+  #flawsOf({ cert, key, ca }: PemContents): Flaw[] {
+    const flaws: Flaw[] = []
+    const addFlaw = (file: string, problem: string) =>
+      flaws.push({ option: `${this.#option}.${file}`, message: `${this.#option}.${file}: ${problem}` })
+    const certificate = cert === undefined ? undefined : new X509Certificate(cert)
+    // Public authorities have dropped the usage clientAuth, so a renewal could break all links.
+    if (certificate && this.#isDialing && this.#settings.requireClientCertificate && !isForClients(certificate))
+      addFlaw(
+        'certFile',
+        'this certificate has only the extended key usage serverAuth. Links with requireClientCertificate need clientAuth, too. Use a private authority, because public ones no longer issue such certificates',
+      )
+    // OpenSSL compares a key only with a certificate of the same type, such as RSA.
+    if (certificate && key !== undefined && !certificate.checkPrivateKey(createPrivateKey(key)))
+      addFlaw('keyFile', 'this key does not belong to the certificate in certFile. Replace both files together')
+    if (ca !== undefined && !hasCertificate(ca))
+      addFlaw('caFile', 'no certificate can be read from this file. It must be complete PEM, without indentation')
+    return flaws
   }
 
   /** Sets the listener for failed handshakes. Anybody can cause these, so it may be called often. */
@@ -147,10 +168,11 @@ export class TlsFiles {
   reload(): boolean {
     const credentials = this.#read()
     if (JSON.stringify(credentials) === JSON.stringify(this.#credentials)) return false
-    // Refuse a renewal that loses clientAuth. If the current certificate lacks it too, nothing gets worse.
-    const fault = this.#usageFault(credentials)
-    if (fault !== undefined && this.warning === undefined)
-      throw new SojournError('INVALID_OPTION', fault, { option: `${this.#option}.certFile` })
+    // Refuse only a new flaw. If the current files have it too, nothing gets worse.
+    const flaws = this.#flawsOf(credentials)
+    const newFlaw = flaws.find(({ option }) => !this.#flaws.some((known) => known.option === option))
+    if (newFlaw) throw new SojournError('INVALID_OPTION', newFlaw.message, { option: newFlaw.option })
+    this.#flaws = flaws
     this.#credentials = credentials
     for (const server of this.#servers) server.setSecureContext(credentials)
     return true
@@ -196,6 +218,15 @@ export class TlsFiles {
       `${this.#option}.certFile: the certificate is not for ${quoted(host)}, and peers would refuse it. Give one that has this name as a subject alternative name`,
       { option: `${this.#option}.certFile` },
     )
+  }
+}
+
+const hasCertificate = (pem: string): boolean => {
+  try {
+    new X509Certificate(pem)
+    return true
+  } catch {
+    return false
   }
 }
 

@@ -6,12 +6,14 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import { connect } from '@sojourn/client'
 import { isSojournError } from '@sojourn/core/internal'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { openIdle } from '#support/hostile/idle.js'
+import { run } from '#support/processes/program.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { type Authority, openAuthority } from '#support/regions/certificates.js'
 import { openProxy } from '#support/regions/proxy.js'
 import { type Flags, type Server, startServer, TOKENS } from '#support/regions/servers.js'
+import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 let directory = ''
@@ -377,5 +379,21 @@ describe('[TLS-2] certificates', () => {
     await expect(
       startServer('eu', ':memory:', { flags: { ...tlsOf('links', 'eu'), 'links.tls.caFile': file('gone') } }),
     ).rejects.toThrow(/links\.tls\.caFile is ".*gone\.pem", which cannot be read \(ENOENT\)/)
+  })
+})
+
+describe("[DEPLOY-5] the health check of the server's image", () => {
+  it.each([
+    ['no TLS', () => ({})],
+    ['TLS', () => tlsOf('admin', 'eu')],
+    ['mutual TLS', () => ({ ...tlsOf('admin', 'eu'), ...mutual('admin') })],
+  ])('passes only while the server runs, with %s on the admin port', async (_, flags) => {
+    const server = await startServer('eu', ':memory:', { flags: flags() })
+    onTestFinished(async () => void (await server.stop()))
+    const env = { SOJOURN_ADMIN_PORT: String(server.status().listeners.admin!.port) }
+    const check = () => run(process.execPath, ['deploy/docker/health.mjs'], { cwd: ROOT, env })
+    expect(await check()).toMatchObject({ code: 0, stderr: '' })
+    await server.stop()
+    expect(await check()).toMatchObject({ code: 1 })
   })
 })

@@ -1,0 +1,60 @@
+/** Certificate files that Node.js accepts, although no handshake can succeed with them. */
+import { generateKeyPairSync } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { TlsFiles } from '@sojourn/net'
+import { describe, expect, it } from 'vitest'
+import { CertificateDirectory, type TlsPaths } from '#support/regions/certificates.js'
+
+const otherKey = () => generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+const indent = (pem: string) => pem.replace(/^/gm, '  ')
+const edit = (path: string, change: (pem: string) => string) => writeFileSync(path, change(readFileSync(path, 'utf8')))
+const load = (paths: TlsPaths) => new TlsFiles('tls', { ...paths, requireClientCertificate: true })
+
+describe.each([
+  ['a key of another type', 'keyFile', otherKey],
+  ['an indented authority', 'caFile', indent],
+  ['a truncated authority', 'caFile', (pem: string) => pem.slice(0, 200)],
+  ['a key in place of the authority', 'caFile', otherKey],
+] as const)('[TLS-2] %s', (_, file, spoil) => {
+  it('is refused at a reload, which keeps the previous files', async () => {
+    await using directory = await CertificateDirectory.open()
+    const paths = await directory.issue('eu')
+    const files = load(paths)
+    const { credentials } = files
+    edit(paths[file], spoil)
+    expect(() => files.reload()).toThrow(`tls.${file}: `)
+    expect(files.credentials).toBe(credentials)
+    expect(files.warning).toBeUndefined()
+  })
+
+  it('is only a warning at the start, until the file is corrected', async () => {
+    await using directory = await CertificateDirectory.open()
+    const paths = await directory.issue('eu')
+    const original = readFileSync(paths[file])
+    edit(paths[file], spoil)
+    const files = load(paths)
+    expect(files.warning).toContain(`tls.${file}: `)
+    writeFileSync(paths[file], original)
+    expect(files.reload()).toBe(true)
+    expect(files.warning).toBeUndefined()
+  })
+})
+
+it('[TLS-2] a flaw from the start blocks no renewal, and excuses no other flaw', async () => {
+  await using directory = await CertificateDirectory.open()
+  const paths = await directory.issue('eu')
+  edit(paths.caFile, indent)
+  const files = load(paths)
+  await directory.issue('eu')
+  expect(files.reload()).toBe(true)
+  edit(paths.keyFile, otherKey)
+  expect(() => files.reload()).toThrow('tls.keyFile: ')
+})
+
+it('[TLS-2] a bundle of authorities may have comments, and a disabled certificate', async () => {
+  await using directory = await CertificateDirectory.open()
+  const paths = await directory.issue('eu')
+  const files = load(paths)
+  edit(paths.caFile, (pem) => `${pem.replace(/^/gm, '# ')}\nThe current one:\n${pem}`)
+  expect(files.reload()).toBe(true)
+})
