@@ -311,7 +311,8 @@ export class Channel implements ReachedServer {
       // Check again after pending I/O, in case frames arrived while this process was busy.
       if (this.#isOverdue)
         this.#clock.soon(() => {
-          if (this.isSilent) this.close(`LINK_TIMEOUT: the server was silent for ${silenceMs} ms`)
+          const why = `LINK_TIMEOUT: the server was silent for ${silenceMs} ms`
+          if (this.isSilent) this.close(this.#connection.explainTimeout?.(why) ?? why)
           else if (this.#isOverdue) this.#handler.onOverdue(this)
         })
     })

@@ -8,7 +8,7 @@ import type { LookupFunction } from 'node:net'
 import type { Clock } from '@sojourn/core/internal'
 import { readBody } from './http.js'
 import { loadHttp } from './http-module.js'
-import { lookUpAddresses } from './name-lookup.js'
+import { lookUpAddresses, withLookupDelay } from './name-lookup.js'
 import { publicAddresses, type Resolver } from './public-address.js'
 
 export interface EndpointOptions {
@@ -49,7 +49,9 @@ export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<
   return {
     async post(headers, body) {
       const outgoing = request(url, { method: 'POST', agent, headers })
-      const timer = clock.after(timeoutMs, () => outgoing.destroy(new Error(`no answer within ${timeoutMs} ms`)))
+      const timer = clock.after(timeoutMs, () =>
+        outgoing.destroy(new Error(withLookupDelay(`no answer within ${timeoutMs} ms`, [url.hostname]))),
+      )
       try {
         const response = await new Promise<IncomingMessage>((onResponse, onError) =>
           outgoing.on('response', onResponse).on('error', onError).end(body),

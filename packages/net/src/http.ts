@@ -8,7 +8,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { SojournError } from '@sojourn/core/internal'
 import { loadHttp } from './http-module.js'
-import { sharedLookup } from './name-lookup.js'
+import { sharedLookup, withLookupDelay } from './name-lookup.js'
 import type { TlsOptions } from './tls.js'
 
 /** The longest line of a streamed response. */
@@ -56,7 +56,9 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
     const outgoing = isSecure
       ? requestSecure({ ...options, ...(tls as RequestOptions) }, resolve)
       : loadHttp().request(options, resolve)
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${timeoutMs / 1_000} s`)))
+    outgoing.on('timeout', () =>
+      outgoing.destroy(new Error(withLookupDelay(`silent for ${timeoutMs / 1_000} s`, [url.hostname]))),
+    )
     outgoing.on('error', reject)
     outgoing.end(body)
   })

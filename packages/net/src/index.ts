@@ -21,7 +21,13 @@ export {
 export { openEndpoint } from './http-endpoint.js'
 export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
-export { lookUpAddresses, sharedLookup, useSharedLookup } from './name-lookup.js'
+export {
+  lookUpAddresses,
+  sharedLookup,
+  slowlyResolvedAddresses,
+  useSharedLookup,
+  withLookupDelay,
+} from './name-lookup.js'
 export { isPublicAddress } from './public-address.js'
 export { ownAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'

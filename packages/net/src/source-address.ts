@@ -3,18 +3,9 @@
  * processes of its region.
  */
 
-import { createSocket } from 'node:dgram'
 import { networkInterfaces } from 'node:os'
 import { lookUpAddresses } from './name-lookup.js'
-
-/** Connecting a UDP socket only consults the routing table, and sends nothing. */
-const sourceOf = (address: string, family: number, port: number): Promise<string | undefined> => {
-  const socket = createSocket(family === 6 ? 'udp6' : 'udp4').unref()
-  return new Promise<string | undefined>((resolve) => {
-    socket.on('error', () => resolve(undefined)).on('connect', () => resolve(socket.address().address))
-    socket.connect(port, address)
-  }).finally(() => socket.close())
-}
+import { sourceOf } from './routing-table.js'
 
 /**
  * Returns the local address that a connection to the host would have. Undefined without a route, or for an unknown
@@ -22,8 +13,8 @@ const sourceOf = (address: string, family: number, port: number): Promise<string
  * @example await sourceAddress('db.example.net', 5432) // '10.0.2.7'
  */
 export const sourceAddress = async (host: string, port: number): Promise<string | undefined> => {
-  for (const { address, family } of await lookUpAddresses(host).catch(() => [])) {
-    const source = await sourceOf(address, family, port)
+  for (const address of await lookUpAddresses(host).catch(() => [])) {
+    const source = await sourceOf(address, port).catch(() => undefined)
     if (source !== undefined) return source
   }
   return undefined

@@ -14,7 +14,7 @@ import {
 } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
 import { verifiedCertificate } from './certificate.js'
-import { sharedLookup } from './name-lookup.js'
+import { sharedLookup, withLookupDelay } from './name-lookup.js'
 import type { TlsOptions } from './tls.js'
 import { errorText, faultOf, frameFault } from './websocket-faults.js'
 import { loadWs } from './websocket-library.js'
@@ -104,7 +104,9 @@ export class WebSocketConnection implements SocketConnection {
     this.#clock = clock
     this.#closeTimeoutMs = closeTimeoutMs
     socket.on('error', (error: Error & { code?: string }) => {
-      this.#failure ??= { why: errorText(error), code: frameFault(error), fault: faultOf(error) }
+      const fault = faultOf(error)
+      const why = fault === 'timeout' ? this.explainTimeout(errorText(error)) : errorText(error)
+      this.#failure ??= { why, code: frameFault(error), fault }
     })
     socket.on('ping', (payload: Buffer) => {
       // Copied, because the payload is a view of a larger buffer.
@@ -144,6 +146,10 @@ export class WebSocketConnection implements SocketConnection {
 
   get certificate(): X509Certificate | undefined {
     return verifiedCertificate(this.#rawSocket)
+  }
+
+  explainTimeout(message: string): string {
+    return this.#rawSocket ? message : withLookupDelay(message, [new URL(this.#socket.url).hostname])
   }
 
   setRawSocket(rawSocket: Socket): void {

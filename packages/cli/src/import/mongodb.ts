@@ -1,4 +1,5 @@
 /** The import source for MongoDB. It reads the collection that connect-mongo or connect-mongodb-session writes. */
+import { sharedLookup } from '@sojourn/net'
 import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUnavailable } from './source.js'
 
 const BATCH_SIZE = 500
@@ -8,7 +9,7 @@ const CONNECT_TIMEOUT_MS = 10_000
 export const openMongo = async (address: string, collectionName: string): Promise<ImportSource> => {
   const { MongoClient } = await loadDriver('mongodb', import('mongodb'))
   const onError = rethrowAsUnavailable(`MongoDB at ${hostOf(address)}`)
-  const client = new MongoClient(address, { serverSelectionTimeoutMS: CONNECT_TIMEOUT_MS })
+  const client = new MongoClient(address, { serverSelectionTimeoutMS: CONNECT_TIMEOUT_MS, lookup: sharedLookup })
   const collection = client.db().collection(collectionName)
   const close = () => client.close()
   const readSessions = async function* (): AsyncGenerator<ForeignSession> {

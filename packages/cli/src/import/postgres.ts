@@ -1,4 +1,6 @@
 /** The import source for PostgreSQL. It reads the table that connect-pg-simple writes. */
+import type { Socket } from 'node:net'
+import { useSharedLookup } from '@sojourn/net'
 import type { Client } from 'pg'
 import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUnavailable } from './source.js'
 
@@ -13,6 +15,7 @@ export const openPostgres = async (address: string, table: string): Promise<Impo
   const client = new pg.Client({ connectionString: address, connectionTimeoutMillis: CONNECT_TIMEOUT_MS })
   // Before 8.23.1, pg does not pass an IP address to TLS, so Node.js 20 checks the certificate against "localhost".
   if (typeof client.ssl === 'object') Object.assign(client.ssl, { host: client.host })
+  if (!client.host.startsWith('/')) useSharedLookup(client.connection.stream as Socket)
   // This event can be ignored, because each pending query gets the error too.
   client.on('error', () => {})
   await client.connect().catch(onError)

@@ -195,6 +195,8 @@ export interface Connection {
    * undefined if it may. The reason may begin with an error code. Transports without such information omit it.
    */
   refusalOf?(region: string): string | undefined
+  /** Adds the cause to the message of a timeout, if the transport knows it, such as a slow DNS lookup. */
+  explainTimeout?(message: string): string
 }
 
 export interface Listener {

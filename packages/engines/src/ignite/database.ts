@@ -74,7 +74,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     const name = `Ignite at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
     this.#cache = new IgniteCache(location, limits.timeoutMs)
-    this.#pool = new ConnectionPool({ limits, clock, random, name, open })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, hosts: location.hosts, open })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 

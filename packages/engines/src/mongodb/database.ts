@@ -63,7 +63,7 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     const { clock, random } = region
     const open = async () => new MongoSession({ driver, location: await withCurrentLogin(), limits, clock }).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
-    this.#pool = new ConnectionPool({ limits, clock, random, name: location.name, open })
+    this.#pool = new ConnectionPool({ limits, clock, random, name: location.name, hosts: location.hosts, open })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 

@@ -50,7 +50,7 @@ export class PostgresDatabase implements Database {
     const open = async () => PostgresSession.open({ driver, location: await withCurrentLogin(), limits, clock })
     const name = describeServers(location)
     this.#pool = new ConnectionPool(
-      { limits, clock, random, name, open, isTransient, isAtLimit: isAtConnectionLimit },
+      { limits, clock, random, name, hosts: location.hosts, open, isTransient, isAtLimit: isAtConnectionLimit },
       location.connections ?? connections,
     )
     this.leases = new PostgresLeases(this.#pool, this.#sql, region, (isAlone) => this.#restartIfEmptied(isAlone))

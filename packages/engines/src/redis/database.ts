@@ -71,7 +71,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     const open = async () => RedisSession.open({ driver, location: await withCurrentLogin(), limits, clock }, routes)
     const name = `Redis at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
-    this.#pool = new ConnectionPool({ limits, clock, random, name, open })
+    this.#pool = new ConnectionPool({ limits, clock, random, name, hosts: location.hosts, open })
     this.#serverName = name
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)

@@ -1,9 +1,13 @@
 /** Has the driver ask Redis Sentinel for the primary. */
 import type { Clock } from '@sojourn/core/internal'
-import { lookUpAddresses } from '@sojourn/net'
+import { lookUpAddresses, sharedLookup, slowlyResolvedAddresses } from '@sojourn/net'
 import type { DatabaseHost } from '../shared/address.js'
 import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
 import type { RedisLocation } from './location.js'
+
+/** Without TLS, the driver takes no `lookup`. So it gets the addresses of a name that it could not resolve in time. */
+const avoidSlowLookup = ({ host, port }: DatabaseHost): DatabaseHost[] =>
+  slowlyResolvedAddresses(host)?.map(({ address }) => ({ host: address, port })) ?? [{ host, port }]
 
 /** Returns the options of ioredis with which it asks each of these sentinels once, and connects to their primary. */
 export const sentinelOptions = (
@@ -11,11 +15,15 @@ export const sentinelOptions = (
   sentinels: readonly DatabaseHost[],
   timeoutMs: number,
 ) => ({
-  sentinels: sentinels.map((host) => ({ ...host })),
+  sentinels: sentinels.flatMap((host) => (tls() ? { ...host } : avoidSlowLookup(host))),
   name: sentinel!.name,
   ...(sentinel!.user && { sentinelUsername: sentinel!.user }),
   ...(sentinel!.password && { sentinelPassword: sentinel!.password }),
-  ...(tls() && { tls: tls()!, sentinelTLS: tls()!, enableTLSForSentinelMode: true }),
+  ...(tls() && {
+    tls: { ...tls(), lookup: sharedLookup },
+    sentinelTLS: { ...tls(), lookup: sharedLookup },
+    enableTLSForSentinelMode: true,
+  }),
   sentinelCommandTimeout: timeoutMs,
   sentinelRetryStrategy: () => null,
   updateSentinels: false,

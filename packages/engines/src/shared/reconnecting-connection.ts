@@ -8,7 +8,8 @@ import {
   SojournError,
   sleep,
 } from '@sojourn/core/internal'
-import { Backoff } from '@sojourn/net'
+import { Backoff, withLookupDelay } from '@sojourn/net'
+import type { DatabaseHost } from './address.js'
 import { TIMED_OUT, withTimeout } from './deadline.js'
 import { isTransientFailure } from './failure.js'
 import type { EngineSettings } from './options.js'
@@ -39,6 +40,7 @@ export interface ReconnectOptions<Session extends DatabaseSession> {
   readonly random: Random
   /** Names the database in error messages, such as `PostgreSQL at db.example.net`. */
   readonly name: string
+  readonly hosts: readonly DatabaseHost[]
   readonly open: () => Promise<Session>
   /** Returns true for a transient error, after which the call is retried, on a new connection if necessary. */
   readonly isTransient?: (error: unknown) => boolean
@@ -85,7 +87,7 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
   }
 
   async #runWithRetries<T>(call: DatabaseCall<Session, T>, deadline: number, timeoutMs: number): Promise<T> {
-    const { clock, name, isTransient = isTransientFailure } = this.#options
+    const { clock, name, hosts, isTransient = isTransientFailure } = this.#options
     let lastError: unknown
     let wasSent = false
     let hasUnansweredAttempt = false
@@ -110,7 +112,8 @@ export class ReconnectingConnection<Session extends DatabaseSession> {
       }
     const reason = lastError instanceof SojournError ? ` (${messageOf(lastError)})` : ''
     const message = `${name} did not answer within ${timeoutMs} ms${reason}`
-    throw new SojournError('STORE_FAILED', message, {
+    const dialedNames = wasSent && lastError === undefined ? [] : hosts.map(({ host }) => host)
+    throw new SojournError('STORE_FAILED', withLookupDelay(message, dialedNames), {
       cause: lastError,
       reason: 'unanswered',
       ...(wasSent && { mayHaveApplied: true }),

@@ -60,8 +60,8 @@ export const createSharedEngine = <
   async sourceAddress(location, clock) {
     // A host that is a path is a Unix socket, which has no network address.
     const firstHost = parse(location.split(URL_SEPARATOR)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
-    const address =
-      firstHost && (await withTimeout(clock, settings.connectTimeoutMs, sourceAddress(firstHost.host, firstHost.port)))
+    const timeoutMs = Math.max(settings.timeoutMs, settings.connectTimeoutMs)
+    const address = firstHost && (await withTimeout(clock, timeoutMs, sourceAddress(firstHost.host, firstHost.port)))
     return address === TIMED_OUT ? undefined : address
   },
 

@@ -1,5 +1,7 @@
 /** The sink that publishes events to a RabbitMQ exchange, with publisher confirms. */
+
 import { type EventSink, SojournError } from '@sojourn/core/internal'
+import { sharedLookup } from '@sojourn/net'
 import type * as Amqp from 'amqplib'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
 import { createSink } from './destination.js'
@@ -61,6 +63,7 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
     connection = await connect({ protocol, hostname, port, vhost: encodeURIComponent(url.path || '/'), ...login }, {
       ...certificatesOf(settings),
       timeout: CONNECT_TIMEOUT_MS,
+      lookup: sharedLookup,
       noDelay: true,
       signal,
     } as Amqp.SocketOptions)

@@ -118,6 +118,7 @@ export class Dialers {
       close: (reason) => connection?.close(reason),
       authenticated: () => connection?.authenticated?.(),
       refusalOf: (region) => connection?.refusalOf?.(region),
+      explainTimeout: (message) => connection?.explainTimeout?.(message) ?? message,
     })
     connection = settings.ports.transport.dial(url, handler, transportOptions)
     return connection

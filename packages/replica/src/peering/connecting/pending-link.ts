@@ -78,7 +78,8 @@ export class PendingLink implements ConnectionHandler {
       const [code, stage] = this.#isConnecting
         ? (['LINK_UNREACHABLE', 'connection'] as const)
         : (['LINK_TIMEOUT', 'handshake'] as const)
-      this.refuse(new SojournError(code, `no ${stage} within ${settings.linkTimeoutMs} ms`))
+      const message = `no ${stage} within ${settings.linkTimeoutMs} ms`
+      this.refuse(new SojournError(code, this.connection.explainTimeout?.(message) ?? message))
     })
   }
 
