@@ -1,5 +1,5 @@
 # Three images: `server` (the replica of a region, and the command line), `shop` (the demo app that is its client),
-# and `app` (the app of docs/guide/production.md, which needs no server).
+# and `app` (the app of docs/integrations/postgres.md, which needs no server).
 #
 #   docker build -t sojourn .                    the server
 #   docker build -t sojourn-shop --target shop .

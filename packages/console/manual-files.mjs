@@ -11,7 +11,17 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The rest of the specification. SPEC.md lists these pages, and the sidebar and the search leave them out. */
 const RULES = 'docs/internals/rules'
-const FOLDERS = ['docs/guide', 'docs/reference', 'docs/reference/frameworks', 'docs/internals', RULES, 'docs/pictures']
+const FOLDERS = [
+  'docs/guide',
+  'docs/integrations',
+  'docs/reference',
+  'docs/reference/frameworks',
+  'docs/internals',
+  RULES,
+  'docs/pictures',
+]
+/** Released messages name these paths, which only link to the pages of the same name in docs/integrations. */
+const FORMER_PATHS = ['docs/guide/fleet.md', 'docs/guide/second-region.md']
 
 /**
  * The files outside docs/ that the site shows, with their names there. The search leaves them out, so that it leads to
@@ -37,8 +47,8 @@ const read = (path) => readFileSync(join(ROOT, path))
 const listFiles = () => [
   'README.md',
   ...Object.keys(APPENDICES),
-  ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter((path) =>
-    INCLUDED.test(path),
+  ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter(
+    (path) => INCLUDED.test(path) && !FORMER_PATHS.includes(path),
   ),
 ]
 

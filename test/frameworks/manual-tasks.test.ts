@@ -165,9 +165,6 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(second.split(';')[0]).not.toBe(first.split(';')[0])
     expect(await data()).toEqual({ step: 2 })
   },
-  'README.md, A majority write': async ({ send }) => {
-    expect(await (await send('POST /pay')).json()).toEqual({ paid: true })
-  },
 
   'docs/guide/quorums.md, In a handler': async ({ send, data, sessions }) => {
     await send('POST /pay')

@@ -1,4 +1,4 @@
-/** The app of "Going to production" in three small containers. */
+/** The app of examples/production in three small containers. */
 import { logIn, startWorker, type Worker } from '../app.js'
 import { browse, checkRenewals, flawless } from '../browser.js'
 import { inContainer } from '../container.js'

@@ -1,4 +1,4 @@
-/** The app of "Going to production" in two instances on PostgreSQL, beside connect-pg-simple and connect-redis. */
+/** The app of examples/production in two instances on PostgreSQL, beside connect-pg-simple and connect-redis. */
 import pg from 'pg'
 import { App, compareApps, memoryRows } from '../app.js'
 import type { AppStore } from '../app-process.js'

@@ -26,6 +26,15 @@ const steps = snippets
   .flatMap(({ code }) => code.split(/^\$ /m).slice(1))
   .map((step) => step.trim().split('\n'))
   .map(([command, ...lines]) => ({ command: command!, printed: lines.join('\n') }))
+// During the partition, check that only the larger side reaches a majority.
+const createAt = (port: number) =>
+  `curl -s localhost:${port}/calls/create -H "Authorization: Bearer $(cat secrets/shop_token)" -d '{"data": {}, "options": {"write": "majority"}}' -w '%{http_code}'`
+steps.splice(
+  steps.findIndex(({ command }) => command.startsWith('docker network disconnect')) + 1,
+  0,
+  { command: createAt(7511), printed: '}\n200' },
+  { command: createAt(7531), printed: 'QUORUM_UNMET…1 of the 2 regions needed answered' },
+)
 // Before the page's last command stops the cluster, check its prose about the console and about tokens.
 steps.splice(
   -1,

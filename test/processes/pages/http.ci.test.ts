@@ -4,13 +4,10 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { tryParseJson } from '@sojourn/net'
 import { expect, it, onTestFinished } from 'vitest'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { snippetsOfPage, transcriptPattern } from '#support/pages/snippets.js'
 import { run } from '#support/processes/program.js'
 import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
-
-/** In a transcript, `…` stands for any text. */
-const patternOf = (line: string) => new RegExp(`^${line.replace(/[^\w…]/g, '\\$&').replaceAll('…', '.*')}$`)
 
 it('[EDGE-5] the curl lines of the manual print what it shows, and the admin port leads to the console', async () => {
   const flags = ['--idle', '--json', '--regions', '1']
@@ -32,7 +29,7 @@ it('[EDGE-5] the curl lines of the manual print what it shows, and the admin por
   const shown = lines.filter((line) => !line.startsWith('$ '))
   const env = { URL: regions.eu.clients.replace('ws:', 'http:'), TOKEN: tokens.app }
   const { stdout } = await run('sh', ['-ec', script], { env })
-  expect(stdout.trim().split('\n')).toEqual(shown.map((line) => expect.stringMatching(patternOf(line))))
+  expect(stdout.trim().split('\n')).toEqual(shown.map((line) => expect.stringMatching(transcriptPattern(line))))
 
   expect(await fetch(regions.eu.admin)).toMatchObject({ status: 200, url: `${regions.eu.admin}/console/` })
 })

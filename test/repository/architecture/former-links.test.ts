@@ -16,7 +16,7 @@ const MOVED = [
   ['production', 'guide/production.md#the-app'],
 ]
 
-/** The other pages that versions up to 0.5.0 name, by their path or by their address on the site. */
+/** The other pages that versions up to 0.7.0 name, by their path or by their address on the site. */
 const IN_PLACE = ['guide/fleet.md', 'guide/second-region.md', 'reference/demo.md']
 
 it.each(MOVED)('[README-5] docs/%s.md leads to its new place, in the repository and on the site', (name, section) => {
@@ -27,7 +27,7 @@ it.each(MOVED)('[README-5] docs/%s.md leads to its new place, in the repository 
 
 it.each(IN_PLACE)('[README-5] docs/%s is still in the repository and on the site', (page) => {
   expect(existsSync(join(ROOT, 'docs', page))).toBe(true)
-  expect(pageAnswer(`/manual/${basename(page)}`)).toBeDefined()
+  expect(pageAnswer(`/manual/${basename(page)}`)).toMatchObject({ text: expect.not.stringContaining('page has moved') })
 })
 
 it('[README-5] every page that a source or a deployment file names exists', () => {

@@ -1,5 +1,5 @@
 /**
- * Follows docs/guide/fleet.md with its app, its settings and its commands. The app gets counters, a lock and `follow`,
+ * Follows docs/integrations/fleet.md with its app, its settings and its commands. The app gets counters, a lock and `follow`,
  * too. second-region.full.test.ts runs the page's second region through nginx.
  */
 import { randomBytes } from 'node:crypto'
@@ -18,7 +18,7 @@ import { Deployment } from '../../nemesis/src/days/deployment.js'
 import { pause } from '../../nemesis/src/pause.js'
 import { openProxy } from '../../nemesis/src/proxy.js'
 
-const PAGE = readSource('docs/guide/fleet.md').text
+const PAGE = readSource('docs/integrations/fleet.md').text
 const TIMEOUT_MS = 600_000
 const USER_COUNT = 8
 /** The pause between two rounds of a user, and between two polls, which limits the load. */

@@ -1,11 +1,11 @@
-/** Follows docs/guide/production.md, with its app and its commands. */
+/** Follows docs/integrations/postgres.md, with its app and its commands. */
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { applyDiff, commandOf, snippetsOfPage } from '#support/pages/snippets.js'
 import { output } from '#support/processes/program.js'
 import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
@@ -13,7 +13,8 @@ import { ROOT } from '#support/sources.js'
 import { Instance, installApp, type Request } from '../../nemesis/src/app/instance.js'
 import { pause } from '../../nemesis/src/pause.js'
 
-const PAGE = 'docs/guide/production.md'
+const PAGE = 'docs/integrations/postgres.md'
+const GUIDE = 'docs/guide/production.md'
 const USERS = ['ada', 'bob', 'cy', 'dee', 'eve', 'fay']
 /** The pause between two requests of a user, which limits the load. */
 const PACE_MS = EVERYTHING ? 10 : 400
@@ -33,6 +34,7 @@ const deploy = async (databaseUrl: string) => {
     await rm(cwd, { recursive: true, force: true })
   })
   return {
+    cwd,
     env,
     printed,
     async start() {
@@ -47,25 +49,27 @@ const deploy = async (databaseUrl: string) => {
       expect(response.status, printed.join('\n')).toBe(200)
       return response
     },
-    /** Runs this `sojourn` command exactly as the page spells it. */
+    /** Runs this `sojourn` command of the guide, with the page's `--location`. */
     sojourn(command: string) {
-      const [, line] = read(PAGE).match(new RegExp(`\`(./node_modules/.bin/sojourn ${command} [^\`]+)\``))!
+      const line = commandOf(GUIDE, command).replace(/--location \S+/, /--location ".*?"/.exec(read(PAGE))![0])
       const PATH = `${join(cwd, 'node_modules/.bin')}:${process.env.PATH}`
-      return output('sh', ['-c', line!], { cwd, env: { ...env, PATH, SOJOURN_PROCESSES_HOST: '127.0.0.1' } })
+      return output('sh', ['-c', line], { cwd, env: { ...env, PATH, SOJOURN_PROCESSES_HOST: '127.0.0.1' } })
     },
   }
 }
 
-it('[README-1] the production page shows the whole app of examples/production', () => {
+it('[README-1] the production app with the changes for PostgreSQL is examples/production', () => {
   const app = read('examples/production/app.js')
-  expect(snippetsOfPage(PAGE).map(({ code }) => code)).toEqual([app.slice(app.indexOf('import '))])
+  expect(applyDiff(snippetsOfPage(GUIDE)[0]!.code, snippetsOfPage(PAGE)[0]!.code)).toBe(
+    app.slice(app.indexOf('import ')),
+  )
 })
 
 it.skipIf(!(await hasPostgres()))(
   '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances of the production example restart under load without a failed request, and serve a restored backup',
   async () => {
     await using postgres = await PostgresServer.start()
-    const { env, printed, start, send, sojourn } = await deploy(postgres.url)
+    const { cwd, env, printed, start, send, sojourn } = await deploy(postgres.url)
     const shown = async (request: Request) => JSON.parse((await send(request)).text)
     const first = await Promise.all([start(), start()])
     if (EVERYTHING) expect((await sojourn('status')).match(/^eu .*ready /gm)).toHaveLength(1 + first.length)
@@ -103,6 +107,7 @@ it.skipIf(!(await hasPostgres()))(
     expect(await shown({ method: 'GET', path: '/', cookie: after!.cookie })).toEqual(anonymous)
     expect(await Promise.all(second.map((instance) => instance.stop('SIGTERM')))).toEqual([0, 0])
     env.DATABASE_URL += '?prefix=restored_'
+    await output('sh', ['-c', 'cp eu-*.backup eu.backup'], { cwd })
     await sojourn('restore')
     await start()
     for (const user of users)

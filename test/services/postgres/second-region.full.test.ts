@@ -1,5 +1,5 @@
 /**
- * Follows docs/guide/second-region.md with its app, its configuration of nginx and its commands. Only the names,
+ * Follows docs/integrations/second-region.md with its app, its configuration of nginx and its commands. Only the names,
  * addresses and paths of the page are replaced, by those of this machine.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -17,7 +17,7 @@ import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
 
-const PAGE = 'docs/guide/second-region.md'
+const PAGE = 'docs/integrations/second-region.md'
 const REGIONS = ['eu', 'us'] as const
 /** The test starts about twenty programs, which takes minutes on a busy machine. */
 const TIMEOUT_MS = 900_000
@@ -136,10 +136,10 @@ class Shop {
     }, `${region} to be healthy`)
   }
 
-  /** Starts the two servers of docs/guide/fleet.md at the ports of the links, and then an instance that uses them. */
+  /** Starts the two servers of docs/integrations/fleet.md at the ports of the links, and then an instance that uses them. */
   async startFleet(region: RegionName): Promise<void> {
     const names = { eu: region, us: region === 'eu' ? 'us' : 'eu' }
-    const yaml = `${yamlOfServers('The servers')}\n${yamlOfServers('A second region')}`.replace(
+    const yaml = `${yamlOfServers('The servers')}\n${yamlOfServers('Servers in two regions')}`.replace(
       /\b(eu|us)\b/g,
       (name) => names[name as RegionName],
     )

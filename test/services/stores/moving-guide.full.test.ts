@@ -1,4 +1,4 @@
-/** Follows docs/guide/moving.md with its own code and commands: forwards, backwards, and forwards again. */
+/** Follows docs/integrations/moving.md with its own code and commands: forwards, backwards, and forwards again. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -13,11 +13,20 @@ import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const codeUnder = (title: string) =>
-  snippetsOfPage('docs/guide/moving.md')
+  snippetsOfPage('docs/integrations/moving.md')
     .filter(({ heading }) => heading.endsWith(title))
     .map(({ code }) => code)
 
-const REDIS_APP = codeUnder('The app')[0]!
+/** The reader's own shutdown code, with the two calls that the page adds to it. */
+const SHUTDOWN = `let isStopping = false
+process.once('SIGTERM', () => {
+  isStopping = true
+  sessions?.drain()
+  server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
+  setTimeout(() => server.close(() => Promise.resolve(sessions?.close()).then(() => process.exit())), 5000)
+})
+`
+const REDIS_APP = codeUnder('The app')[0]!.replace('sessions?.health()', 'isStopping || $&') + SHUTDOWN
 const POSTGRES_APP = REDIS_APP.replace(/^const openPrevious.*\n/m, codeUnder('From other stores')[0]!)
 
 const startPostgres = async () => {

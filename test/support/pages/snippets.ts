@@ -72,6 +72,14 @@ export const applyDiff = (code: string, diff: string): string =>
     return changed.replace(before, () => after)
   }, code)
 
+/** Matches the output that a transcript shows, in which `…` stands for any text. */
+export const transcriptPattern = (shown: string): RegExp =>
+  new RegExp(`^${shown.replace(/[^\w…]/g, '\\$&').replaceAll('…', '.*')}$`, 's')
+
+/** The first `sojourn` command of this name in the prose of a page. */
+export const commandOf = (page: string, name: string): string =>
+  readFileSync(join(ROOT, page), 'utf8').match(new RegExp(`\`(./node_modules/.bin/sojourn ${name} [^\`]+)\``))![1]!
+
 export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Maps the snippet's connections to ports of this machine. All others are refused. */

@@ -44,9 +44,10 @@ it('[DEMO-5] each page is served, and listed once: by the README and the sidebar
     ...read('_sidebar').matchAll(/\]\(\/(.*)\)/g),
     ...read('specification').matchAll(/href="#\/(rules-[\w-]+)"/g),
   ].map(([, name]) => name!)
-  const pages = ['docs/guide', 'docs/reference', 'docs/internals'].flatMap((folder) =>
+  const pages = ['docs/guide', 'docs/integrations', 'docs/reference', 'docs/internals'].flatMap((folder) =>
     filesBelow(folder, '.md').map((path) => path.slice(folder.length + 1, -'.md'.length).replace('/', '-')),
   )
-  expect(listed.sort()).toEqual([...pages, 'architecture', 'specification', 'changelog'].sort())
+  // A page that has moved leaves a link of the same name behind.
+  expect(listed.sort()).toEqual([...new Set(pages), 'architecture', 'specification', 'changelog'].sort())
   for (const name of listed) expect(read(name)).toMatch(/^# /)
 })

@@ -6,7 +6,7 @@ import type { TcpProxy } from '../proxy.js'
 import type { DayDatabase } from './database.js'
 import type { Deployment } from './deployment.js'
 
-/** The instances run the shards, as in docs/guide/production.md, or two servers do, as in docs/guide/fleet.md. */
+/** The instances run the shards, as in docs/integrations/postgres.md, or two servers do, as in docs/integrations/fleet.md. */
 export const SETUPS = ['embedded', 'servers'] as const
 export type Setup = (typeof SETUPS)[number]
 
