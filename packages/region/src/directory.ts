@@ -17,6 +17,7 @@ import {
   SojournError,
   type Storage,
   type StorageEngine,
+  type StorageOpenOptions,
   warnOnce,
 } from '@sojourn/core/internal'
 import { isListening } from '@sojourn/net'
@@ -126,8 +127,8 @@ export const singleProcessEngine = (engine: StorageEngine = levelEngine): Shared
       shards: 1,
       leaseMs: undefined,
       renew: async () => ({ members: [member], owners: [isOpen ? member : undefined] }),
-      async open() {
-        const storage = await engine.open(location, region)
+      async open(_shard, options) {
+        const storage = await engine.open(location, region, options)
         isOpen = true
         return storage
       },
@@ -273,11 +274,11 @@ class SharedDirectory implements SharedStorage {
     return join(processesIn(this.#location), `owner-of-${shard}`)
   }
 
-  async open(shard: number): Promise<OpenedStorage | undefined> {
+  async open(shard: number, options?: StorageOpenOptions): Promise<OpenedStorage | undefined> {
     this.#checkDirectoryExists()
     let storage: Storage
     try {
-      storage = await this.#options.engine.open(this.#directoryOf(shard), this.#options.region)
+      storage = await this.#options.engine.open(this.#directoryOf(shard), this.#options.region, options)
     } catch (error) {
       const now = this.#options.clock.monotonic()
       const lockedSince = this.#lockedSince.get(shard) ?? now
@@ -302,8 +303,8 @@ class SharedDirectory implements SharedStorage {
       if (!this.#isDirectoryGone) rmSync(file, { force: true })
       await storage.close()
     }
-    const { journal, rows, place, isEmptied, lacksFile } = storage
-    return { journal, rows, place, isEmptied, lacksFile, isReleased: formerOwner === undefined, formerOwner, close }
+    const { journal, rows, place, isEmptied, rowLoss } = storage
+    return { journal, rows, place, isEmptied, rowLoss, isReleased: formerOwner === undefined, formerOwner, close }
   }
 
   async freeBytes(): Promise<number | undefined> {

@@ -198,6 +198,7 @@ export class Membership {
       clock: settings.clock,
       grants: this.#grants,
       isMoving,
+      hasPeers: () => !host.isCommand && Object.keys(this.#context.replicaOptions().peers ?? {}).length > 0,
       rolesIn: (roster) => this.candidacy.rolesIn(roster),
       prompt: (id) => this.candidacy.contacts.get(id)?.sendHandshake({ hasFreeShard: true }),
       nameOf: (id) => this.nonOwners.nameOf(id),

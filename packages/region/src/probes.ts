@@ -40,8 +40,8 @@ export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Pr
     }
   }
   return {
-    async open(location, region) {
-      const storage = completeStorage(await engine.open(location, region))
+    async open(location, region, options) {
+      const storage = completeStorage(await engine.open(location, region, options))
       const { journal, rows } = storage
       const append: typeof journal.append = (after, bytes, isEssential) =>
         timed('append', () => journal.append(after, bytes, isEssential))

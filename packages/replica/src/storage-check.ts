@@ -9,8 +9,8 @@ const missingMethods = (part: unknown, names: readonly string[]): readonly strin
 
 /** Wraps an engine, so that opening it checks for the required functions. */
 export const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
-  async open(location, region) {
-    const storage = (await engine.open(location, region)) as Partial<Storage> | undefined
+  async open(location, region, options) {
+    const storage = (await engine.open(location, region, options)) as Partial<Storage> | undefined
     const missingNames = [
       ...missingMethods(storage?.journal, JOURNAL_METHODS).map((name) => `journal.${name}`),
       ...missingMethods(storage?.rows, ROWS_METHODS).map((name) => `rows.${name}`),

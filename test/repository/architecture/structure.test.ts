@@ -150,11 +150,14 @@ describe('[ARCH-2] time, randomness and I/O', () => {
 
   it('only the listed files access the disk', () => {
     const importers: Record<string, readonly string[]> = {
-      level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
+      level: ['packages/store/src/engines/level-opening.ts', 'packages/store/src/engines/level-module.ts'],
       'node:fs': [
         'packages/store/src/engines/level.ts',
         'packages/store/src/engines/level-damage.ts',
         'packages/store/src/engines/level-manifest.ts',
+        'packages/store/src/engines/level-opening.ts',
+        'packages/store/src/engines/level-records.ts',
+        'packages/store/src/directory/loss-marker.ts',
         'packages/store/src/engines/level-rows.ts',
         'packages/store/src/engines/segment-journal.ts',
         'packages/store/src/directory/private-directory.ts',

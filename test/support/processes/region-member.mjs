@@ -6,6 +6,8 @@ const { openRegion } = await import(process.env.REGION_MODULE ?? '@sojourn/regio
 const send = (message) => (parentPort ? parentPort.postMessage(message) : process.send(message))
 
 let region
+const warnings = []
+process.on('warning', ({ message }) => warnings.push(message))
 const plain = (result) => (result?.data ? { id: result.id, data: result.data } : result)
 
 /** Calls that are no methods, or whose arguments cannot be sent. */
@@ -13,6 +15,7 @@ const OTHERS = {
   open: async (options) => {
     region = await openRegion(options)
   },
+  warnings: () => warnings,
   address: () => region.address,
   add: (id) => region.update(id, (draft) => void draft.n++),
   editCart: async (id, from, count, items) => {

@@ -128,9 +128,21 @@ export interface Storage {
   readonly place?: string | undefined
   /** True if the location contained a store whose files are gone. Undefined if the engine does not know. */
   readonly isEmptied?: boolean | undefined
-  /** @internal True if the opening found a file of rows missing or truncated. Its rows are gone, or outdated. */
-  readonly lacksFile?: boolean | undefined
+  /** @internal Set if any row may be missing or outdated, because a file was damaged. */
+  readonly rowLoss?: RowLoss | undefined
   close(): Promise<void>
+}
+
+/** @internal A loss of rows. Every opening reports it, until it is forgotten. */
+export interface RowLoss {
+  /** The kind of the damaged file. */
+  readonly cause: 'table' | 'log'
+  forget(): void
+}
+
+export interface StorageOpenOptions {
+  /** True if other regions can replace the rows of a damaged file, so that the engine may open without it. */
+  readonly hasPeers?: boolean | undefined
 }
 
 export interface StorageEngine {
@@ -138,7 +150,7 @@ export interface StorageEngine {
    * @param region the owner, recorded at the first opening; undefined accepts any
    * @throws STORE_LOCKED, STORE_FOREIGN if it belongs to another region, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
    */
-  open(location: string, region?: string): Promise<Storage>
+  open(location: string, region?: string, options?: StorageOpenOptions): Promise<Storage>
 }
 
 /** Classifies why a connection failed, for failures that have no error code. */

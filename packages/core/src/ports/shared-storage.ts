@@ -6,7 +6,7 @@
  * that other processes can tell that their cache entry is stale. `notes` holds the region's *metadata*: small named
  * texts that all its processes share.
  */
-import type { Clock, Random, Storage } from './ports.js'
+import type { Clock, Random, Storage, StorageOpenOptions } from './ports.js'
 
 /** A running process of a region. */
 export interface Member {
@@ -90,7 +90,7 @@ export interface SharedStorage {
    * @returns undefined if another process holds the lease, or might: a database failover can lose recent leases
    * @throws STORE_FAILED, STORE_CORRUPT, STORE_FORMAT
    */
-  open(shard: number): Promise<OpenedStorage | undefined>
+  open(shard: number, options?: StorageOpenOptions): Promise<OpenedStorage | undefined>
   /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
   readonly notes?: RegionMetadata | undefined
   /**

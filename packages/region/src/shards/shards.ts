@@ -65,6 +65,8 @@ export interface ShardsOptions {
   readonly member: Member
   readonly clock: Clock
   readonly grants: Grants
+  /** True if a shard that opens now will catch up with other regions. */
+  readonly hasPeers: () => boolean
   readonly rolesIn: (roster: Roster) => Roles
   /** Tells another process that a shard is free for it. */
   readonly prompt: (id: string) => void
@@ -426,7 +428,7 @@ export class Shards implements ShardStates {
     const isHandover = this.#previousOwners.has(shard)
     this.#apply(shard, { name: 'take' })
     try {
-      const shardStorage = reserved?.storage ?? (await this.storage.open(shard))
+      const shardStorage = reserved?.storage ?? (await this.storage.open(shard, { hasPeers: this.#options.hasPeers() }))
       if (shardStorage) await this.#open(shard, shardStorage, { isAlone, isHandover }, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {

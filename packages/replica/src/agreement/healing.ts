@@ -90,14 +90,19 @@ const requestRecords = (links: Iterable<PeerLink>, keys: Iterable<SessionKey>): 
   if (requested.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: requested })
 }
 
+const ROW_LOSSES = {
+  table: 'a file of the store is missing or truncated',
+  log: "a part of LevelDB's log is lost or corrupt",
+}
+
 /** Returns a message, with the remedy, for each part of the store that recovery found lost. */
 export const describeLosses = (
   { recovered, counts }: Pick<RecordStore, 'recovered' | 'counts'>,
   hasNoPeers: boolean,
 ): string[] => {
-  const { corrupt, lostEntries, isStateLost, lacksFile } = recovered
+  const { corrupt, lostEntries, isStateLost, rowLoss } = recovered
   // Losing the newest file also loses the state or journal entries. Report that loss only once.
-  const lacksOlderFile = lacksFile && !isStateLost && lostEntries === 0
+  const lacksOlderFile = rowLoss && !isStateLost && lostEntries === 0
   const losses = [
     isStateLost && [
       'the state of the store is lost or corrupt',
@@ -107,7 +112,7 @@ export const describeLosses = (
       `${lostEntries} entries of the journal are lost or corrupt`,
       'The peers send their records again',
     ],
-    lacksOlderFile && ['a file of the store is missing or truncated', 'The peers send the records that differ'],
+    lacksOlderFile && [ROW_LOSSES[rowLoss.cause], 'The peers send all records again'],
     hasNoPeers && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
   const advice = `Sessions and logouts may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`

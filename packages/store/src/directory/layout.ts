@@ -29,8 +29,13 @@ export const shardsAt = (directory: string): number | undefined => {
   const text = existsSync(file) ? readIfExists(file) : undefined
   if (text === undefined) return hasStoreFiles(directory) ? 1 : undefined
   const shards = Number(text)
-  if (Number.isInteger(shards) && shards >= 1) return shards
-  throw new SojournError('STORE_FORMAT', `${file} does not contain a number of shards`)
+  // A damaged digit must not start empty shards beside a single store.
+  const isSingleStore = existsSync(join(directory, 'rows')) && !existsSync(join(directory, 'shard-0'))
+  if (shards === 1 || (Number.isInteger(shards) && shards > 1 && !isSingleStore)) return shards
+  throw new SojournError(
+    'STORE_FORMAT',
+    `${file} does not contain a number of shards that fits its directory. Write the number of the folders "shard-…" beside it into that file, or 1 if there are none`,
+  )
 }
 
 const hasStoreFiles = (directory: string): boolean => STORE_FILES.some((name) => existsSync(join(directory, name)))

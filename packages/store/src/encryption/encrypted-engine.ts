@@ -2,7 +2,7 @@
  * Encryption at rest, as a wrapper around any storage engine. Every store is opened through it, so that an encrypted
  * store is refused if no key ring is given.
  */
-import type { Random, StorageEngine } from '@sojourn/core/internal'
+import type { Random, StorageEngine, StorageOpenOptions } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage, hasRows } from '../engines/complete.js'
 import { readDataKeys, type WrappedKey } from './data-key-row.js'
 import { DataKeys, type KeyUseLimits } from './data-keys.js'
@@ -48,12 +48,13 @@ export class EncryptedEngine implements StorageEngine {
   }
 
   /** @throws ENCRYPTION_KEY; the errors of the engine */
-  async open(location: string, region?: string): Promise<CompleteStorage> {
-    const storage = completeStorage(await this.#engine.open(location, region))
+  async open(location: string, region?: string, options?: StorageOpenOptions): Promise<CompleteStorage> {
+    const storage = completeStorage(await this.#engine.open(location, region, options))
     this.#encryption = undefined
     try {
       const storedKeys = await readDataKeys(storage.rows)
       const { encryption } = this.#options
+      if (encryption && storedKeys === undefined) await checkNewKeysAllowed(storage, options?.hasPeers)
       if (encryption) return await this.#withEncryption(storage, encryption, storedKeys)
       if (storedKeys) throw missingRingError(storedKeys)
       return storage
@@ -68,7 +69,6 @@ export class EncryptedEngine implements StorageEngine {
     encryption: Encryption,
     storedKeys: readonly WrappedKey[] | undefined,
   ): Promise<CompleteStorage> {
-    if (storedKeys === undefined) await refuseUnencrypted(storage)
     const ring = new Ring(encryption, this.#options.keepsKey ? storedKeys?.at(-1)?.ringKeyId : undefined)
     const keys = await DataKeys.open(ring, storedKeys ?? [], { ...this.#options, rows: storage.rows })
     const rows = new EncryptedRows(storage.rows, keys)
@@ -92,11 +92,17 @@ const missingRingError = (storedKeys: readonly WrappedKey[]): Error => {
 }
 
 /**
- * An unencrypted store is refused instead of converted, because its old data would stay readable in the files for a
- * time. Restore a backup into a new directory instead.
+ * Checks that a store without data keys may get new ones. An unencrypted store is refused instead of converted, because
+ * its old data would stay readable in the files for a time. If the keys were lost with a file, all rows count as
+ * corrupt, and peers must replace them.
  * @throws ENCRYPTION_KEY
  */
-const refuseUnencrypted = async ({ journal, rows }: CompleteStorage): Promise<void> => {
+const checkNewKeysAllowed = async ({ journal, rows, rowLoss }: CompleteStorage, hasPeers = false): Promise<void> => {
+  if (rowLoss && hasPeers) return
+  if (rowLoss)
+    throw keyRefused(
+      'the store has lost its data keys with a damaged file. Start the region with its peers, or restore a backup',
+    )
   if (journal.head > 0 || (await hasRows(rows)))
     throw keyRefused(
       'the store is not encrypted, but encryption keys were given. Take a backup without them, move the directory away, ' +

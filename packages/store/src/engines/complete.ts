@@ -14,9 +14,9 @@ const MAX_KEYS_PER_READ = 1_024
  * @example const { journal, rows } = completeStorage(await engine.open('./sessions'))
  */
 export const completeStorage = (storage: Storage): CompleteStorage => {
-  const { journal, rows, place, isEmptied, lacksFile } = storage
+  const { journal, rows, place, isEmptied, rowLoss } = storage
   const close = () => storage.close()
-  return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, lacksFile, close }
+  return { journal: completeJournal(journal), rows: completeRows(rows), place, isEmptied, rowLoss, close }
 }
 
 /**

@@ -42,7 +42,7 @@ export const isTableMissing = (failure: SojournError): boolean => / \d+ missing 
 
 export interface TruncatedTable {
   readonly path: string
-  /** True if there is no other table. Only then may a repair drop it: others can have the sessions that it has ended. */
+  /** True if there is no other table, which could have the sessions that this one has ended. */
   readonly isOnly: boolean
 }
 
@@ -86,15 +86,15 @@ const hasTableEnd = (path: string): boolean => {
 export const blameTable = (failure: SojournError, { path }: TruncatedTable): SojournError =>
   new SojournError(
     failure.code,
-    `${messageOf(failure)}. ${path} is truncated. Stop the region, and restore that file or a backup. Or move the whole directory of its \`location\` away: the region then starts empty, and its peers send it their sessions`,
+    `${messageOf(failure)}. ${path} is truncated. Stop the region, and restore that file or a backup. Or start the region with its \`peers\`, which replace that file. Or move the whole directory of its \`location\` away: the region then starts empty`,
     { cause: failure.cause },
   )
 
 /** Throws if a repair would lose intact data: it drops each file that it cannot read, and each log that it cannot copy. */
-export const checkRepairable = (directory: string, logBytes: number): void => {
+export const checkRepairable = (directory: string): void => {
   for (const path of dataFilesIn(directory)) accessSync(path, constants.R_OK)
   const { bavail, blocks, bsize } = statfsSync(directory)
-  const neededBytes = logBytes + REPAIR_MARGIN_BYTES
+  const neededBytes = sizeOfFiles(directory, '.log') + REPAIR_MARGIN_BYTES
   // Some network file systems report no size.
   if (blocks > 0 && bavail * bsize < neededBytes)
     throw new SojournError(
@@ -102,3 +102,11 @@ export const checkRepairable = (directory: string, logBytes: number): void => {
       `${directory} is damaged, and its disk has too little space for the repair. Free ${neededBytes} bytes`,
     )
 }
+
+export const sizeOfFiles = (directory: string, suffix = ''): number =>
+  readdirSync(directory)
+    .filter((name) => name.endsWith(suffix))
+    .reduce((sum, name) => {
+      // LevelDB may remove files at any time.
+      return sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
+    }, 0)

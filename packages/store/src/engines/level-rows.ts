@@ -4,46 +4,32 @@
  * - Only a reopening resizes its write buffer (`write-buffer.ts`), and shortens its manifest (`level-manifest.ts`).
  * - Deleted data stays in its files until a compaction is forced.
  */
-import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
+import { closeSync, fdatasync, openSync, readdirSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
-import { fileError, tryOrUndefined } from '../directory/small-files.js'
+import { tryOrUndefined } from '../directory/small-files.js'
 import { queueCompaction } from './compaction-queue.js'
+import { blameTable, sizeOfFiles, type TruncatedTable } from './level-damage.js'
+import { manifestBytesIn, maxManifestBytes } from './level-manifest.js'
+import { codeOf } from './level-module.js'
 import {
-  blameTable,
-  checkRepairable,
-  dataFilesIn,
-  findTruncatedTable,
-  findUnfinishedTable,
-  isTableMissing,
-  lacksManifest,
-  type TruncatedTable,
-} from './level-damage.js'
-import { manifestBytesIn, maxManifestBytes, warnOfLongManifest } from './level-manifest.js'
-import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
+  type Database,
+  KEY_AFTER_ALL_ROWS,
+  type OpenedLevel,
+  openLevel,
+  openOrRepair,
+  repairLevel,
+  translateError,
+} from './level-opening.js'
 import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
-/** `Level` with the methods that its types omit because browsers lack them. */
-interface Database extends Level<Uint8Array, Uint8Array> {
-  compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
-  getProperty(name: string): string
-}
-
-const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_PER_CHUNK = 1_024
 const BYTES_PER_CHUNK = 1024 * 1024
 
-/** A LevelDB log (its write-ahead file) above this size comes from a write buffer that has grown. */
-const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
-
 /** The size of the buffer is checked again after this many written bytes. */
 const RESIZE_CHECK_BYTES = MIN_BUFFER_BYTES / 2
-
-/** A key after all rows. Compacting it only flushes the write buffer to a table. */
-const KEY_AFTER_ALL_ROWS = Uint8Array.of(0xff, 0xff)
 
 /** A compaction runs in this many ranges, so that closing waits for one of them only. */
 const COMPACTED_RANGES = 16
@@ -64,37 +50,6 @@ const COMPACTION_BYTES = 128 * 1024 * 1024
 
 /** With this much free space, the reserve is too small to be worth measuring. */
 const AMPLE_BYTES = 8 * COMPACTION_BYTES
-
-const translateError = (error: unknown, operation: string): SojournError => {
-  if (error instanceof SojournError) return error
-  const reason = unwrapOpenError(error)
-  const text = `${operation}: ${(reason as Error).message}`
-  if (isLocked(error))
-    return new SojournError('STORE_LOCKED', `${text}. An earlier version has it open. Stop it first`, { cause: error })
-  if (codeOf(reason) === 'LEVEL_CORRUPTION') return new SojournError('STORE_CORRUPT', text, { cause: error })
-  return fileError(operation, reason)
-}
-
-/** Opens LevelDB without compression, so that a flipped bit damages one row instead of its whole block. */
-const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
-  // Without its file CURRENT, LevelDB would create a new database, and delete the tables that it finds.
-  const createIfMissing = dataFilesIn(directory).length === 0
-  const options = { ...ENCODINGS, compression: false, writeBufferSize, createIfMissing }
-  const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as Database
-  await level.open()
-  return level
-}
-
-/** Rebuilds LevelDB after damage to its manifest or a table. The peers supply the lost rows. */
-const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
-  checkRepairable(directory, sizeOfFiles(directory, '.log'))
-  await (await loadLevel()).repair(directory)
-  const level = await openLevel(directory, bufferBytes)
-  // After a repair, LevelDB reads each row from the newest file that has it, and that copy may be outdated. Merging
-  // the files leaves only the latest copy. If that fails, the next write reports the cause.
-  await level.compactRange(RANGE_ENDS[0]!, KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
-  return level
-}
 
 const syncData = promisify(fdatasync)
 
@@ -121,19 +76,10 @@ const syncLogs = async (directory: string): Promise<void> => {
   }
 }
 
-/** The damage that `open` has found or repaired. */
-interface Damage {
-  readonly isRepaired?: boolean
-  readonly lacksTable?: boolean
-  readonly truncatedTable?: TruncatedTable | undefined
-}
-
 export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
-  /** True if a table was missing or truncated at the opening, and the database was repaired without it. */
-  readonly lacksTable: boolean
   #level: Database
   /** Resolves when all writes so far have ended. */
   #lastWrite: Promise<void> = Promise.resolve()
@@ -152,14 +98,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #maxBufferBytes: number | undefined
   #bytesUntilResizeCheck = 0
 
-  private constructor(
-    directory: string,
-    level: Database,
-    bufferBytes: number,
-    isTakenOver: () => boolean,
-    { isRepaired = false, lacksTable = false, truncatedTable }: Damage,
-  ) {
-    this.lacksTable = lacksTable
+  private constructor(directory: string, opened: OpenedLevel, isTakenOver: () => boolean) {
+    const { level, bufferBytes, isRepaired, truncatedTable } = opened
     this.#truncatedTable = truncatedTable
     this.#bufferBytes = bufferBytes
     this.#directory = directory
@@ -174,32 +114,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
    * @param isTakenOver returns true if another owner has taken the directory
    * @throws STORE_LOCKED, STORE_CORRUPT, STORE_FAILED
    */
-  static async open(directory: string, isTakenOver = () => false): Promise<LevelRows> {
-    let bufferBytes = MIN_BUFFER_BYTES
-    let lacksTable = false
-    warnOfLongManifest(directory)
-    try {
-      // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
-      const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
-      if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
-      const level = await openLevel(directory, bufferBytes)
-      const truncatedTable = tryOrUndefined(() => findTruncatedTable(directory, level.getProperty('leveldb.sstables')))
-      if (!truncatedTable?.isOnly) return new LevelRows(directory, level, bufferBytes, isTakenOver, { truncatedTable })
-      await level.close()
-    } catch (error) {
-      const failure = translateError(error, `opening ${directory}`)
-      const isManifestLost = failure.code === 'STORE_FAILED' && tryOrUndefined(() => lacksManifest(directory))
-      if (failure.code !== 'STORE_CORRUPT' && !isManifestLost) throw failure
-      const unfinished = tryOrUndefined(() => findUnfinishedTable(directory))
-      if (isManifestLost && unfinished && !unfinished.isOnly) throw blameTable(failure, unfinished)
-      lacksTable = isTableMissing(failure) || unfinished !== undefined
-    }
-    try {
-      const level = await repairLevel(directory, bufferBytes)
-      return new LevelRows(directory, level, bufferBytes, isTakenOver, { isRepaired: true, lacksTable })
-    } catch (error) {
-      throw translateError(error, `repairing ${directory}`)
-    }
+  static async open(directory: string, isTakenOver = () => false, hasPeers = false): Promise<LevelRows> {
+    return new LevelRows(directory, await openOrRepair(directory, hasPeers), isTakenOver)
   }
 
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
@@ -432,11 +348,3 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     await this.#level.close()
   }
 }
-
-const sizeOfFiles = (directory: string, suffix = ''): number =>
-  readdirSync(directory)
-    .filter((name) => name.endsWith(suffix))
-    .reduce((sum, name) => {
-      // LevelDB may remove files at any time.
-      return sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
-    }, 0)

@@ -1,9 +1,10 @@
 /** The default storage engine: a locked directory with a journal of segment files, and rows in LevelDB. */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { StorageEngine } from '@sojourn/core/internal'
+import type { StorageEngine, StorageOpenOptions } from '@sojourn/core/internal'
 import { refuseIfSharded, refuseServerDirectory } from '../directory/layout.js'
 import { type DirectoryLock, lockDirectory } from '../directory/lock.js'
+import { lossIn } from '../directory/loss-marker.js'
 import { makeFilesPrivate, makePrivateDirectory } from '../directory/private-directory.js'
 import { assignRegion } from '../directory/region-marker.js'
 import { refuseRestored } from '../directory/restore-marker.js'
@@ -22,9 +23,9 @@ export const IN_MEMORY = ':memory:'
  * @example const store = await levelEngine.open('./sessions')
  */
 export const levelEngine: StorageEngine = {
-  async open(location, region) {
+  async open(location, region, options) {
     refuseRestored(location)
-    return openDirectory(location, region, warnOfMigration)
+    return openDirectory(location, region, warnOfMigration, options)
   },
 }
 
@@ -34,13 +35,14 @@ export const levelEngine: StorageEngine = {
  * @example const engine = reportingLevelEngine(({ state, records }) => console.info(state, records))
  */
 export const reportingLevelEngine = (onMigration: (migration: Migration) => void = warnOfMigration): StorageEngine => ({
-  open: (location, region) => openDirectory(location, region, onMigration),
+  open: (location, region, options) => openDirectory(location, region, onMigration, options),
 })
 
 const openDirectory = async (
   location: string,
   region: string | undefined,
   onMigration: (migration: Migration) => void,
+  options: StorageOpenOptions | undefined,
 ): Promise<CompleteStorage> => {
   if (location === IN_MEMORY) return openMemory()
   refuseIfSharded(location)
@@ -51,7 +53,7 @@ const openDirectory = async (
     await lock.takeKernelLock()
     await migrateDirectory(lock.directory, onMigration)
     const hadStore = region !== undefined && assignRegion(lock.directory, region)
-    return await openParts(lock, hadStore)
+    return await openParts(lock, hadStore, options?.hasPeers)
   } catch (error) {
     await lock.release()
     throw error
@@ -62,12 +64,12 @@ const openDirectory = async (
  * Opens the rows and the journal of a locked directory.
  * @param hadStore true if the directory already contained a store
  */
-const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<CompleteStorage> => {
+const openParts = async (lock: DirectoryLock, hadStore: boolean, hasPeers?: boolean): Promise<CompleteStorage> => {
   const rowsPath = join(lock.directory, 'rows')
   const journalPath = join(lock.directory, 'journal')
   for (const part of [rowsPath, journalPath]) makePrivateDirectory(part)
   const isEmptied = hadStore && [rowsPath, journalPath].every((part) => readdirSync(part).length === 0)
-  const rows = await LevelRows.open(rowsPath, () => lock.isTakenOver)
+  const rows = await LevelRows.open(rowsPath, () => lock.isTakenOver, hasPeers)
   try {
     lock.writeOwnerFile()
     const journal = SegmentJournal.open(journalPath)
@@ -79,7 +81,7 @@ const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<Comple
       // `place` identifies the files on the disk. A clone of the directory gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
-      lacksFile: rows.lacksTable,
+      rowLoss: lossIn(rowsPath),
       async close() {
         try {
           await journal.close()

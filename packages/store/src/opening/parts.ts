@@ -33,7 +33,8 @@ export type StoreParts = Readonly<Awaited<ReturnType<typeof assembleParts>>>
  * @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
  */
 export const openParts = async (options: RecordStoreOptions, owner: PartsOwner): Promise<StoreParts> => {
-  const storage = completeStorage(await options.engine.open(options.location, options.region))
+  const { engine, location, region, hasPeers } = options
+  const storage = completeStorage(await engine.open(location, region, { hasPeers: hasPeers?.() }))
   try {
     return await assembleParts(new WriteGate(storage), options, owner)
   } catch (error) {

@@ -3,7 +3,15 @@
  * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost. `state.ts`
  * explains the terms *incarnation*, *feed* and *lineage*.
  */
-import type { Journal, JournalEntry, RowWrite, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
+import type {
+  Journal,
+  JournalEntry,
+  RowLoss,
+  RowWrite,
+  SessionKey,
+  SessionRecord,
+  Storage,
+} from '@sojourn/core/internal'
 import {
   applyItem,
   decodeItem,
@@ -48,8 +56,8 @@ export interface RecoveryResult {
   readonly lostEntries: number
   /** True if the state row is lost or corrupt, and with it the replication progress. Peers then resend everything. */
   readonly isStateLost: boolean
-  /** True if a file of rows is missing or truncated. Anti-entropy finds the records that are gone or outdated. */
-  readonly lacksFile: boolean
+  /** Set if any record may be gone or outdated. The store then claims no commit of any feed, so peers resend them all. */
+  readonly rowLoss: RowLoss | undefined
   /** The number of replayed commits. */
   readonly replayed: number
 }
@@ -115,7 +123,7 @@ export const recover = async (context: RecoveryContext): Promise<RecoveryResult>
   await recovery.correctState()
   context.index.sortFeed()
   const { result } = recovery
-  const isIntact = !result.isStateLost && result.lostEntries === 0
+  const isIntact = !result.isStateLost && !result.rowLoss && result.lostEntries === 0
   if (!isIntact) context.writeIds.markIncomplete()
   context.feedLog.finishRecovery(result.head, isIntact)
   return result
@@ -147,20 +155,22 @@ class Recovery {
   }
 
   get result(): RecoveryResult {
-    const heldThrough = this.#intactThrough ?? this.#replayedThrough
+    const { rowLoss } = this.#context.storage
+    const vector = this.#progress.vector.map((entry) => (rowLoss ? { ...entry, through: 0 } : entry))
+    const heldThrough = rowLoss ? 0 : (this.#intactThrough ?? this.#replayedThrough)
     const lineage = (this.#incarnation?.lineage ?? []).map(({ feed, through }) => ({
       feed,
       through: Math.min(through, heldThrough),
     }))
     return {
       incarnation: this.#incarnation && { actor: this.#incarnation.actor, lineage },
-      progress: this.#progress,
+      progress: { ...this.#progress, vector },
       head: Math.max(this.#replayedThrough, this.#context.index.lastSequence),
       heldThrough,
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
       isStateLost: this.#isStateLost,
-      lacksFile: this.#context.storage.lacksFile === true,
+      rowLoss,
       replayed: this.#replayedCommits,
     }
   }

@@ -2,11 +2,10 @@
 import { readdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
-import { levelEngine } from '@sojourn/store'
+import { levelEngine, loadLevel } from '@sojourn/store'
 import { Level } from 'level'
 import { openRegion, type Region } from 'sojourn'
-import { afterEach, expect, it } from 'vitest'
-import { openRegions } from '#support/regions/region.js'
+import { afterEach, expect, it, vi } from 'vitest'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { mountSmall } from '#support/stores/small-disk.js'
 
@@ -101,53 +100,41 @@ it.each(['missing', 'truncated'])(
   },
 )
 
-it('[ROT-4] after a repair, a row has its latest value, even if an older one is in a newer file', async () => {
-  const location = await temporary()
-  const level = new Level(join(location, 'rows')) as Level & { compactRange(from: string, to: string): Promise<void> }
-  for (const batch of [{ a: 'first', z: 'first' }, { a: 'second', z: 'second' }, { z: 'latest' }]) {
-    for (const [key, value] of Object.entries(batch)) await level.put(key, value)
-    // A range without rows only flushes the batch to a table.
-    await level.compactRange('~', '~')
-  }
-  // This merges the first two tables into a new one.
-  await level.compactRange('a', 'a')
-  await level.close()
-  rmSync(newestFile(location, /^MANIFEST/))
-  const storage = await levelEngine.open(location)
-  const value = await storage.rows.get(Buffer.from('z'))
-  await storage.close()
-  expect(Buffer.from(value!).toString()).toBe('latest')
-})
+it.each(['a whole', 'an interrupted'])(
+  '[ROT-4] after %s repair, a row has its latest value, even if an older one is in a newer file',
+  async (repair) => {
+    const location = await temporary()
+    const level = new Level(join(location, 'rows')) as Level & { compactRange(from: string, to: string): Promise<void> }
+    for (const batch of [{ a: 'first', z: 'first' }, { a: 'second', z: 'second' }, { z: 'latest' }]) {
+      for (const [key, value] of Object.entries(batch)) await level.put(key, value)
+      // A range without rows only flushes the batch to a table.
+      await level.compactRange('~', '~')
+    }
+    // This merges the first two tables into a new one.
+    await level.compactRange('a', 'a')
+    await level.close()
+    rmSync(newestFile(location, /^MANIFEST/))
+    if (repair === 'an interrupted') {
+      const LevelDb = await loadLevel()
+      const rebuild = LevelDb.repair
+      using _ = vi
+        .spyOn(LevelDb, 'repair')
+        .mockImplementation((path) => rebuild(path).then(() => Promise.reject(new Error('killed'))))
+      await expect(levelEngine.open(location)).rejects.toThrow('killed')
+    }
+    const storage = await levelEngine.open(location)
+    const value = await storage.rows.get(Buffer.from('z'))
+    await storage.close()
+    expect(Buffer.from(value!).toString()).toBe('latest')
+  },
+)
 
-it('[ROT-3] a peer supplies the logouts of a missing table', async () => {
-  await using regions = await openRegions(['eu', 'us'], { disk: true, links: { digestInterval: 50 } })
-  const { id } = await regions.eu.create({})
-  await regions.reopen('eu')
-  await regions.eu.end(id)
-  await regions.settled()
-  await regions.reopen('eu')
-  const table = newestFile(regions.location('eu'), /\.ldb$/)
-  await regions.eu.create({})
-  await regions.shut('eu')
-  rmSync(table)
-  await regions.reopen('eu')
-  await expect.poll(() => regions.eu.get(id), { timeout: 30_000 }).toBeUndefined()
-})
-
-it('[ROT-4] a peer supplies the logins and logouts once a directory with an empty table is removed', async () => {
-  await using regions = await openRegions(['eu', 'us'], { disk: true })
-  const ended = await regions.eu.create({})
-  await regions.reopen('eu')
-  await regions.eu.end(ended.id)
-  const live = await regions.eu.create({})
-  await regions.settled()
-  await regions.shut('eu')
-  truncateSync(newestFile(regions.location('eu'), /\.ldb$/))
-  await expect(regions.reopen('eu')).rejects.toThrow('move the whole directory')
-  rmSync(regions.location('eu'), { recursive: true })
-  await regions.reopen('eu')
-  await regions.settled()
-  expect([await regions.eu.get(ended.id), (await regions.eu.get(live.id))?.id]).toEqual([undefined, live.id])
+it('[ROT-3] a changed digit in the number of shards is refused with the remedy', async () => {
+  const { run, location } = await regionWithLogout()
+  writeFileSync(join(location, 'shards'), '3')
+  await expect(run((region) => region.count())).rejects.toThrow('or 1 if there are none')
+  writeFileSync(join(location, 'shards'), '1\n')
+  expect(await run((region) => region.count())).toBe(2)
 })
 
 it('[ROT-4] the empty table of an interrupted compaction starts no repair', async () => {

@@ -8,7 +8,7 @@
  * - The *sync state* with each peer (`sync-state.ts`) says whether a call may be answered now. Partitions change it.
  * - The *phase* (`phase.ts`) says whether the shard should get users. Only its own absence takes that back.
  */
-import type { FeedId } from '@sojourn/core/internal'
+import type { FeedId, RowLoss } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
 import type { LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
@@ -39,7 +39,7 @@ interface PeerState extends AwaitedPeer {
   announcement: Link['peerHead'] | undefined
   /** The furthest that any link has brought the peer's feed. Data that each new link sends again is no progress. */
   received: { readonly feed: FeedId; through: number } | undefined
-  /** The number of our commits when the first link opened. */
+  /** The number of our commits when the first link opened. Those before a loss of rows do not count. */
   ownHeadAtFirstLink: number | undefined
 }
 
@@ -64,6 +64,8 @@ export class SyncTracker {
   #returnWait: ReturnWait
   /** True from {@link onAway} until {@link onReturn}. */
   #isAway = false
+  /** The store's loss of rows, until a peer has replaced them. Meanwhile, the shard counts as empty (ADR 132). */
+  #rowLoss: RowLoss | undefined
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
@@ -74,7 +76,8 @@ export class SyncTracker {
     this.#links = links
     this.#task = new Task(clock)
     this.#phase = handoffState.phase
-    this.#past = handoffState.past
+    this.#rowLoss = context.store.recovered.rowLoss
+    this.#past = this.#rowLoss ? 'empty' : handoffState.past
     this.#seenRunning = new Set(handoffState.seenRunning)
     this.#inSyncWith = new Set(handoffState.inSyncWith)
     this.#ranAt = { wall: Infinity, monotonic: now }
@@ -122,6 +125,15 @@ export class SyncTracker {
     this.#postponeWaits()
     this.#wokeAt = this.#now
     if (this.#peers.size > 0) this.#tick()
+    else this.#forgetRowLoss()
+  }
+
+  /** Called when the lost rows are back, or no peer can supply them. A command leaves that to the region's next run. */
+  #forgetRowLoss(): void {
+    if (this.#rowLoss === undefined) return
+    if (!this.#context.settings.host?.visit) this.#rowLoss.forget()
+    this.#rowLoss = undefined
+    if (this.#context.store.index.size > 0) this.#past = 'filled'
   }
 
   add(region: string): void {
@@ -218,7 +230,7 @@ export class SyncTracker {
 
   /** Tells the shard the past of its whole region. */
   learnPast(past: ShardPast): void {
-    if (longestPast([this.#past, past]) === this.#past) return
+    if (this.#rowLoss || longestPast([this.#past, past]) === this.#past) return
     this.#past = past
     if (past === 'filled') this.#changePhase({ name: 'filled' })
   }
@@ -300,7 +312,8 @@ export class SyncTracker {
     const peer = this.#peers.get(region)!
     peer.link = link
     peer.hasLinked = true
-    peer.ownHeadAtFirstLink ??= this.#context.store.committed
+    const { committed, recovered } = this.#context.store
+    peer.ownHeadAtFirstLink ??= this.#rowLoss ? committed - recovered.head : committed
     if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
     this.#seenRunning.add(region)
     this.#changeSyncState(peer, { name: 'linked' })
@@ -343,6 +356,7 @@ export class SyncTracker {
         // The stored progress also says whether the shard has been filled.
         if (!this.#inSyncWith.has(region)) this.#context.store.scheduleProgressEntry()
         this.#inSyncWith.add(region)
+        this.#forgetRowLoss()
         this.#changePhase({ name: 'reached', peer: region })
       }
       if (peer.syncState.name !== 'behind' || link!.inbound.position <= received!.through) continue

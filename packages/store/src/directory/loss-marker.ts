@@ -1,0 +1,23 @@
+/**
+ * The file which says that a store has lost rows (ADR 132). A repaired store looks intact, so without this file, a
+ * restart before the peers have replaced those rows would forget the loss.
+ */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import type { RowLoss } from '@sojourn/core/internal'
+import { readIfExists, tryOrUndefined, writeWhole } from './small-files.js'
+
+const LOSS_FILE = 'incomplete'
+
+/** @throws STORE_FAILED */
+export const markLoss = (directory: string, cause: RowLoss['cause']): void =>
+  writeWhole(join(directory, LOSS_FILE), cause)
+
+/** Returns the loss that this opening or an earlier one has marked. @throws STORE_FAILED */
+export const lossIn = (directory: string): RowLoss | undefined => {
+  const path = join(directory, LOSS_FILE)
+  const cause = readIfExists(path)
+  if (cause === undefined) return undefined
+  // If the file cannot be removed, the next start only catches up once more.
+  return { cause: cause === 'log' ? cause : 'table', forget: () => tryOrUndefined(() => rmSync(path)) }
+}

@@ -1,0 +1,82 @@
+/** A region that has lost rows waits for its peers like an empty one. */
+import { readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { openRegion, type Region, type RegionOptions } from 'sojourn'
+import { afterEach, expect, it } from 'vitest'
+import { contents, openRegions, SECRET } from '#support/regions/region.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { make, rowsAt } from '#support/stores/rot.js'
+import { until } from '#support/until.js'
+
+afterEach(closeOpened)
+
+const newestTable = (location: string): string =>
+  join(
+    rowsAt(location),
+    readdirSync(rowsAt(location))
+      .sort()
+      .findLast((name) => name.endsWith('.ldb'))!,
+  )
+
+it.each([1, 2])(
+  '[ROT-5] a region of %i shards stays unhealthy until its lost rows are back, also after a restart',
+  async (shards) => {
+    const location = await temporary()
+    const common = { secret: SECRET, shards, links: { digestInterval: '1h', timeout: 500, heartbeat: 100 } } as const
+    await using us = await openRegion({
+      ...common,
+      region: 'us',
+      location: await temporary(),
+      listen: { port: 0 },
+      peers: { eu: null },
+    })
+    const peers = { us: `ws://127.0.0.1:${us.address!.port}` }
+    const run = async <T>(call: (eu: Region) => Promise<T>, options?: Partial<RegionOptions>) => {
+      await using eu = await openRegion({ ...common, region: 'eu', location, peers, ...options })
+      return await call(eu)
+    }
+    const untilBothCount = (eu: Region, count: number) =>
+      until(async () => eu.health().isHealthy && (await us.count()) === count, 'the peer')
+    const sessions = await run(async (eu) => {
+      const created = await Promise.all(Array.from({ length: 40 }, () => eu.create({})))
+      await untilBothCount(eu, 40)
+      return created
+    })
+    await run((eu) => Promise.all(sessions.map(({ id }) => eu.end(id))).then(() => untilBothCount(eu, 0)))
+    rmSync(newestTable(shards === 1 ? location : join(location, 'shard-1')))
+
+    // The peer refuses another secret, so it is known to run, and supplies nothing.
+    const isHealthyWithoutPeer = () =>
+      run(
+        async (eu) => {
+          const hasGivenUp = () =>
+            eu
+              .status()
+              .shards.every(({ replica }) => replica?.links.us?.standing === 'alone' && replica.links.us.lastError)
+          await until(hasGivenUp, 'the end of the usual wait')
+          return eu.status().shards.at(-1)!.replica!.past !== 'empty' || eu.health().isHealthy
+        },
+        { secret: `another ${SECRET}`, subjectKey: SECRET },
+      )
+    for (const _ of ['the repair', 'the next start']) expect(await isHealthyWithoutPeer()).toBe(false)
+    expect(await run((eu) => until(() => eu.health().isHealthy, 'the refill').then(() => eu.count()))).toBe(0)
+    expect(await isHealthyWithoutPeer()).toBe(true)
+  },
+)
+
+it('[ROT-5] two regions that have lost different rows fill each other', async () => {
+  const names = ['eu', 'us'] as const
+  await using regions = await openRegions(names, { disk: true, links: { digestInterval: '1h' } })
+  const tables = []
+  for (const damaged of names) {
+    await make(regions[damaged], 10)
+    await regions.settled()
+    for (const name of names) await regions.reopen(name)
+    tables.push(newestTable(regions.location(damaged)))
+  }
+  for (const name of names) await regions.shut(name)
+  for (const table of tables) rmSync(table)
+  for (const name of names) await regions.reopen(name)
+  await until(() => regions.all.every((region) => region.status().isCaughtUp), 'both refills')
+  for (const region of regions.all) expect((await contents(region)).sessions).toHaveLength(20)
+})
