@@ -155,7 +155,8 @@ export const mock: Pick<Region, 'sessions' | 'status'> = {
 for await (const entry of region.sessions()) console.log({ handle: entry.key, ...entry })`
 
 it("[PACK-4] a region's options, handles and an error's session need no cast, and mocks need no new fields", async () => {
-  expect(await errorsOf({ 'app.ts': WITHOUT_CASTS, 'mocks.ts': MOCKS })).toBe('')
+  const expiry = snippetsOfPage('docs/guide/expiry.md')[0]!.code
+  expect(await errorsOf({ 'app.ts': WITHOUT_CASTS, 'expiry.ts': expiry, 'mocks.ts': MOCKS })).toBe('')
 })
 
 const EXPRESS_APPS = {
