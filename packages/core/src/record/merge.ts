@@ -6,6 +6,7 @@
 import { decodeChange } from '../document/automerge/change.js'
 import type { Change, ChangeLimits } from '../document/automerge/op.js'
 import { ConflictSet } from '../document/conflict.js'
+import { splicePeerList } from '../document/encoded/peer-list-splice.js'
 import { spliceChange } from '../document/encoded/splice.js'
 import { applyChange, changeFault, covers, readinessOf } from '../document/fold.js'
 import type { ChangeDelta } from '../document/mutate.js'
@@ -43,8 +44,18 @@ const REFUSED: Decision = { ...UNCHANGED, isRefused: true }
 const MAX_OPS = 16_384
 const MAX_DEPS = 1_024
 
-/** Applies an item from a peer or the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID */
-export const applyItem = (current: SessionRecord | undefined, item: Item, { limits, now }: MergeContext): Decision => {
+/**
+ * Applies an item from a peer or the journal.
+ * @param hasView false if no view of the record is cached, which allows the fast path for lists. Only the general path
+ * lets the next view share the unchanged elements
+ * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID
+ */
+export const applyItem = (
+  current: SessionRecord | undefined,
+  item: Item,
+  { limits, now }: MergeContext,
+  hasView = true,
+): Decision => {
   if (item.type === 'record') {
     if (item.record.length > limits.maxRecordBytes) return REFUSED
     return mergeRecord(current, decodeCompactRecord(item.record, limits), now, item)
@@ -53,7 +64,7 @@ export const applyItem = (current: SessionRecord | undefined, item: Item, { limi
   if (item.idle && isFarAhead(item.idle, now)) return REFUSED
   if (current === undefined) return MISSING
   if (current.kind === 'ended') return UNCHANGED
-  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits) : { record: current }
+  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits, hasView) : { record: current }
   if (merged === undefined) return MISSING
   const { sets, conflicts, change } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
@@ -137,11 +148,14 @@ const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
   limits: RecordLimits,
+  hasView: boolean,
 ): ChangedRecord | undefined => {
   const decoded = changes.map(({ bytes }) => decodeChange(bytes, changeLimits(limits)))
   // Fast path: apply a single simple change to the encoded document.
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
+    const withList = !hasView && splicePeerList(current.bytes, first.change, first.hash, changes[0]!.context)
+    if (withList) return { record: new CompactRecord(withList, current), change: first.change }
     const spliced = spliceChange(current.bytes, first.change, first.hash, changes[0]!.context)
     if (spliced)
       return { record: new CompactRecord(spliced.document, current), sets: spliced.sets, change: first.change }

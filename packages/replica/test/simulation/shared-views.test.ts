@@ -13,3 +13,21 @@ it.each(['cart', 'nested'])('[LIST-4] the first edit of an array in %s keeps all
   expect(after.wishes).toBe(before.wishes)
   expect(after.nested.wishes).toBe(before.nested.wishes)
 })
+
+it("[LIST-11] another region's edit of a list keeps the elements that a region has already shown", async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  const data = { cart: [{ n: 0 }] }
+  const { id } = await regions.eu.create(data)
+  const push = async (n: number) => {
+    await regions.eu.update<typeof data>(id, (draft) => void draft.cart.push({ n }))
+    await regions.settled()
+  }
+  const cartInUs = async () => (await regions.us.get<typeof data>(id))!.data.cart
+  await push(1)
+  await push(2)
+  const before = await cartInUs()
+  await push(3)
+  const after = await cartInUs()
+  expect(after).toEqual([0, 1, 2, 3].map((n) => ({ n })))
+  expect(after[0]).toBe(before[0])
+})

@@ -245,7 +245,7 @@ export const spliceChange = (
 }
 
 /** True if the change directly follows everything that the document has seen. */
-const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: ChangeContext): boolean =>
+export const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: ChangeContext): boolean =>
   change.seq === seqOf(actors, change.actor) + 1 &&
   change.startOp === maxOpOf(actors) + 1 &&
   change.deps.length === heads.length &&
@@ -259,7 +259,7 @@ const documentWriter = new ByteWriter(8 * BLOCK_BYTES)
 /**
  * Scratch space for the new bytes of the current splice, shared so that a write allocates no buffer. That is safe
  * because a splice is synchronous, and clears it first. Write to it only inside a {@link PatchesFor} callback, as
- * `list-splice.ts` does.
+ * `list-change.ts` does.
  */
 export const patchBytes = new ByteWriter(256)
 
@@ -272,7 +272,7 @@ export interface Patch {
 }
 
 /** Builds the document after a change that has seen all heads. */
-const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash: ChangeHash): Uint8Array => {
+export const splice = (preamble: Preamble, patchesFor: PatchesFor, change: Change, hash: ChangeHash): Uint8Array => {
   // A failed call may have left partial output.
   documentWriter.clear()
   patchBytes.clear()

@@ -132,9 +132,11 @@ export class Intake {
     for (let index = 0; index < items.length; index++) {
       const item = items[index]!
       const { key } = item
-      const reading = changedRecords.has(key) ? undefined : readings[index]!
+      const stored = readings[index]!
+      const reading = changedRecords.has(key) ? undefined : stored
       const before = reading ? recordOf(reading) : changedRecords.get(key)
-      const decision = applyItem(before, item, mergeOptions)
+      const hasView = stored.state === 'held' && stored.view !== undefined
+      const decision = applyItem(before, item, mergeOptions, hasView)
       if (decision.isMissing) missingRecords.add(key)
       if (decision.isRefused) refusedCount++
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
