@@ -4,6 +4,7 @@
  */
 import { archive } from './archive-commands.js'
 import { backup, restoreCommand } from './backup-commands.js'
+import { bench } from './bench-command.js'
 import { type CommandEntry, command } from './command.js'
 import { completionScript, SHELLS, type Shell } from './completion.js'
 import { activity, history, inspect, webConsole } from './console-commands.js'
@@ -48,6 +49,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   end,
   events,
   verifyCommand,
+  bench,
   backup,
   restoreCommand,
   importCommand,
