@@ -45,7 +45,7 @@ it('[README-1] each command of the tour prints what the page shows', { timeout: 
   const ports = portsOf(JSON.parse(await readFile(join(cwd, 'data/tour/ports.json'), 'utf8')))
   const shell = openTerminal('sh', cwd)
   for (const { language, code } of snippets) {
-    if (language === 'text') await dev.type(code, /^ap (is cut off|links with)/m)
+    if (language === '') await dev.type(code, /^ap (is cut off|links with)/m)
     for (const step of code.split(/^\$ /m).slice(1)) {
       const [command = '', ...shown] = step.trim().split('\n')
       const typed = command.replace(/\b\d{4}\b/g, (port) => `${ports[shownPorts.indexOf(Number(port))]}`)
