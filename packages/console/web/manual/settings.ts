@@ -22,6 +22,9 @@ const MOVED = [
   [/^#\/operations\?id=upgrading$/, '#/upgrading'],
   [/^#\/formats(?=\?id=switching-to-format-5$)/, '#/upgrading'],
   [/^#\/events(?=\?id=(kafka|restore-from-kafka|nats|rabbitmq)$)/, '#/brokers'],
+  [/^#\/production(?=\?id=hosted-platforms$)/, '#/postgres'],
+  [/^#\/fleet\?id=a-second-region$/, '#/fleet?id=servers-in-two-regions'],
+  [/^#\/scaling\?id=_5-a-second-region$/, '#/scaling?id=_5-several-regions'],
 ] as const
 
 const followMove = (): void => {
