@@ -37,7 +37,8 @@ const MIN_JITTER_SHARE = 0.5
 const HURRIED_DELAY_MS = 250
 
 const REPLACED_REASON = 'the client uses another connection'
-const IMPAIRED_REASON = 'UNAVAILABLE: the server is unready, or cannot meet its default levels'
+const IMPAIRED_REASON =
+  'UNAVAILABLE: the server is unready, or cannot meet its default levels, or is full, or has started without its peers'
 const NO_REASON_GIVEN = 'the connection ended'
 
 /** Matches the reasons with which a channel and its WebSocket give up on a server. */

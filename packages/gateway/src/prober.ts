@@ -7,7 +7,7 @@ import type { ShardReport } from '@sojourn/replica'
 import type { Probe, ProbeReport } from '@sojourn/wire'
 
 export interface ProbedSessions {
-  /** @internal True if the process is unready, or one of its shards cannot meet the default levels. */
+  /** @internal True if the process is unready, or knows of an impaired shard (`replica/shard-probe.ts`). */
   isImpaired?(): boolean
   /** @internal Returns the report of each shard. */
   probeShards?(probe: Probe, signal: AbortSignal): Promise<readonly ShardReport[]>

@@ -203,7 +203,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     // A process that has just got its first shard still gives the reasons that it adopted from the previous owner.
     const ofStorage = [...this.readiness.storageReasons(), ...this.#parts.ownerReports.storageReasons]
     const storageReasons = reasons.filter((reason) => ofStorage.includes(reason))
-    return { reasons, options: this.#settings.ownerOptions, storageReasons }
+    return { reasons, options: this.#settings.ownerOptions, storageReasons, hasImpairedShard: this.#hasImpairedShard }
   }
 
   /** @internal The progress of a move, without the cost of {@link status}. */
@@ -249,9 +249,13 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     return this.readiness.reasons()
   }
 
-  /** @internal True if clients should prefer another server. Unlike {@link unhealthyReasons}, it considers quorums. */
+  /** @internal True if clients should prefer another server. That can also be the case while this one is healthy. */
   isImpaired(): boolean {
-    return this.unhealthyReasons().length > 0 || this.#shards.all.some(({ replica }) => replica.isImpaired())
+    return this.unhealthyReasons().length > 0 || this.#hasImpairedShard || this.#parts.ownerReports.hasImpairedShard
+  }
+
+  get #hasImpairedShard(): boolean {
+    return this.#shards.all.some(({ replica }) => replica.isImpaired())
   }
 
   /** @internal */

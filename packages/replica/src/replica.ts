@@ -60,7 +60,7 @@ import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
 import { listSessions, liveKeysIn, recentActivity } from './record-scan.js'
 import type { Runtime } from './runtime.js'
-import { meetsLevels, probeShard, type ShardReport } from './shard-probe.js'
+import { isImpaired, probeShard, type ShardReport } from './shard-probe.js'
 import { buildStatus } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
 import { SubjectCalls } from './subjects/subject-calls.js'
@@ -292,9 +292,9 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     return this.#endLog.since(options?.since?.[0])
   }
 
-  /** @internal True if too few regions are within reach for the default levels. */
+  /** @internal True if clients should prefer another server. */
   isImpaired(): boolean {
-    return !meetsLevels(this.#runtime)
+    return isImpaired(this.#runtime)
   }
 
   /** @internal Answers a client's probe, as one of a region's shards. */

@@ -3,12 +3,22 @@ import { formatWritePosition, type Level, parseWritePosition, regionsNeeded } fr
 import type { Probe } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
+/**
+ * How long a shard stays impaired after its storage was full. A storage at its limit gets a little space with each
+ * expired session, and clients must not return for that.
+ */
+const FULL_HOLD_MS = 60_000
+
 /** @internal */
 export interface ShardReport {
+  /** False if the shard is impaired for any reason. Processes of other versions read this name. */
   readonly meetsLevels: boolean
   /** The write position of the shard's latest commit. */
   readonly position: string
-  /** The state of the writes that the probe names. Those that are `missing` have no link to arrive on. */
+  /**
+   * The state of the writes that the probe names. Those that are `missing` have no link to arrive on. Those that a
+   * client need not wait for count as `stored`.
+   */
   readonly writes: 'stored' | 'arriving' | 'missing'
 }
 
@@ -16,13 +26,31 @@ export interface ShardReport {
  * True if enough regions are within reach for the default levels. A link that has just been lost still counts, so that
  * a reset or a handover moves no client.
  */
-export const meetsLevels = ({ settings, links }: Runtime): boolean => {
+const meetsLevels = ({ settings, links }: Runtime): boolean => {
   const absent = [...settings.peers.keys()].filter((peer) => links.syncTracker.isOutOfReach(peer))
   const isMet = (level: Level) =>
     regionsNeeded(level, settings.members, 'consistency') <= settings.members - absent.length
   // Reads need direct links. Writes are also acknowledged through relays, which may reach any number of regions.
   return isMet(settings.read) && (isMet(settings.write) || absent.some((peer) => links.relayOf(peer) !== undefined))
 }
+
+/**
+ * True if clients should prefer another server: this one misses its quorums, may lack any session because it has
+ * started alone, or has no space for logins.
+ */
+export const isImpaired = (runtime: Runtime): boolean =>
+  !meetsLevels(runtime) || runtime.links.syncTracker.hasStartedAlone || runtime.store.sinceFullMs < FULL_HOLD_MS
+
+/**
+ * True if this shard is in sync with a majority of the regions, and none of them reaches the peer. A client that has
+ * failed over to that peer should return without its writes, because it misses those of all other regions there.
+ *
+ * The peer cannot decide that. It is also alone if this region is the stale one, and the third has failed.
+ */
+const isCutOff = ({ settings: { members }, links }: Runtime, peer: string): boolean =>
+  links.syncTracker.isOutOfReach(peer) &&
+  links.relayOf(peer) === undefined &&
+  1 + links.syncTracker.inSyncCount >= regionsNeeded('majority', members, 'consistency')
 
 /** @param shard the number of this shard among `shardCount` */
 export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardCount: number): ShardReport => {
@@ -32,11 +60,11 @@ export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardC
     const { feed, sequence } = parseWritePosition(position)
     return progress.hasCommit(feed, sequence)
   }
-  const needsNothing = positions.length === 0 || !settings.peers.has(region)
+  const needsNothing = positions.length === 0 || !settings.peers.has(region) || isCutOff(runtime, region)
   // Regions with different numbers of shards do not link until the split has reached both.
   const isStored = needsNothing || (positions.length === shardCount && hasPosition(positions[shard]!))
   return {
-    meetsLevels: meetsLevels(runtime),
+    meetsLevels: !isImpaired(runtime),
     position: formatWritePosition({ feed: store.actor, sequence: store.committed }),
     writes: isStored ? 'stored' : (links.get(region) ?? links.relayOf(region)) ? 'arriving' : 'missing',
   }

@@ -8,6 +8,7 @@ export { describeDetection, isCaught, MUTATION_LOADER, tryMutation } from './bug
 export { ALL_MUTATIONS, type FoundWorld, SEEDED_BUGS, type SeededBug } from './bugs/mutations.js'
 export { CHECKERS } from './checkers/index.js'
 export { FailoverCluster } from './clients/failover-cluster.js'
+export { runStatePair, STATE_PAIRS } from './clients/failover-pairs.js'
 export { FAILOVER_SITUATIONS, runFailover } from './clients/failover-world.js'
 export { clientPlanOf } from './clients/swarm.js'
 export { runDirectories } from './directories/world.js'

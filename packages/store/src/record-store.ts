@@ -172,6 +172,10 @@ export class RecordStore {
     return !writer.fenceError && writer.isRefusingEssentials
   }
 
+  get sinceFullMs(): number {
+    return this.#parts.room.sinceFullMs
+  }
+
   get isShortOfRoom(): boolean {
     return this.#parts.room.isShort
   }

@@ -9,6 +9,7 @@ describe.each(['socket', 'fetch'] as const)('[NET-23] [NET-24] [NET-25] [NET-26]
 
   it.each([
     '[NET-24] leaves a server in the minority until the partition has healed',
+    '[NET-24] leaves a full server, and returns only when it has had space for a while',
     '[NET-25] returns to a nearer server once that has caught up',
   ] as const)('%s, if another process runs the shards', async (situation) => {
     expect((await runFailover(2, { situation, transport, shards: 4, siblingRuns: 'all' })).violations).toEqual([])

@@ -20,6 +20,8 @@ export interface OwnerReport {
   readonly reasons: readonly string[]
   /** Those of `reasons` that concern the storage, which all processes share. */
   readonly storageReasons: readonly string[]
+  /** True if one of its shards is impaired. That concerns clients, and not the health check. Version 0.7 omits it. */
+  readonly hasImpairedShard?: boolean
   /** Missing if its version is too old to send reports. */
   readonly options?: OwnerOptions
 }
@@ -70,6 +72,7 @@ export const askForReports = (
 export class OwnerReports {
   /** The report that this process has adopted. It stays while no owner answers, as during a takeover. */
   #report = NO_REPORT
+  #hasImpairedShard = false
   /** Counts the polls, so that a late answer to an earlier one is ignored. */
   #pollCount = 0
   readonly #settings: RegionSettings
@@ -97,6 +100,11 @@ export class OwnerReports {
 
   get storageReasons(): readonly string[] {
     return this.#report.storageReasons
+  }
+
+  /** True if an owner has reported an impaired shard in the latest poll. */
+  get hasImpairedShard(): boolean {
+    return this.#hasImpairedShard
   }
 
   get #mayRunShards(): boolean {
@@ -135,6 +143,7 @@ export class OwnerReports {
     )
     if (poll !== this.#pollCount) return
     const received = reports.flat()
+    this.#hasImpairedShard = received.some(({ hasImpairedShard }) => hasImpairedShard)
     if (received.length > 0 && received.every(({ reasons }) => reasons.length > 0)) this.#adopt(received[0]!)
     if (this.reasons.length === 0) this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     else this.#task.after(backoffMs(attempt, MIN_POLL_MS, MAX_POLL_MS), () => this.#poll(attempt + 1))

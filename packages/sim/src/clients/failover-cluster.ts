@@ -1,4 +1,4 @@
-/** The servers of `failover-world.ts`, and an app whose client has their addresses and the default options. */
+/** The servers of the failover worlds, and an app whose clients have their addresses and the default options. */
 import { type Client, connect, type Dial } from '@sojourn/client'
 import type { RegionOptions } from '@sojourn/region'
 import { type ClientListener, listenForClients } from '@sojourn/server'
@@ -7,6 +7,7 @@ import { splitWay, waysBetween } from '../machine/network.js'
 import { FIXED_MEMORY } from '../machine/process.js'
 import { MachineClock } from '../machine/time.js'
 import { Deployment, type Running, regionOf } from '../peers/deployment.js'
+import type { Directory } from '../processes/directory-engine.js'
 import { linkOptions } from '../regions/region.js'
 import { HTTP_PORT, simulatedFetch, simulatedSocketsAndHttp } from './http.js'
 import { CLIENT_PORT } from './listener.js'
@@ -32,9 +33,13 @@ export interface ClusterOptions {
 }
 
 export const SERVERS = ['eu-1', 'us-1', 'ap-1'] as const
+/** The time for which a server keeps its clients away after its storage was full. */
+export const FULL_HOLD_MS = 60_000
 const LAST_VERSION_WITHOUT_PROBES = 17
 /** The time for the regions to link, and for processes to divide the shards. */
 const SETTLE_MS = 8_000
+
+const locationOf = (name: string): string => `directory-${regionOf(name)}`
 
 export class FailoverCluster extends Deployment {
   readonly setting: ClusterSetting
@@ -44,7 +49,7 @@ export class FailoverCluster extends Deployment {
   dialCount = 0
   /** The WebSockets up to this number carry nothing. */
   #droppedThrough = 0
-  #oldServer: string | undefined
+  #options: ClusterOptions = {}
   readonly #listeners = new Map<string, ClientListener>()
 
   constructor(seed: number, setting: ClusterSetting) {
@@ -56,40 +61,48 @@ export class FailoverCluster extends Deployment {
   }
 
   async start(options: ClusterOptions = {}): Promise<void> {
-    const { servers = SERVERS, oldServer } = options
-    const { siblingRuns, farMs, transport } = this.setting
-    const { network, app } = this
-    this.#oldServer = oldServer
+    const { servers = SERVERS } = options
+    const { siblingRuns, farMs } = this.setting
+    const { network } = this
+    this.#options = options
     for (const name of new Set([...(siblingRuns === 'none' ? [] : ['eu-2']), ...SERVERS, ...servers])) {
-      await this.#openProcess(name, options)
+      await this.#openProcess(name)
       const wire = { ...network.wire(name, name), latencyMs: regionOf(name) === 'eu' ? 1 : farMs }
       for (const way of waysBetween(['app'], [name])) network.setWire(...splitWay(way), wire)
     }
     this.stepMs = 1_000
     await this.after(SETTLE_MS)
     for (const name of servers) await this.listen(name)
-    const ports = { clock: app.clock, random: this.random.fork('app') }
-    this.client = await connect(
-      transport === 'socket'
+    this.client = await this.connect('app')
+    await this.client.ready()
+    // Faults begin at any point between two heartbeats.
+    await this.after(this.random.between(100, 2_000))
+  }
+
+  /** Starts a client on the app's machine. @param label distinguishes its random numbers from those of other clients */
+  connect(label: string): Promise<Client> {
+    const { servers = SERVERS } = this.#options
+    const { network, app } = this
+    const ports = { clock: app.clock, random: this.random.fork(label) }
+    return connect(
+      this.setting.transport === 'socket'
         ? { urls: servers.map((name) => `wss://${name}:${CLIENT_PORT}`), ports: { ...ports, dial: this.#dial } }
         : {
             urls: servers.map((name) => `https://${name}:${HTTP_PORT}`),
             ports: { ...ports, fetch: simulatedFetch(network, app) },
           },
     )
-    await this.client.ready()
-    // Faults begin at any point between two heartbeats.
-    await this.after(this.random.between(100, 2_000))
   }
 
-  #openProcess(name: string, { consistency = {}, hasPeers = true }: ClusterOptions): Promise<Running> {
+  #openProcess(name: string): Promise<Running> {
+    const { consistency = {}, hasPeers = true } = this.#options
     const { shards, siblingRuns } = this.setting
     const { secret, peers } = linkOptions(regionOf(name), SERVERS.map(regionOf))
     const role =
       name === 'eu-1' && siblingRuns === 'all'
         ? { processes: { runsShards: false } }
         : hasPeers && { peers, consistency }
-    return this.open(name, { ...role, secret, location: `directory-${regionOf(name)}`, shards, memory: FIXED_MEMORY })
+    return this.open(name, { ...role, secret, location: locationOf(name), shards, memory: FIXED_MEMORY })
   }
 
   readonly #dial: Dial = (url, handler, { connectTimeoutMs }) => {
@@ -117,7 +130,7 @@ export class FailoverCluster extends Deployment {
       replica: region,
       tokens: { check: () => ({ name: 'app', scope: 'write' }) },
       listen: { host: name, port: CLIENT_PORT },
-      ...(name === this.#oldServer && { maxVersion: LAST_VERSION_WITHOUT_PROBES }),
+      ...(name === this.#options.oldServer && { maxVersion: LAST_VERSION_WITHOUT_PROBES }),
       clock,
       random: this.random.fork(`${name} at ${this.time.now}`),
       listenForSockets: simulatedSocketsAndHttp({ clock, ports: { transport: this.network.transport(host) } }),
@@ -129,9 +142,35 @@ export class FailoverCluster extends Deployment {
     return this.#listeners.get(name)!.close()
   }
 
-  /** Partitions eu from other regions, with or without a reset of the links. Returns the function that heals it. */
-  partition(others = ['us-1', 'ap-1']): () => void {
-    const ways = waysBetween(['eu-1', 'eu-2'], others)
+  /** Stops a server for a few seconds. Like `sojourn serve`, it then accepts clients only once it is ready. */
+  async restartServer(name: string, { isEmpty = false } = {}): Promise<void> {
+    await this.stopListening(name)
+    await this.stop(this.server(name))
+    if (isEmpty) this.places.delete(locationOf(name))
+    await this.after(this.random.between(1_000, 4_000))
+    const { region } = await this.#openProcess(name)
+    await this.until(() => region.readiness.mayOpen)
+    await this.listen(name)
+  }
+
+  /** Leaves a server only the disk space for essential commits. Returns the function that frees space again. */
+  fillDisk(name: string): () => void {
+    const { disks } = this.places.get(locationOf(name)) as Directory
+    for (const disk of disks) disk.freeBytes = 0
+    return () => {
+      for (const disk of disks) disk.freeBytes = undefined
+    }
+  }
+
+  /** Partitions a server from the other two. Returns the function that heals it. */
+  cutOff(name: string): () => void {
+    const others = SERVERS.filter((other) => other !== name)
+    return this.partition(others, [name])
+  }
+
+  /** Partitions two groups of servers, with or without a reset of the links. Returns the function that heals it. */
+  partition(others = ['us-1', 'ap-1'], side = ['eu-1', 'eu-2']): () => void {
+    const ways = waysBetween(side, others)
     this.network.cut(ways, this.random.chance(0.5))
     return () => {
       for (const way of ways) this.network.unblock(...splitWay(way))

@@ -5,7 +5,7 @@
 import type { UnplannedRunResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
-import { type ClusterOptions, type ClusterSetting, FailoverCluster, SERVERS } from './failover-cluster.js'
+import { type ClusterOptions, type ClusterSetting, FailoverCluster, FULL_HOLD_MS, SERVERS } from './failover-cluster.js'
 
 /** The time for a region to give up a silent link, to stop expecting it, and for the client to hear of that. */
 const PARTITION_NOTICED_MS = 18_000
@@ -236,6 +236,52 @@ const SITUATIONS = {
     }
     await expectStay(cluster, 'eu-1', 1_000)
     check(client.status().totals.connections <= 1, 'the client has replaced its connection')
+  },
+
+  '[NET-24] leaves a full server, and returns only when it has had space for a while': async (cluster) => {
+    await cluster.start()
+    const visit = visitsOf(cluster)
+    const freeSpace = cluster.fillDisk('eu-1')
+    await expectMove(cluster, 'us-1', FAILBACK_MS)
+    await cluster.restartServer('eu-1')
+    await expectStay(cluster, 'us-1', FAILBACK_MS, visit)
+    freeSpace()
+    await expectStay(cluster, 'us-1', FULL_HOLD_MS - 5_000)
+    await expectMove(cluster, 'eu-1', 10_000 + FAILBACK_MS)
+    await visit()
+  },
+
+  '[NET-24] stays, reads and logs out if all servers are full': async (cluster) => {
+    await cluster.start()
+    const { client } = cluster
+    const { id } = await client.create({}, { write: 'all' })
+    for (const name of ['us-1', 'ap-1']) cluster.fillDisk(name)
+    await cluster.after(2_000)
+    cluster.fillDisk('eu-1')
+    await expectStay(cluster, 'eu-1', STAY_MS, async () => check(Boolean(await client.get(id)), 'a login is lost'))
+    await client.end(id)
+    check(!(await client.get(id)), 'a session is back after its logout')
+  },
+
+  '[NET-25] returns from a server that is cut off, whose writes follow later': async (cluster) => {
+    await cluster.start()
+    const { client } = cluster
+    const heal = cluster.partition(['eu-1', 'eu-2', 'ap-1'], ['us-1'])
+    await cluster.stopListening('eu-1')
+    await expectMove(cluster, 'us-1', 0)
+    const { id } = await client.create({})
+    await cluster.listen('eu-1')
+    await expectMove(cluster, 'eu-1', PARTITION_NOTICED_MS + FAILBACK_MS)
+    heal()
+    await cluster.after(RELINK_MS)
+    check(Boolean(await client.get(id)), 'a login is lost')
+  },
+
+  '[NET-25] stays away from a stale server if the third one fails, too': async (cluster) => {
+    await cluster.start()
+    const { checkWrites } = await leaveStaleServer(cluster)
+    cluster.kill(cluster.server('ap-1').host)
+    await expectStay(cluster, 'us-1', PARTITION_NOTICED_MS + FAILBACK_MS, checkWrites)
   },
 } satisfies Record<string, (cluster: FailoverCluster) => Promise<void>>
 

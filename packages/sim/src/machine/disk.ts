@@ -79,6 +79,8 @@ export class Disk {
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
   readonly fullParts = new Set<DiskPart>()
+  /** The free space that the disk reports, if any. At 0, a store accepts only essential commits. */
+  freeBytes: number | undefined
   /** True if a second process takes the store over when it opens it, as in a database. Otherwise, it is refused. */
   isShared = false
   /** Writes wait until this time, as on a disk that hangs. */
@@ -224,6 +226,7 @@ export class Disk {
         })
       },
       scan: () => this.#scan(process),
+      freeBytes: () => this.freeBytes,
     }
   }
 

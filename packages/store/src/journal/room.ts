@@ -39,6 +39,8 @@ export class Room {
   #usedReserveBytes = 0
   /** The journal's size when the storage last became full, and that monotonic time. */
   #lastFull = { journalBytes: 0, at: Number.NEGATIVE_INFINITY }
+  /** When the storage last stopped being full (monotonic). */
+  #freedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: StoreContext) {
     this.#context = context
@@ -47,6 +49,11 @@ export class Room {
 
   get isFull(): boolean {
     return this.#freeBytes === 0
+  }
+
+  /** For how long the storage has had space: 0 while it is full, and infinite if it has not been full in this run. */
+  get sinceFullMs(): number {
+    return this.isFull ? 0 : this.#context.clock.monotonic() - this.#freedAt
   }
 
   get wasFullLately(): boolean {
@@ -70,6 +77,7 @@ export class Room {
     const { rows, journal, clock, sharedBy = 1 } = this.#context
     const freeBytes = rows.freeBytes?.()
     if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
+    if (freeBytes !== 0 && this.isFull) this.#freedAt = clock.monotonic()
     this.#freeBytes = freeBytes && freeBytes / sharedBy
     this.#mostFreeBytes = Math.max(this.#mostFreeBytes, this.#freeBytes ?? 0)
     this.#journalBytesAtMeasurement = journal.bytes

@@ -15,9 +15,9 @@ export interface Probe {
 }
 
 export interface ProbeReport {
-  /** True if the server is unready, or reaches too few regions for its default levels. */
+  /** True if the server is unready or full, has started alone, or reaches too few regions for its default levels. */
   readonly isImpaired: boolean
-  /** True if the probe's region is a peer, and the server may lack one of its writes. */
+  /** True if the probe's region is a peer that is not cut off, and the server may lack one of its writes. */
   readonly isLagging: boolean
   /**
    * The write position of each shard's latest commit. Empty if a process of the region is too old to report it, and

@@ -91,13 +91,17 @@ export const initialHandoffState = (
   const wasFilled = store.recovered.progress.vector.length > 0 || store.index.size > 0
   const isAbsentIn = (peer: string, { syncStates }: HandoffState) =>
     syncStates.some(([name, state]) => name === peer && absentFrom(state) <= 0)
+  const hasSessions = (wasFilled || past === 'filled') && !store.recovered.rowLoss
+  // After a crash, a process without other shards cannot know which peers its serving region has met. It assumes all,
+  // because otherwise a takeover during a partition would send the region's clients away.
+  const assumesPeers = phase === 'serving' && siblings.length === 0 && hasSessions
   return {
     verifiedTime: siblings.find(({ verifiedTime }) => verifiedTime !== undefined)?.verifiedTime,
     waitedMs: unfinishedWaitsIn(stored).map(([peer, ms]) => [peer, closedMs > MAX_RESTART_MS ? ms : ms + closedMs]),
     phase: firstPhase(phase, peers),
     // A half-filled store has records and progress, which prove nothing.
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
-    seenRunning: siblings.flatMap(({ seenRunning }) => seenRunning),
+    seenRunning: assumesPeers ? peers : siblings.flatMap(({ seenRunning }) => seenRunning),
     inSyncWith: [],
     syncStates: siblings[0]?.syncStates.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
   }

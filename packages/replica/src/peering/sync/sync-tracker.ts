@@ -55,6 +55,11 @@ export class SyncTracker {
   readonly #seenRunning: Set<string>
   readonly #inSyncWith: Set<string>
   /**
+   * True until the first link since the region's start. Neither a pause nor a handover is a start. A handoff state does
+   * not tell links from refusals, so both count there.
+   */
+  #lacksFirstLink: boolean
+  /**
    * The last moment at which the process is known to have run, on both clocks. A pause is measured by the wall clock,
    * because the monotonic one stands still while a machine is suspended.
    */
@@ -80,6 +85,7 @@ export class SyncTracker {
     this.#past = this.#rowLoss ? 'empty' : handoffState.past
     this.#seenRunning = new Set(handoffState.seenRunning)
     this.#inSyncWith = new Set(handoffState.inSyncWith)
+    this.#lacksFirstLink = settings.peers.size > 0 && this.#seenRunning.size === 0
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
     this.#returnWait = new ReturnWait(context, handoffState.waitedMs)
@@ -151,7 +157,10 @@ export class SyncTracker {
     this.#inSyncWith.delete(region)
     this.#changePhase({ name: 'removed', peer: region, wasLast: this.#peers.size === 0 })
     // Without peers, the waits of the start are over, even if others are added later.
-    if (this.#peers.size === 0) this.#wokeAt = -Infinity
+    if (this.#peers.size === 0) {
+      this.#wokeAt = -Infinity
+      this.#lacksFirstLink = false
+    }
     this.waits.wake()
   }
 
@@ -312,6 +321,7 @@ export class SyncTracker {
     const peer = this.#peers.get(region)!
     peer.link = link
     peer.hasLinked = true
+    this.#lacksFirstLink = false
     const { committed, recovered } = this.#context.store
     peer.ownHeadAtFirstLink ??= this.#rowLoss ? committed - recovered.head : committed
     if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
@@ -401,6 +411,16 @@ export class SyncTracker {
   get hasMetNobody(): boolean {
     const hasWaited = this.#peers.size > 0 && this.ageMs >= this.#timeoutMs && this.isAlone && !this.isFilling
     return hasWaited && this.#seenRunning.size === 0
+  }
+
+  /** True if the shard has stopped waiting for its peers, and has linked with none since the region's start. */
+  get hasStartedAlone(): boolean {
+    return this.#lacksFirstLink && this.#phase.name === 'serving'
+  }
+
+  /** The number of linked peers with which the shard is in sync. */
+  get inSyncCount(): number {
+    return [...this.#peers.values()].filter(({ syncState }) => syncState.name === 'level').length
   }
 
   /** The time since the start, or since the last pause. */

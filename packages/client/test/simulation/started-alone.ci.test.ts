@@ -1,0 +1,56 @@
+/** A server that has started without a link sends its clients away. One that has only lost its links must keep them. */
+import { FailoverCluster } from '@sojourn/sim'
+import { expect, it, onTestFinished } from 'vitest'
+
+/** Longer than servers take to notice a partition, and clients to move. */
+const SETTLE_MS = 20_000
+
+const startPartitioned = async (setting?: Partial<FailoverCluster['setting']>) => {
+  const usual = { transport: 'socket', shards: 1, siblingRuns: 'none', farMs: 40, linkMs: 40 } as const
+  const cluster = new FailoverCluster(1, { ...usual, ...setting })
+  onTestFinished(() => {
+    cluster.app.kill(true)
+    return cluster.close()
+  })
+  await cluster.start()
+  cluster.partition()
+  await cluster.after(SETTLE_MS)
+  return cluster
+}
+
+const regionOfNewClient = async (cluster: FailoverCluster) => {
+  const client = await cluster.connect(`app at ${cluster.time.now}`)
+  await cluster.after(SETTLE_MS)
+  await client.create({})
+  return client.status().region
+}
+
+it('[NET-24] a client leaves a replaced server without links, also after that has taken a login and restarted', async () => {
+  const cluster = await startPartitioned()
+  await cluster.restartServer('eu-1', { isEmpty: true })
+  await cluster.server('eu-1').region.create({})
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('us')
+  expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
+})
+
+it('[NET-24] a client uses a server that has started alone if no other answers', async () => {
+  const cluster = await startPartitioned()
+  for (const name of ['us-1', 'ap-1']) cluster.kill(cluster.server(name).host)
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
+it.each([
+  ['stops', 1],
+  ['crashes', 1],
+  ['crashes', 2],
+])('[NET-24] a client stays in a partitioned region whose other process %s (shards: %i)', async (event, shards) => {
+  const cluster = await startPartitioned({ siblingRuns: 'some', shards })
+  const sibling = cluster.server('eu-2')
+  expect(sibling.region.membership.shards.all).toHaveLength(1)
+  if (event === 'stops') await cluster.stop(sibling)
+  else cluster.kill(sibling.host)
+  await cluster.after(SETTLE_MS)
+  expect(await cluster.serverInUse()).toBe('eu-1')
+})
