@@ -51,9 +51,25 @@ const parseInvocation = (
   return { ...context, args, flags: parsedFlags, out: outputFor(context.out, parsedFlags) }
 }
 
+/**
+ * Limits `--help` to the common flags, under one heading, and lets `--help-all` show all. The others are hidden only
+ * just before the help is printed, because the parser never suggests a hidden flag for a misspelt one.
+ */
+const shortenHelp = (parser: Parser, commonFlags: readonly string[]): void => {
+  parser.on('option:help-all', () => parser.help())
+  parser.on('beforeHelp', () => {
+    if (parser.opts().helpAll) return
+    for (const option of parser.options) {
+      option.hideHelp(!commonFlags.includes(option.attributeName()))
+      if (option.helpGroupHeading) option.helpGroup('Common settings (--help-all shows the rest):')
+    }
+  })
+}
+
 const defineCommand = (parser: Parser, command: CliCommand, options: ProgramOptions): void => {
   for (const argument of command.arguments) parser.argument(argumentName(argument), argument.about)
   for (const [name, flag] of Object.entries(command.flags)) parser.addOption(createOption(name, flag))
+  if (command.commonFlags) shortenHelp(parser, command.commonFlags)
   const { line, does } = command.example
   parser.addHelpText(
     'after',

@@ -291,8 +291,19 @@ describe('[SRV-3] startup failures', () => {
   })
 })
 
-it('[CFG-4] the help lists every setting, variable and command', async () => {
-  const { stdout, code } = await sojourn(['serve', '--help'])
+it.each(['serve', 'config check'])('[CFG-4] `%s --help` shows only the common settings', async (command) => {
+  const run = (...flags: string[]) => sojourn([...command.split(' '), ...flags])
+  const { stdout, code } = await run('--help')
+  expect(code).toBe(0)
+  for (const flag of ['config', 'region', 'peers', 'consistency-write', 'clients-port', 'help-all'])
+    expect(stdout).toContain(` --${flag} `)
+  expect(stdout).not.toContain('--purge-grace')
+  expect((await run('--help', '--help-all')).stdout).toContain('--purge-grace')
+  expect((await run('--purge-grase')).stderr).toContain('did you mean --purge-grace?')
+})
+
+it('[CFG-4] the full help lists every setting, variable and command', async () => {
+  const { stdout, code } = await sojourn(['serve', '--help-all'])
   const { stdout: reference } = await sojourn(['settings'])
   expect(code).toBe(0)
   const variables = [...reference.matchAll(/`(SOJOURN_\w+)`/g)].map((match) => match[1]!)

@@ -60,6 +60,8 @@ interface EntrySummary {
 export interface CliCommand extends EntrySummary {
   readonly arguments: readonly Argument[]
   readonly flags: Flags
+  /** The flags that `--help` shows, if there are too many. The command must then have the switch `helpAll`. */
+  readonly commonFlags?: readonly string[]
   /** A command line that can be pasted, and its effect. */
   readonly example: { readonly line: string; readonly does: string }
   /** The last lines of the help. */

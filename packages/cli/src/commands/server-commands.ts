@@ -28,10 +28,19 @@ Exit codes:
   70   Internal error (a bug in Sojourn). See the log.
   130, 143   A second SIGINT (130) or SIGTERM (143) stopped the server immediately.`
 
+const SERVE_FLAGS = { ...CONFIG_FLAG, helpAll: switchFlag('Show the help with all settings'), ...SETTING_FLAGS }
+
+const COMMON_SERVE_FLAGS = [
+  ...['config', 'helpAll', 'region', 'data', 'peers', 'secretFile', 'tokensFile', 'memory', 'logLevel'],
+  ...['sessionIdleTimeout', 'sessionMaxLifetime', 'consistencyRead', 'consistencyWrite'],
+  ...['linksHost', 'linksPort', 'clientsHost', 'clientsPort', 'adminHost', 'adminPort'],
+]
+
 export const serve = command({
   name: 'serve',
   about: 'Run the server of a region',
-  flags: { ...CONFIG_FLAG, ...SETTING_FLAGS },
+  flags: SERVE_FLAGS,
+  commonFlags: COMMON_SERVE_FLAGS,
   example: {
     line: 'sojourn serve --config sojourn.yaml',
     does: 'Run the server in the foreground until a signal stops it',
@@ -101,9 +110,9 @@ export const configCheck = command({
   flags: {
     ...JSON_FLAG,
     given: switchFlag('Show only settings that were set explicitly'),
-    ...CONFIG_FLAG,
-    ...SETTING_FLAGS,
+    ...SERVE_FLAGS,
   },
+  commonFlags: ['json', 'given', ...COMMON_SERVE_FLAGS],
   example: {
     line: 'sojourn config check --config sojourn.yaml',
     does: 'List each setting with its value and source',
