@@ -76,6 +76,8 @@ export default ({ mode: page }) => ({
     assetsInlineLimit: 0,
     // Docsify's theme is minified already, and has a selector that the minifier warns about.
     cssMinify: page !== 'manual',
+    // The demo needs the whole replica at once, so splitting it gains nothing. DEMO-9 limits the compressed size.
+    chunkSizeWarningLimit: 600,
     modulePreload: false,
     target: ['chrome123', 'firefox128', 'safari18'],
     license: { fileName: LICENSES },
