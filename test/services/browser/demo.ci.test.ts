@@ -18,9 +18,12 @@ const fastFrames = (holdAt: string) => `
     else frame(performance.now() + 1000)
   })`
 
+/** Stops the frames, with a text that is always on the page. */
+const freeze = (page: Page) => page.evaluate(`window.holdAt = 'Sojourn'`)
+
 const runUntil = async (page: Page, text: string) => {
   await page.evaluate(`window.holdAt = ${JSON.stringify(text)}`)
-  await page.getByText(text).waitFor()
+  await page.getByText(text).first().waitFor()
 }
 
 const press = async (page: Page, ...names: string[]) => {
@@ -38,6 +41,17 @@ const carts = (page: Page, store: 'sojourn' | 'blob', eu: string, us = eu, ap = 
     return shown === [eu, us, ap].join()
   }
   return until(matches, () => `${[eu, us, ap]} in ${store}, which shows ${shown}`)
+}
+
+/** The text of each match, with single spaces. */
+const texts = async (page: Page, selector: string) =>
+  (await page.locator(selector).allInnerTexts()).map((text) => text.replace(/\s+/g, ' '))
+
+const expectNoOverlaps = async (page: Page) => {
+  for (const width of [390, 1366]) {
+    await page.setViewportSize({ width, height: 900 })
+    await inEachFont(page, async (font) => expect(await overlapsIn(page), `${width} ${font}`).toEqual([]))
+  }
 }
 
 describe.runIf(hasChromium)('the demo in a browser', () => {
@@ -160,6 +174,57 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       ])
       expect(acknowledged).toBeGreaterThan(50)
     })
+
+  it("[DEMO-10] [DEMO-9] the demo shows who confirmed each write, and how the minority's write fails and spreads", async () => {
+    const page = await open('Ada')
+    const latest = () => texts(page, '.confirmations li:first-child :is(.badge, .holders p)')
+    await page.getByRole('link', { name: 'Quorums' }).click()
+    await press(page, 'A partition')
+    await runUntil(page, 'Asia is alone')
+    expect(await latest()).toEqual(['failed after 1.0 s', 'Europe not yet', 'America not yet', 'Asia stored here'])
+    await carts(page, 'sojourn', '4 tea', '4 tea', '3 tea 1 honey')
+    await expectAccessible(page, 'demo-quorums')
+    await expectNoOverlaps(page)
+
+    await press(page, 'Heal all')
+    await carts(page, 'sojourn', '4 tea 1 honey')
+    expect(await latest()).toEqual(['failed after 1.0 s', 'Europe received', 'America received', 'Asia stored here'])
+
+    await press(page, 'Start over', 'all 3 of 3', 'Add tea in America')
+    await page.getByText('done in 200 ms').first().waitFor()
+    expect(await latest()).toEqual(['done in 200 ms', 'Europe 80 ms', 'America 0 ms', 'Asia 200 ms'])
+  })
+
+  it('[DEMO-11] [DEMO-9] the demo counts a session down, renews it everywhere, and collects its tombstone', async () => {
+    const page = await open('expires in 8 s', '?topic=expiry')
+    const countdowns = () => texts(page, '.countdown')
+    await page.getByText('expires in 8 s').first().waitFor()
+    expect(await countdowns()).toEqual(Array(3).fill('Live expires in 8 s'))
+    await freeze(page)
+    await press(page, 'Use in Asia')
+    await page.getByText('expires in 10 s').waitFor()
+    await runUntil(page, 'expires in 9 s')
+    expect(await countdowns()).toEqual(Array(3).fill('Live expires in 9 s'))
+
+    await press(page, 'A logout')
+    await runUntil(page, 'leaves a tombstone')
+    expect(await countdowns()).toEqual([
+      'Tombstone deleted in 30 s',
+      'Tombstone deleted in 30 s',
+      'Live expires in 7 s',
+    ])
+    expect((await texts(page, '.reached'))[1]).toMatch(/^Tombstone Europe America .* because a partitioned region/)
+    await expectAccessible(page, 'demo-expiry')
+    await expectNoOverlaps(page)
+
+    await freeze(page)
+    await press(page, 'Heal all', 'Skip 10 s')
+    await page.getByText('deleted in 20 s').first().waitFor()
+    expect(await countdowns()).toEqual(Array(3).fill('Tombstone deleted in 20 s'))
+    await press(page, 'Skip 10 s', 'Skip 10 s')
+    await page.locator('.countdown.empty').first().waitFor()
+    expect(await countdowns()).toEqual(Array(3).fill('Collected'))
+  })
 
   it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
     const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)

@@ -1,4 +1,5 @@
 /** The static files of the demo, the console and the manual: size, compression, paths and links. */
+import { readdirSync, statSync } from 'node:fs'
 import { buffer } from 'node:stream/consumers'
 import { pageAnswer } from '@sojourn/console'
 import { describe, expect, it } from 'vitest'
@@ -36,6 +37,13 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
   })
+})
+
+it("[DEMO-9] the demo's other topics add less than 10 kB with Brotli", () => {
+  const folder = new URL('../../dist/pages/demo/', import.meta.url)
+  const names = readdirSync(folder).filter((name) => /^(?!index-).*\.(js|css)\.br$/.test(name))
+  expect(names).not.toEqual([])
+  expect(names.reduce((bytes, name) => bytes + statSync(new URL(name, folder)).size, 0)).toBeLessThan(10_000)
 })
 
 it('[DEMO-5] each page is served, and listed once: by the README and the sidebar, or by the specification', () => {

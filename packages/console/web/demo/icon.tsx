@@ -7,6 +7,9 @@ const PATHS = {
   logout: 'M10 4H5v16h5M10 12h11M17 8l4 4-4 4',
   cut: 'M6 4a3 3 0 1 0 .01 0M6 14a3 3 0 1 0 .01 0M8.5 9 21 18M8.5 15 21 6',
   heal: 'M2 12h5M17 12h5M12 7a5 5 0 1 0 .01 0M12 7v10',
+  confirmation: 'M4 13l5 5L20 7',
+  renewal: 'M20 12a8 8 0 1 1-3-6.2M18 2v4.5h-4.5',
+  tombstone: 'M6 21V9a6 6 0 0 1 12 0v12M3 21h18M10 10h4M10 14h4',
   power: 'M12 3v8M7 7a8 8 0 1 0 10 0',
 }
 

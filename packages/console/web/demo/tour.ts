@@ -1,15 +1,8 @@
-/** The four steps that play by themselves. Tests check the totals in their results. */
-import type { ClickScript } from '@sojourn/sim/shop'
+/** The tour of the topic "Merging". Tests check the totals in its results. */
+import type { ShopWorld } from '@sojourn/sim/shop'
+import type { TourStep } from './topic.js'
 
-export interface TourStep {
-  readonly title: string
-  readonly caption: string
-  readonly script: ClickScript
-  /** Shown when the script has ended. */
-  readonly result: string
-}
-
-export const TOUR: readonly TourStep[] = [
+export const TOUR: readonly TourStep<ShopWorld>[] = [
   {
     title: 'Both add at once',
     caption: 'Ada logs in. Then two of her requests reach different regions at the same moment: tea and honey.',

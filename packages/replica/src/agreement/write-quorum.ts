@@ -14,11 +14,12 @@ export interface AwaitedWrite {
   readonly sequence: number
   /** The records that it has changed. */
   readonly keys: readonly SessionKey[]
+  /** The regions that have the write so far, and how many are needed. */
+  readonly tally: QuorumTally
 }
 
 interface PendingWrite extends AwaitedWrite {
   readonly commit: CommitResult
-  /** The regions that have the write so far, and how many are needed. */
   tally: QuorumTally
   readonly timer: Timer
   /** The result of the write, which a QUORUM_UNMET error carries. */

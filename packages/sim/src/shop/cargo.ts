@@ -6,13 +6,14 @@ import { decodeChange, decodeItem, type Item } from '@sojourn/core/internal'
 import { decodeMessage } from '@sojourn/wire'
 import { PRODUCTS, type Product } from './clicks.js'
 
-/** The content of a frame: a cart line, a logout, or a whole `session`, sent after a login or in a catch-up. */
-export type Cargo = Product | 'logout' | 'session'
+/** The content of a frame: a cart line, for example. A whole `session` is sent after a login or in a catch-up. */
+export type Cargo = Product | 'logout' | 'renewal' | 'confirmation' | 'session'
 
 /** Limits for decoding a change. They are enough for the change of one click. */
 const DECODE_LIMITS = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
 
 const cargoOfItem = (item: Item): Cargo => {
+  if (item.type === 'lease') return 'renewal'
   if (item.type !== 'changes') return item.type === 'end' ? 'logout' : 'session'
   const ops = item.changes.flatMap(({ bytes }) => decodeChange(bytes, DECODE_LIMITS).change.ops)
   return PRODUCTS.find((product) => ops.some((op) => op.action === 'set' && op.value === product)) ?? 'session'

@@ -19,11 +19,14 @@ export type LinkName = (typeof LINKS)[number]
 export type Product = (typeof PRODUCTS)[number]
 export type ShopAction = 'login' | Product | 'logout'
 
-/** A click on a region or a link. A number sets the link's latency. */
-export type Click = `${RegionName}.${ShopAction | 'stop' | 'start'}` | `${LinkName}.${'cut' | 'heal' | number}`
+/** A click on a link. A number sets its latency. */
+export type LinkClick = `${LinkName}.${'cut' | 'heal' | number}`
+
+/** A click on a shop or a link. */
+export type Click = `${RegionName}.${ShopAction | 'stop' | 'start'}` | LinkClick
 
 /** Clicks, and pauses in whole milliseconds. */
-export type ClickScript = readonly (Click | number)[]
+export type ClickScript<C = Click> = readonly (C | number)[]
 
 export const regionsOf = (link: LinkName) => link.split('-') as [RegionName, RegionName]
 
@@ -31,11 +34,11 @@ export const regionsOf = (link: LinkName) => link.split('-') as [RegionName, Reg
 export const byName = <K extends string, V>(names: readonly K[], make: (name: K) => V) =>
   Object.fromEntries(names.map((name) => [name, make(name)])) as Record<K, V>
 
+export const PARTITION_ASIA: readonly LinkClick[] = ['eu-ap.cut', 'us-ap.cut']
+export const HEAL_LINKS: readonly LinkClick[] = LINKS.map((link) => `${link}.heal` as const)
+
 /** Heals every link and starts every region. */
-export const REPAIRS: readonly Click[] = [
-  ...LINKS.map((link) => `${link}.heal` as const),
-  ...REGIONS.map((region) => `${region}.start` as const),
-]
+export const REPAIRS: readonly Click[] = [...HEAL_LINKS, ...REGIONS.map((region) => `${region}.start` as const)]
 
 /** Draws a click: mostly shopping, and sometimes a fault. Its button may be disabled at the moment. */
 export const randomClick = (random: Prng): Click => {

@@ -5,12 +5,8 @@
 
 import type { SessionApi } from '@sojourn/core'
 import { isSojournError } from '@sojourn/core'
-import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
-import { Disk } from '../machine/disk.js'
-import { type HostMachine, SimulatedProcess } from '../machine/host.js'
-import type { Prng } from '../machine/prng.js'
-import { linkOptions } from '../regions/region.js'
-import { REGIONS, type RegionName } from './clicks.js'
+import { type Replica, sessionKey } from '@sojourn/replica'
+import type { DemoMachine } from './demo-machine.js'
 import type { CartLine, Ledger, ShopWrite } from './ledger.js'
 
 /** The session ids, which the shops share as a browser's cookie would. */
@@ -26,9 +22,7 @@ export class Cookies {
 }
 
 export class ShopRegion {
-  readonly #machine: HostMachine & { readonly name: RegionName }
-  readonly #random: Prng
-  readonly #disk: Disk
+  readonly #machine: DemoMachine
   readonly #ledger: Ledger
   readonly #cookies: Cookies
   /** The sessions that were ever committed here. A restart must not lose one. */
@@ -38,39 +32,15 @@ export class ShopRegion {
    * would otherwise count a logout as a loss.
    */
   #sessionBeingWritten: number | undefined
-  #running: { readonly host: SimulatedProcess; readonly replica: Replica } | undefined
 
-  constructor(machine: HostMachine & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
+  constructor(machine: DemoMachine, ledger: Ledger, cookies: Cookies) {
     this.#machine = machine
-    this.#random = random
-    this.#disk = new Disk(machine.time, random.fork('disk'), { writeMs: 0, syncMs: 0, appendMs: 0 })
     this.#ledger = ledger
     this.#cookies = cookies
   }
 
-  get isRunning(): boolean {
-    return this.#running !== undefined
-  }
-
   async start(): Promise<void> {
-    const { name, network } = this.#machine
-    const host = new SimulatedProcess(this.#machine)
-    const replica = await openReplica({
-      region: name,
-      location: name,
-      ...linkOptions(name, REGIONS),
-      links: { maxReconnectDelay: '250ms' },
-      // Regions restart often here, and each start replays the journal.
-      limits: { checkpointBytes: 8_192 },
-      session: { idleTimeout: '30d' },
-      ports: {
-        clock: host.clock,
-        random: this.#random,
-        storage: this.#disk.engine(host),
-        transport: network.transport(host),
-      },
-    })
-    this.#running = { host, replica }
+    const replica = await this.#machine.start()
     replica.on('committed', (keys) => {
       for (const session of keys.map((key) => this.#cookies.sessionsByKey.get(key)!)) {
         // Not after the read, which may wait for the peers, and be killed meanwhile.
@@ -81,16 +51,12 @@ export class ShopRegion {
     for (const session of this.#committedSessions) await this.#read(replica, session)
   }
 
-  /** Kills the process, as `kill -9` does. */
   stop(): void {
-    const { host } = this.#running!
-    this.#running = undefined
-    host.kill(true)
-    this.#disk.handleCrash(host)
+    this.#machine.stop()
   }
 
   async write(write: ShopWrite): Promise<void> {
-    const { replica } = this.#running!
+    const { replica } = this.#machine
     const app = createShop(replica, this.#cookies.idOf(write.session))
     this.#sessionBeingWritten = write.session
     try {

@@ -1,0 +1,84 @@
+/** The topic "Merging": the two stores, the app's code, and the command that replays the world. */
+import { REPAIRS, ShopWorld } from '@sojourn/sim/shop'
+import { useMemo } from 'preact/hooks'
+import appSource from './express-shop.mjs?raw'
+import { type Player, RANDOM_CLICKS, SLOW_MOTION } from './player.js'
+import { type Caption, pageOf, Stage } from './stage.js'
+import { BlobStore, Comparison, SojournStore } from './stores.js'
+import { TOUR } from './tour.js'
+import { Writes } from './writes.js'
+
+/** Longer scripts go through standard input, because systems limit the length of arguments. */
+const MAX_ARGUMENT_CHARS = 8_000
+
+const Replay = ({ world }: { readonly world: ShopWorld }) => {
+  const steps = useMemo(() => world.script.join(' '), [world, world.script.length])
+  const command = `npm run replay -- --seed ${world.seed}`
+  return (
+    <section aria-label="Replay">
+      <h2>Replay your clicks</h2>
+      <p class="muted">
+        In a clone, this command repeats them, byte for byte.
+        {world.isQuiet && ` It ends with fingerprint ${world.fingerprint}.`}{' '}
+        <a href={`?seed=${world.seed + 1}`}>Try other random clicks</a>
+      </p>
+      <textarea
+        readOnly
+        rows={2}
+        aria-label="Replay command"
+        onFocus={({ currentTarget }) => currentTarget.select()}
+        value={steps.length > MAX_ARGUMENT_CHARS ? `echo ${steps} | ${command} -` : `${command} ${steps}`}
+      />
+    </section>
+  )
+}
+
+const AppCode = () => (
+  <section class="app-code" aria-label="App code">
+    <h2>The app’s code</h2>
+    <p class="muted">
+      In Express, a shop takes one middleware, and never resolves a conflict itself. The shops in this tab call the
+      store directly. <a href="../manual/#/second-region">The manual</a> adds a second region.
+    </p>
+    <pre>{appSource.trim()}</pre>
+  </section>
+)
+
+const hintFor = ({ sojourn, blob }: ShopWorld): Caption => [
+  'Your turn. Log in, cut links, stop a region, and shop on both sides. Then heal the links and compare.',
+  `${sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${sojourn.lost} in Sojourn, ${blob.lost} in the plain store.`,
+]
+
+const MergingPage = ({ player }: { readonly player: Player }) => (
+  <>
+    <Stage
+      player={player}
+      title="Try to lose a write."
+      subtitle="One shopping session, three regions."
+      hint={hintFor(player.world)}
+      tools={{
+        [`${RANDOM_CLICKS} random clicks`]: () => player.playRandom(),
+        'Heal all': () => player.click(...REPAIRS),
+      }}
+    >
+      <Comparison player={player} />
+      <SojournStore player={player} />
+      <BlobStore player={player} />
+      <Writes player={player} />
+    </Stage>
+    <footer>
+      <AppCode />
+      <Replay world={player.world} />
+      <section>
+        <h2>What counts as lost?</h2>
+        <p class="muted">
+          An acknowledged order that disappears from a live session, or a logout that is undone. A logout ends the cart
+          on purpose. The cart is an array; of two concurrent writes to the same field, Sojourn also keeps one. Network,
+          disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
+        </p>
+      </section>
+    </footer>
+  </>
+)
+
+export const showMerging = pageOf({ open: ShopWorld.open, tour: TOUR }, MergingPage)
