@@ -1,4 +1,4 @@
-/** The scenario of `npm run soak`: runs the production app for hours under faults, or two regions for months. */
+/** The scenario of `npm run soak`: runs the production app for hours under faults, or ages regions by time or work. */
 
 import { installApp } from '../app/instance.js'
 import { Regions } from '../app/regions.js'
@@ -13,6 +13,7 @@ import { disturb, NAMES, SESSION } from './fleet.js'
 import { liveThroughMonths, MIN_DAYS } from './months/run.js'
 import { Report } from './report.js'
 import { Shoppers, THINK_MS } from './shoppers.js'
+import { ageByWork, MIN_TABLES } from './work/run.js'
 
 const ABOUT = `Runs examples/production in three regions of two instances, on a private PostgreSQL, all on 127.0.0.1.
 Users log in, shop and log out, while instances are restarted and killed, and links are cut.
@@ -21,7 +22,12 @@ A run fails if an answer broke a promise of the specification. A request that fa
   npm run soak -- --days 120 --plot months.svg
 
 With --days, two regions live through that time on a clock that skips: in directories, and then in PostgreSQL and Redis.
-A run fails unless memory, storage, idle traffic and the cost of a start level off, within the bounds of docs/reference/scaling.md.`
+A run fails unless memory, storage, idle traffic and the cost of a start level off, within the bounds of docs/reference/scaling.md.
+
+  TMPDIR=/dev/shm npm run soak -- --tables 100000
+
+With --tables, one server works without a restart until LevelDB has written that many tables. A peer and a client reconnect after every ten.
+A run fails unless every file, the descriptors, the memory and the cost of a start level off. It needs Linux, and a tmpfs saves it the wait for the disk.`
 
 const flags = {
   minutes: flag.positive('how long', 120),
@@ -31,6 +37,7 @@ const flags = {
   memory: flag.positive('the budget of each instance in MB', 32),
   days: flag.whole('live through this many days instead', undefined, { min: MIN_DAYS }),
   plot: flag.text('draw the figures of those days as an SVG', 'FILE'),
+  tables: flag.whole('age a server by this many tables instead', undefined, { min: MIN_TABLES }),
 }
 type Options = OptionsOf<typeof flags>
 
@@ -67,6 +74,7 @@ export const scenario: Scenario<typeof flags> = {
   flags,
   async play(options, { catchInterrupt }) {
     if (options.days) return liveThroughMonths(options.days, options.plot)
+    if (options.tables) return ageByWork(options.tables)
     const { url: databaseUrl } = await Service.start('postgres')
     const report = new Report()
     const { log, violated } = report

@@ -1,8 +1,7 @@
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { openRegion, type Region } from '@sojourn/region'
 import { pause, until } from '../../pause.js'
 import { openProxy, type TcpProxy } from '../../proxy.js'
+import { keptBytes } from '../heap.js'
 import { DAY_MS, HOUR_MS, skippingClock } from './clock.js'
 import type { Sample } from './figures.js'
 import type { MeteredStorage } from './storages.js'
@@ -15,16 +14,6 @@ const IDLE_MS = 3_000
 /** Lets the checkpoints and the erasure run that a skip has started. */
 const EVENING_MS = 100
 const WORKDAY_MS = 13 * HOUR_MS
-
-setFlagsFromString('--expose-gc')
-const collectGarbage = runInNewContext('gc') as () => void
-
-const keptBytes = (): number => {
-  collectGarbage()
-  collectGarbage()
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
-}
 
 const replicasOf = (region: Region) => region.status().shards.flatMap(({ replica }) => replica ?? [])
 
