@@ -10,12 +10,12 @@ import { checkBackup } from '@sojourn/server/parts'
 import type { AgeRecipients } from './age.js'
 
 type Bytes = AsyncIterable<Uint8Array>
-type BackupSummary = Awaited<ReturnType<typeof checkBackup>>
+export type BackupSummary = Awaited<ReturnType<typeof checkBackup>>
 
 export interface BackupEncoding {
   /** Turns the stream from the region into the content of the file. */
   toFileContent(source: Bytes): Bytes
-  /** Verifies the file after it was written. @throws STORE_CORRUPT */
+  /** Verifies the content that was written. @throws STORE_CORRUPT */
   verify(file: Bytes): Promise<BackupSummary>
 }
 

@@ -3,7 +3,7 @@
  * twice: first to verify it, then to write the rows. A backup lacks later logouts, so the new store is marked as
  * restored, and serves no clients until it has caught up with its peers.
  */
-import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, refuseOption, type StorageEngine, systemRandom } from '@sojourn/core/internal'
 import { fillRegion } from '@sojourn/region'
@@ -16,15 +16,15 @@ import {
   makePrivateDirectory,
   restoreMarkerOf,
   syncDirectory,
-  tryOrUndefined,
   writeWhole,
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { usageError } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
-import { formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
+import { countBytes, formatPercent, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
 import { type AgeIdentities, decryptIfAge } from './age.js'
+import type { BackupSource } from './backup-source.js'
 
 export interface RestoreTarget {
   readonly region: string
@@ -43,20 +43,15 @@ export interface RestoreTarget {
 }
 
 /** Reads the region's name from a backup's header. @throws STORE_FAILED, STORE_CORRUPT, ENCRYPTION_KEY */
-export const readBackupRegion = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
-  const stream = createReadStream(file)
-  try {
-    return (await decodeBackup(decryptIfAge(stream, identities), 'closed')).header.region
-  } catch (error) {
-    return rethrowIoError(`${file} cannot be read`)(error as Error)
-  } finally {
-    stream.destroy()
-  }
-}
+export const readBackupRegion = (source: BackupSource, identities: AgeIdentities | undefined): Promise<string> =>
+  decodeBackup(decryptIfAge(source.read(), identities), 'closed').then(
+    ({ header }) => header.region,
+    rethrowIoError(`${source.name} cannot be read`),
+  )
 
-/** Restores a backup file, and prints a summary. */
+/** Restores a backup, and prints a summary. */
 export const restore = async (
-  file: string,
+  { name, bytes: size, read }: BackupSource,
   target: RestoreTarget,
   identities: AgeIdentities | undefined,
   out: Output,
@@ -64,15 +59,13 @@ export const restore = async (
   checkTarget(target)
   const { region, data, location, keys, fromRegion = region } = target
   const progress = out.progress()
-  // Read the size first, because the command may act as another user later.
-  const size = tryOrUndefined(() => statSync(file).size) ?? 0
   const readBackup = (phase: string) =>
     decryptIfAge(
-      readWithProgress(file, (bytes) => progress.report(() => `${file}: ${formatPercent(bytes, size)} ${phase}`)),
+      countBytes(read(), (bytes) => progress.report(() => `${name}: ${formatPercent(bytes, size)} ${phase}`)),
       identities,
     )
   const { header, rows } = await checkBackup(readBackup('checked'), keys).catch(
-    rethrowIoError(`${file} cannot be read`),
+    rethrowIoError(`${name} cannot be read`),
   )
   if (header.region !== fromRegion)
     throw usageError(

@@ -3,6 +3,7 @@ import { refuseOption } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
 import { loadIdentities, loadRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
+import { openBackupSource } from '../backup/backup-source.js'
 import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { adminCommand } from './admin-command.js'
@@ -11,7 +12,9 @@ import { command } from './command.js'
 export const backup = adminCommand({
   name: 'backup',
   about: 'Back up a region to a file',
-  arguments: [{ name: 'file', about: 'The file to write, which must not exist yet', files: 'file' }],
+  arguments: [
+    { name: 'file', about: 'The file to write, which must not exist yet, or - for standard output', files: 'file' },
+  ],
   flags: {
     ...QUIET_FLAG,
     ageRecipient: repeatedTextFlag(
@@ -36,7 +39,14 @@ export const backup = adminCommand({
 export const restoreCommand = command({
   name: 'restore',
   about: 'Restore a stopped region from a backup, or from a Kafka topic',
-  arguments: [{ name: 'file', about: 'A file written by `sojourn backup`', files: 'file', isOptional: true }],
+  arguments: [
+    {
+      name: 'file',
+      about: 'A file written by `sojourn backup`, or - for standard input',
+      files: 'file',
+      isOptional: true,
+    },
+  ],
   flags: {
     ...CONFIG_FLAG,
     from: textFlag(
@@ -77,7 +87,7 @@ export const restoreCommand = command({
     line: 'sojourn restore eu.backup --data ./sojourn-data',
     does: 'Restore the backup into ./sojourn-data, ready for the next start of the region',
   },
-  async run({ args, flags, env, out }) {
+  async run({ args, flags, env, input, out }) {
     const { nextStepText, readBackupRegion, restore } = await import('../backup/restore.js')
     const { fromRegion, location, dangerouslyServeAtOnce: servesAtOnce } = flags
     const source = args[0] ?? flags.from
@@ -94,8 +104,13 @@ export const restoreCommand = command({
       await restoreTopic(source, loadTarget(), out)
     } else {
       const identities = await loadIdentities(flags.ageIdentity)
-      const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
-      await restore(source, { ...loadTarget(backupRegion), fromRegion }, identities, out)
+      const file = await openBackupSource(source, input)
+      try {
+        const backupRegion = fromRegion === undefined ? await readBackupRegion(file, identities) : undefined
+        await restore(file, { ...loadTarget(backupRegion), fromRegion }, identities, out)
+      } finally {
+        await file.close()
+      }
     }
     if (location !== undefined && !out.isJson) out.text(nextStepText(location, servesAtOnce))
   },

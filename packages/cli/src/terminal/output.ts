@@ -10,6 +10,8 @@ import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
 export interface ProcessOutput {
   text(text: string): void
   json(value: unknown): void
+  /** Writes binary data, and resolves when the reader has taken it. Missing if standard output is a terminal. */
+  readonly binary?: ((bytes: Uint8Array) => Promise<void>) | undefined
   /** Writes a hint or warning to standard error. */
   notice(text: string): void
   /** True for a terminal whose lines can be overwritten. */
@@ -46,7 +48,8 @@ export const outputFor = (out: ProcessOutput, { json, quiet }: { readonly [flag:
 const DEFAULT_COLUMNS = 80
 const exit = (): void => process.exit()
 let onPipeClosed = exit
-let isLog = false
+/** True for a log, which is expendable, and for binary data, whose writer gets each error itself. */
+let ignoresWriteErrors = false
 
 /** Characters that control a terminal, reorder a line or are invisible. The joiners of words and emoji pass. */
 const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
@@ -70,9 +73,15 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
     progress.end()
     stream.write(toSafeLine(text))
   }
+  const binary = (bytes: Uint8Array) =>
+    new Promise<void>((resolve, reject) => {
+      ignoresWriteErrors = true
+      stdout.write(bytes, (error) => (error ? reject(error) : resolve()))
+    })
   return {
     text: (text) => print(stdout, text),
     json: (value) => print(stdout, JSON.stringify(value)),
+    binary: stdout.isTTY ? undefined : binary,
     notice: (text) => print(stderr, text),
     isRedrawable: isRedrawable(stdout, env),
     isTerminal: stdout.isTTY === true && stderr.isTTY === true,
@@ -82,7 +91,7 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
       onPipeClosed = listener
     },
     markAsLog: () => {
-      isLog = true
+      ignoresWriteErrors = true
     },
     progress(isQuiet) {
       progress.end()
@@ -103,13 +112,13 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
 export const exitOnClosedPipe = (): (() => Promise<void>) => {
   const { stdout, stderr } = process
   const onStdoutError = (error: NodeJS.ErrnoException): void => {
-    if (isLog) return
+    if (ignoresWriteErrors) return
     if (error.code !== 'EPIPE')
       throw new SojournError('STORE_FAILED', `standard output cannot be written: ${error.message}`, { cause: error })
     onPipeClosed()
   }
   const onStderrError = (error: NodeJS.ErrnoException): void => {
-    if (!isLog && error.code !== 'EPIPE') throw error
+    if (!ignoresWriteErrors && error.code !== 'EPIPE') throw error
   }
   stdout.on('error', onStdoutError)
   stderr.on('error', onStderrError)
@@ -118,7 +127,7 @@ export const exitOnClosedPipe = (): (() => Promise<void>) => {
     stdout.off('error', onStdoutError)
     stderr.off('error', onStderrError)
     onPipeClosed = exit
-    isLog = false
+    ignoresWriteErrors = false
   }
 }
 

@@ -1,0 +1,54 @@
+/** `sojourn backup -` and `sojourn restore -` in the pipelines of a shell. */
+import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { openRegion } from '@sojourn/region'
+import { generateIdentity, identityToRecipient } from 'age-encryption'
+import { describe, expect, test } from 'vitest'
+import { BARE_ENV } from '#support/processes/bare-env.js'
+import { outputOf } from '#support/processes/child-output.js'
+import { BIN } from '#support/processes/sojourn-process.js'
+import { temporary } from '#support/regions/replica.js'
+
+/** Makes the region `eu` in a new working directory. Its backup is larger than the buffer of a pipe. */
+const prepare = async () => {
+  const cwd = await temporary()
+  const region = await openRegion({ region: 'eu', location: join(cwd, 'eu') })
+  const create = () => region.create({ token: randomBytes(10_000).toString('hex') })
+  const sessions = await Promise.all(Array.from({ length: 100 }, create))
+  await region.close()
+  const env = { ...BARE_ENV, NODE: process.execPath, BIN, TMPDIR: cwd }
+  const shell = (line: string) =>
+    outputOf(spawn('bash', ['-o', 'pipefail', '-c', `sojourn() { "$NODE" "$BIN" "$@"; }; ${line}`], { cwd, env })).ended
+  return { cwd, sessions, shell }
+}
+
+describe('[BACKUP-4] a backup in a pipe', () => {
+  test.each([
+    'sojourn backup - --location eu | gzip | gunzip | sojourn restore -',
+    'sojourn restore <(sojourn backup - --location eu --age-recipients-file public) --age-identity key',
+  ])('restores every session, and leaves no file behind: %s', async (line) => {
+    const { cwd, sessions, shell } = await prepare()
+    const identity = await generateIdentity()
+    writeFileSync(join(cwd, 'key'), identity)
+    writeFileSync(join(cwd, 'public'), await identityToRecipient(identity))
+    const ended = await shell(`${line} --location new --dangerously-serve-at-once`)
+    expect(ended).toMatchObject({ code: 0, stderr: expect.stringMatching(/standard output: \d+ rows of "eu"/) })
+    expect(readdirSync(cwd).sort()).toEqual(['eu', 'key', 'new', 'public'])
+    const restored = await openRegion({ region: 'eu', location: join(cwd, 'new') })
+    const found = await Promise.all(sessions.map(({ id }) => restored.get(id))).finally(() => restored.close())
+    expect(found.map((session) => session?.data)).toEqual(sessions.map(({ data }) => data))
+  })
+
+  test('fails at both ends if the pipe breaks, and restores nothing', async () => {
+    const { cwd, shell } = await prepare()
+    const { stdout, stderr } = await shell(
+      `sojourn backup - --location eu | head -c 100000 | sojourn restore - --location new; echo \${PIPESTATUS[@]}`,
+    )
+    expect(stdout).toMatch(/^[1-9] 0 [1-9]\n$/)
+    expect(stderr).toContain('standard output cannot be written')
+    expect(stderr).toContain('the backup is damaged')
+    expect(readdirSync(cwd)).toEqual(['eu'])
+  })
+})
