@@ -19,6 +19,8 @@ export interface State {
   entry: number | undefined
   /** True if the caller received an answer. */
   isAcked: boolean
+  /** True once the setting `fsync` promises that it survives a power cut. */
+  isPromised?: true
   /** True if the caller received an error, and the journal does not have it. */
   isRefused: boolean
 }

@@ -46,6 +46,12 @@ export type { End }
 const IDLE_MS = 1_800_000
 const LIFETIME_MS = 43_200_000
 
+/** More than the simulated disk needs for a few syncs, or for a small checkpoint. */
+const DISK_MS = 250
+
+/** How long after its acknowledgement a power cut may still take a write, according to KEEP-2. */
+export const AT_RISK_MS = { always: 0, everysec: 1_000 + DISK_MS, never: 300_000 + DISK_MS } as const
+
 export interface StoreWorldOptions extends StoreMachineOptions {
   readonly fsync: Fsync
   readonly limits: Partial<Limits>
@@ -261,13 +267,24 @@ export class StoreWorld extends StoreMachine {
     const process = this.process!
     done.then(
       () => {
-        if (process.isAlive()) state.isAcked = true
+        if (process.isAlive()) this.#acknowledge(state)
       },
       (error: unknown) => {
         expect(isSojournError(error) && error.code).toMatch(/^STORE_(FAILED|FENCED)$/)
         state.isRefused = state.entry === undefined
       },
     )
+  }
+
+  #acknowledge(state: State): void {
+    const process = this.process!
+    const atRiskMs = AT_RISK_MS[this.#options.fsync]
+    const promise = () => {
+      if (process.isAlive()) state.isPromised = true
+    }
+    state.isAcked = true
+    if (atRiskMs === 0) promise()
+    else this.time.schedule(atRiskMs, promise)
   }
 
   // The invariants.
@@ -294,6 +311,8 @@ export class StoreWorld extends StoreMachine {
         throw new Error(`${key} is ${describeReading(reading)}, after ${how}; it was ${describeStates(history, least)}`)
       lost.push(...history.splice(place + 1).filter(({ isRefused }) => !isRefused))
       for (const state of history) state.isAcked = true
+      // A killed process may have left this state unsynced, so its time begins again.
+      this.#acknowledge(history[place]!)
       history[place]!.entry ??= this.journal!.head
     }
     expect(this.#givenTwice).toEqual([])
@@ -304,7 +323,8 @@ export class StoreWorld extends StoreMachine {
     expectIndex(this.store, held)
   }
 
-  #mustBeKept({ entry, isAcked }: State, how: End): boolean {
+  #mustBeKept({ entry, isAcked, isPromised }: State, how: End): boolean {
+    if (isPromised) return true
     return how === 'power' ? entry !== undefined && entry <= this.outlived : isAcked || entry !== undefined
   }
 

@@ -3,7 +3,7 @@ import type { Edit, Row } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
-import { type End, keyOf, StoreWorld } from '#support/stores/store-world.js'
+import { AT_RISK_MS, type End, keyOf, StoreWorld } from '#support/stores/store-world.js'
 
 const key = fc.nat(5).map(keyOf)
 const edit = fc.oneof(
@@ -310,6 +310,31 @@ describe('[STORE-4] recovery', () => {
       }
     }
     expect(noticed).toBeGreaterThan(10)
+  })
+})
+
+describe.each(['always', 'everysec', 'never'] as const)('[KEEP-2] a power cut with fsync: %s', (fsync) => {
+  test('takes no write that was acknowledged long enough before, in a busy, idle or restarted store', async () => {
+    const round = fc.record({
+      calls: fc.array(call, { maxLength: 3 }),
+      // Short pauses show that later writes do not postpone the sync of earlier ones.
+      pauseShare: fc.constantFrom(0, 0.4, 1),
+      end: fc.constantFrom<End | undefined>(undefined, undefined, undefined, 'kill', 'off', 'power'),
+    })
+    await fc.assert(
+      fc.asyncProperty(options, fc.array(round, { minLength: 3, maxLength: 8 }), async (given, rounds) => {
+        // Small limits would start checkpoints, whose syncs hide a missing one.
+        const world = new StoreWorld({ ...given, fsync, limits: {} })
+        await world.open()
+        for (const { calls, pauseShare, end } of rounds) {
+          for (const each of calls) await perform(world, each)
+          await world.time.advance(10 + pauseShare * AT_RISK_MS[fsync])
+          if (end) await restart(world, end)
+        }
+        await restart(world, 'power')
+      }),
+      { numRuns: runs(100) },
+    )
   })
 })
 
