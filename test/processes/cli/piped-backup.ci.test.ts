@@ -9,6 +9,7 @@ import { describe, expect, test } from 'vitest'
 import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf } from '#support/processes/child-output.js'
 import { BIN } from '#support/processes/sojourn-process.js'
+import { HAS_TERMINAL, sojournOnTerminal } from '#support/processes/terminal.js'
 import { temporary } from '#support/regions/replica.js'
 
 /** Makes the region `eu` in a new working directory. Its backup is larger than the buffer of a pipe. */
@@ -50,5 +51,10 @@ describe('[BACKUP-4] a backup in a pipe', () => {
     expect(stderr).toContain('standard output cannot be written')
     expect(stderr).toContain('the backup is damaged')
     expect(readdirSync(cwd)).toEqual(['eu'])
+  })
+
+  test.skipIf(!HAS_TERMINAL).each(['backup', 'restore'])('%s refuses a terminal', async (command) => {
+    const ended = await sojournOnTerminal([command, '-', '--location', await temporary()], {})
+    expect(ended).toMatchObject({ code: 2, stdout: expect.stringContaining('is a terminal') })
   })
 })
