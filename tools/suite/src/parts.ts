@@ -102,6 +102,11 @@ export const PARTS: { readonly [name: string]: Part } = {
       `${NEMESIS} links --seed $SOJOURN_SEED --sessions 300 --seconds 4 --server postgres --only restart,join`,
     ],
   },
+  age: {
+    about: 'a server that writes 100,000 tables without a restart, while a peer and a client reconnect',
+    runsIf: 'test -d /dev/shm',
+    commands: [`test ! -d /dev/shm || TMPDIR=/dev/shm ${NEMESIS} soak --tables 100000`],
+  },
   kubernetes: {
     about: 'the manifests on a real cluster; skipped unless KUBE_CONTEXT names one',
     runsIf: 'test -n "$KUBE_CONTEXT"',
