@@ -28,6 +28,7 @@ jobs:
           - engines
           - services
           - nemesis
+          - age
           - kubernetes
           - containers
     runs-on: ubuntu-latest

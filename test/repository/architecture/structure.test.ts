@@ -161,6 +161,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
         'packages/store/src/engines/level-rows.ts',
         'packages/store/src/engines/segment-journal.ts',
         'packages/store/src/directory/private-directory.ts',
+        'packages/cli/src/backup/backup-source.ts',
         'packages/cli/src/backup/backup.ts',
         'packages/cli/src/terminal/counted.ts',
         'packages/cli/src/dev/files.ts',
@@ -181,6 +182,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
         'packages/store/src/directory/restore-marker.ts',
       ],
       'node:fs/promises': [
+        'packages/cli/src/backup/backup-source.ts',
         'packages/cli/src/import/json-lines.ts',
         'packages/events/src/archive/directory.ts',
         'packages/events/src/sinks/file.ts',
