@@ -214,3 +214,60 @@ for (const way of WAYS)
       ),
     runs(10) * 120_000,
   )
+
+/** A value of a patch. `null` deletes, and undefined leaves the field out. */
+const values = fc.constantFrom(undefined, undefined, null, 0, 1)
+const quorums = fc.constantFrom<('majority' | 'all')[]>('majority', 'majority', 'majority', 'all')
+const callsWithLevels = fc.record({
+  kind: fc.constantFrom('patch', 'patch', 'patch', 'patch with read', 'function', 'get'),
+  region: fc.nat(59),
+  read: quorums,
+  write: quorums,
+  top: values,
+  nested: values,
+  tags: fc.constantFrom<(string[] | undefined)[]>(undefined, undefined, undefined, [], ['a'], ['a', 'b'], ['a', 'c']),
+})
+
+const patchField = (patch: AnyData, model: AnyData, name: string, value: unknown) => {
+  if (value === undefined) return
+  patch[name] = value
+  if (value === null) delete model[name]
+  else model[name] = value
+}
+
+for (const way of WAYS)
+  test(
+    `[QUO-16] [QUO-17] with quorums in single calls, the later write holds, and reads see it, ${WAY_NAMES[way]}`,
+    () =>
+      fc.assert(
+        fc.asyncProperty(
+          fc.noBias(fc.constantFrom(...LAGGING_CLUSTERS)),
+          fc.noBias(fc.array(callsWithLevels, { minLength: 20, maxLength: 60, size: 'max' })),
+          async ({ distancesMs }, calls) => {
+            await using cluster = await openSlowCluster({ distancesMs, read: 'local', write: 'local', way })
+            const model: AnyData = { count: 0, user: { roles: { guest: 1 } } }
+            const { id } = await cluster.apps[0]!.create(model, { write: 'all' })
+            const count = (data: AnyData) => {
+              data.count += 1 + (data.top ?? 0)
+            }
+            for (const { kind, region, read, write, top, nested, tags } of calls) {
+              const sessions = cluster.apps[region % cluster.apps.length]!
+              if (kind === 'get') expect((await sessions.get(id, { read }))?.data).toEqual(model)
+              else if (kind === 'function') {
+                count(model)
+                expect((await sessions.update(id, count, { read, write })).data).toEqual(model)
+              } else {
+                const patch: AnyData = nested === undefined ? {} : { user: { roles: {} } }
+                patchField(patch, model, 'top', top)
+                patchField(patch, model, 'tags', tags)
+                patchField(patch.user?.roles, model.user.roles, 'admin', nested)
+                await sessions.update(id, patch, kind === 'patch' ? { write } : { read, write })
+              }
+            }
+            expect((await cluster.apps[0]!.get(id, { read: 'all' }))?.data).toEqual(model)
+          },
+        ),
+        { numRuns: Math.max(2, runs(way === 'embedded' ? 10 : 3)) },
+      ),
+    runs(10) * 120_000,
+  )

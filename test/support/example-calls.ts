@@ -55,8 +55,11 @@ const exampleValue = (name: string, option: Option): unknown => {
 const exampleValues = ({ rules }: OptionTable): { [option: string]: unknown } =>
   Object.fromEntries([...rules].map(([name, rule]) => [name, exampleValue(name, rule as Option)]))
 
-/** Returns all options of a call. */
-export const exampleOptions = (name: CallName) => exampleValues(CALLS[name].options)
+/** Returns all options of a call that a client sends. */
+export const exampleOptions = (name: CallName) =>
+  Object.fromEntries(
+    Object.entries(exampleValues(CALLS[name].options)).filter(([option]) => option in CALLS[name].fields),
+  )
 
 /** A value for each part of the context that crosses the network. */
 export const EXAMPLE_CONTEXT: Required<SentContext> = {

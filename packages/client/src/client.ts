@@ -18,10 +18,10 @@ import {
   type DataArgument,
   editBetween,
   hashData,
+  isAboveLocal,
   isHandle,
   isPlainObject,
   mutableCopy,
-  optionalDuration,
   partRead,
   pointerSet,
   runDraft,
@@ -41,6 +41,7 @@ import type {
   CallOptions,
   Data,
   IsAssigned,
+  Level,
   Lifetimes,
   Parameter,
   ReadOptions,
@@ -56,6 +57,7 @@ import { runTracked, type TrackedResult } from './read-set.js'
 import { contentionError } from './shared-errors.js'
 import { withRereads } from './stale-reads.js'
 import type { CallTiming, CallTransport, ClientStatus, ReadSession } from './transport.js'
+import { type RecentReads, UpdateReads } from './update-reads.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
 const ARGUMENT_CHECKS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {
@@ -87,6 +89,15 @@ interface DraftRun {
   readonly condition: CallContext
 }
 
+/** Separates an update's read level, if it is above `local`, from a copy of the options that are sent. */
+const splitRead = (options: UpdateOptions | undefined): [Level | undefined, UpdateOptions | undefined] => {
+  if (options?.read === undefined) return [undefined, options]
+  const sent: Record<string, unknown> = withContext({}, contextOf(options))
+  for (const name of CALLS.update.options.rules.keys())
+    if (name !== 'read') sent[name] = mutableCopy(options[name as keyof UpdateOptions])
+  return [isAboveLocal(options.read) ? options.read : undefined, sent]
+}
+
 /**
  * The session API of a server, over the network.
  * @example
@@ -97,6 +108,7 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
   /** The value of `timeout`. */
   override readonly answersWithinMs: number
   readonly #transport: CallTransport
+  readonly #recentReads: RecentReads = new Map()
 
   /** @internal Use `connect`. */
   constructor(timeoutMs: number, transport: CallTransport) {
@@ -166,17 +178,32 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     update: UpdateArgument<D, T>,
     options?: UpdateOptions,
   ): Promise<Session<T>> {
-    return typeof update === 'function'
-      ? this.#updateWithDraft(id, update as DraftFn<T>, options)
-      : super.update<T>(id, update, options)
+    if (typeof update === 'function') return this.#updateWithDraft(id, update as DraftFn<T>, options)
+    return options?.read === undefined ? super.update<T>(id, update, options) : this.#readAndPatch(id, update, options)
+  }
+
+  /** Reads the session at the level `read`, which updates the server's replica, and then sends the patch. */
+  async #readAndPatch<T extends object>(id: string, patch: object, given: UpdateOptions): Promise<Session<T>> {
+    const args = [checkId(id), mutableCopy(checkData(checkTopLevel(patch)))]
+    checkCall('update', given)
+    const [level, options] = splitRead(given)
+    const send = (timing?: CallTiming) =>
+      this.#transport.sendCall(CALLS.update, args, options, timing) as Promise<Session<T>>
+    if (level === undefined) return send()
+    const reads = new UpdateReads(this.#transport, this.#recentReads, id, options)
+    const write = () => send({ deadline: reads.deadline, step: 'next' })
+    return reads.begin((local) => reads.atLevel(level)(local, write)) as Promise<Session<T>>
   }
 
   /** Reads the session, runs the draft function, and sends the difference. Reruns it on SESSION_CHANGED. */
-  async #updateWithDraft<T extends object>(id: string, edit: DraftFn<T>, options?: UpdateOptions): Promise<Session<T>> {
+  async #updateWithDraft<T extends object>(id: string, edit: DraftFn<T>, given?: UpdateOptions): Promise<Session<T>> {
     checkId(id)
-    checkCall('update', options)
-    const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
-    const { writeId, batch, onCommitted } = contextOf(options)
+    checkCall('update', given)
+    const [level, options] = splitRead(given)
+    const reads = new UpdateReads(this.#transport, this.#recentReads, id, options)
+    const { deadline } = reads
+    const readAtLevel = level && reads.atLevel(level)
+    const { writeId, onCommitted } = contextOf(options)
     // The write id carries the function's last run from one attempt of the region's router to the next.
     const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
     let runs = 0
@@ -186,7 +213,10 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
       return this.#replace<T>(id, base, result.next, result.isAssigned, writeOptions, timing)
     }
     // SESSION_CHANGED carries the current session. `need` is set if the server's read of it has missed its quorum.
-    const rerun = ({ session, need }: SojournError) => write(session as Session, need === undefined)
+    const rerun = ({ session, need }: SojournError) => {
+      const writeAgain = (read?: ReadSession) => write(read, read === session && need === undefined)
+      return readAtLevel ? readAtLevel(session as Session, writeAgain) : writeAgain(session as Session)
+    }
     const write = (read?: ReadSession, isCurrent = false): Promise<Session<T>> => {
       if (read === undefined) throw sessionNotFound()
       // Each access may return another copy, and edits are recognized by the identity of objects.
@@ -196,18 +226,19 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
       const base = (isContended ? mutableCopy(data) : data) as Data
       const dataHash = this.#transport.isConnectionless ? hashData(data as Data) : undefined
       const result: TrackedResult = (isContended ? runTracked : runDraft)(base, edit)
-      const readAt = isCurrent ? written : undefined
+      const readAt = isCurrent || reads.hasPriorRead(read) ? written : undefined
       sharedDraft.run = { base, result, condition: { unlessAfter: written, readSet: result.readSet, dataHash, readAt } }
       const sent = send(sharedDraft.run, 'next')
+      if (readAt === undefined) reads.trackPriorRead(sent)
       return runs === UNTRACKED_RUNS + 1 ? sent.catch((error) => Promise.reject(contentionError(error, runs))) : sent
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.
     if (sharedDraft.run) return send(sharedDraft.run)
-    const writeOrReread = withRereads(write, options?.write, (readOptions, next) =>
-      this.#transport.reread(id, withContext({ ...readOptions, timeout: options?.timeout }, { batch }), deadline, next),
-    )
-    return this.#transport.readForUpdate(id, deadline, batch, writeOrReread) as Promise<Session<T>>
+    const writeOrReread = withRereads(write, level ? 'local' : options?.write, reads)
+    return reads.begin(readAtLevel ? (local) => readAtLevel(local, writeOrReread) : writeOrReread) as Promise<
+      Session<T>
+    >
   }
 
   override async replace<T extends object = D>(

@@ -6,6 +6,7 @@
  */
 import type {
   CallDeclaration,
+  Clock,
   Deferred,
   Lifetimes,
   Random,
@@ -55,6 +56,7 @@ const FIRST_STEP: CallTiming = { step: 'first' }
 type SessionWrite = ClientRequest & { readonly id: string }
 
 export class SocketTransport implements CallTransport {
+  readonly clock: Clock
   readonly random: Random
   isRouting = false
   recognizesNextIds = false
@@ -73,6 +75,7 @@ export class SocketTransport implements CallTransport {
 
   constructor(settings: ClientSettings) {
     this.#settings = settings
+    this.clock = settings.clock
     this.random = settings.random
     this.#calls = new Calls({
       settings,
@@ -240,7 +243,7 @@ export class SocketTransport implements CallTransport {
   reread(id: string, options: ReadOptions, deadline: number, write: WriteUpdate): Promise<Session<object>> {
     // In a partition, each update would wait for its read, and a logout behind them would time out before it is sent.
     const wireOptions = OPTION_CODECS.get.encode(
-      this.#calls.isLogoutWaiting && !options.after ? { ...options, read: 'local' } : options,
+      this.#calls.isLogoutWaiting && options.read === undefined ? { ...options, read: 'local' } : options,
     )
     return this.#read<unknown>(id, wireOptions, deadline, write, { step: 'middle' }) as Promise<Session<object>>
   }

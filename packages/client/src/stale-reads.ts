@@ -5,20 +5,21 @@
  * the session is missing, or if the function throws. In those cases, the client reads again before it gives up.
  */
 import { isSojournError } from '@sojourn/core'
-import { ASK_PEERS, isUnanswered } from '@sojourn/core/edge'
-import type { ReadOptions, Session, WriteOptions } from '@sojourn/core/internal'
+import { ASK_PEERS_FOR_WRITE, isUnanswered } from '@sojourn/core/edge'
+import type { Session, WriteOptions } from '@sojourn/core/internal'
 import type { WriteUpdate } from './transport.js'
+import type { UpdateReads } from './update-reads.js'
 
-type Reread = (options: ReadOptions, write: WriteUpdate) => Promise<Session<object>>
+type Reread = (write: WriteUpdate) => Promise<Session<object>>
 
 /** Wraps `write` for the first read of an update. It is called again only if a further read finds another state. */
 export const withRereads =
-  (write: WriteUpdate, level: WriteOptions['write'], reread: Reread): WriteUpdate =>
+  (write: WriteUpdate, level: WriteOptions['write'], reads: UpdateReads): WriteUpdate =>
   (first) => {
-    const readAgain = (failure: unknown, [options, ...later]: readonly ReadOptions[]): Promise<Session<object>> => {
-      if (options === undefined) throw failure
+    const readAgain = (failure: unknown, [reread, ...later]: readonly Reread[]): Promise<Session<object>> => {
+      if (reread === undefined) throw failure
       let hasRead = false
-      return reread(options, (read) => {
+      return reread((read) => {
         hasRead = true
         return read?.written === first?.written ? readAgain(failure, later) : write(read)
       }).catch((error: unknown) => {
@@ -28,7 +29,9 @@ export const withRereads =
     try {
       return write(first)
     } catch (failure) {
-      const atDefaultLevel = level === 'local' || level === 1 ? [] : [{}]
-      return readAgain(failure, first ? atDefaultLevel : [...atDefaultLevel, ASK_PEERS])
+      const askPeers: Reread = (next) => reads.reread(ASK_PEERS_FOR_WRITE, next)
+      const atDefaultLevel: Reread[] =
+        level === 'local' || level === 1 ? [] : [(next) => reads.atLevel(undefined)(first, next)]
+      return readAgain(failure, first ? atDefaultLevel : [...atDefaultLevel, askPeers])
     }
   }

@@ -2,6 +2,7 @@
 import type {
   CallContext,
   CallDeclaration,
+  Clock,
   DataEdit,
   Lifetimes,
   Random,
@@ -66,6 +67,7 @@ export interface DataChange {
 }
 
 export interface CallTransport {
+  readonly clock: Clock
   /** The source of new secrets. */
   readonly random: Random
   /** The defaults that the latest server reported. */

@@ -170,5 +170,6 @@ const waitsForOtherRegions = (
   defaults: ConnectionHost['levels'],
 ): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
-  return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? defaults[waits])
+  if (after !== undefined || isAboveLocal(read ?? 'local')) return true
+  return isAboveLocal((waits === 'read' ? read : write) ?? defaults[waits])
 }

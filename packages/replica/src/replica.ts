@@ -197,7 +197,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
     id: string,
     path: string,
     by = 1,
-    options: UpdateOptions = {},
+    options: Omit<UpdateOptions, 'read'> = {},
   ): Promise<Session<T>> {
     this.#checkedRuntime('increment', options)
     return this.#changes.increment(id, path, by, options)

@@ -107,7 +107,9 @@ const CALLS: { readonly [call: string]: Options } = {
   create: CALL_OPTIONS.CreateOptions,
   get: CALL_OPTIONS.ReadOptions,
   update: CALL_OPTIONS.UpdateOptions,
-  increment: CALL_OPTIONS.UpdateOptions,
+  increment: Object.fromEntries(
+    Object.entries<Options[string]>(CALL_OPTIONS.UpdateOptions).filter(([name]) => name !== 'read'),
+  ),
   replace: CALL_OPTIONS.ReplaceOptions,
   touch: CALL_OPTIONS.TouchOptions,
   elevate: CALL_OPTIONS.ElevateOptions,

@@ -5,7 +5,7 @@
 
 import { isSojournError } from '@sojourn/core'
 import { CALLS, isLogout, optionalDuration, utf8Length } from '@sojourn/core/edge'
-import type { CallDeclaration, Lifetimes, Random, ReadOptions, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Clock, Lifetimes, Random, ReadOptions, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer, jsonVersionOf, toTwoCopies } from '@sojourn/wire/edge'
 import { ServerChoice } from '../server-choice.js'
 import { clientClosedError, tooLargeError, tooManyCallsError } from '../shared-errors.js'
@@ -32,6 +32,7 @@ const UNUSED_HANDLE = '0'.repeat(32)
 
 export class FetchTransport implements CallTransport {
   readonly isConnectionless = true
+  readonly clock: Clock
   readonly random: Random
   readonly #settings: FetchSettings
   readonly #context: FetchContext
@@ -48,6 +49,7 @@ export class FetchTransport implements CallTransport {
 
   constructor(settings: FetchSettings) {
     this.#settings = settings
+    this.clock = settings.clock
     this.random = settings.random
     const onServer = (server: JsonServer, sentAt: number) => {
       this.#server = server

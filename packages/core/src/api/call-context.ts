@@ -75,6 +75,8 @@ export interface SentContext {
 export interface CallContext extends SentContext {
   /** On a server: the client that the call came from. It may be any object, and is only compared by identity. */
   readonly caller?: object | undefined
+  /** For `update`: how long the call has waited in its region's router, before it was given to a client. */
+  readonly waitedMs?: number | undefined
   /** In a replica: the quorum read that precedes this write. */
   readonly priorRead?: PriorRead | undefined
   /**

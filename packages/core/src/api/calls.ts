@@ -75,6 +75,8 @@ interface CallRow {
   readonly optionsType?: string
   /** Its options, and the parts of its context that are sent, in the order of the binary protocol. */
   readonly fields?: CallFields
+  /** The options that a client carries out itself, so that they need no field, and work with every server. */
+  readonly unsentOptions?: Options
   /** The addition to the client protocol with which the call came. Default: the first version has it. */
   readonly since?: Capability
   /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
@@ -100,10 +102,10 @@ interface CallRow {
   readonly ignoresTimeout?: boolean
 }
 
-export interface CallDeclaration extends Omit<CallRow, 'optionsType' | 'since'> {
+export interface CallDeclaration extends Omit<CallRow, 'optionsType' | 'unsentOptions' | 'since'> {
   readonly name: CallName
   readonly fields: CallFields
-  /** The fields that an app may set. */
+  /** The options that an app may set. */
   readonly options: OptionTable
   readonly since: Capability | undefined
 }
@@ -203,12 +205,19 @@ const ROWS = {
     },
   },
 
-  /** With a draft function, a client sends a `replace`. So `replace` must have every option of `update`. */
+  /** With a draft function, a client sends a `replace`. So `replace` must have every field of `update`. */
   update: {
     ...WRITE,
     parameters: ['id', 'patch'],
     returns: 'session',
     optionsType: 'UpdateOptions',
+    unsentOptions: {
+      read: optional(
+        LEVEL_RULE,
+        'How many regions are asked before the update. If too few answer, nothing is written',
+        '`consistency.read` for a write above `local`',
+      ),
+    },
     fields: {
       ...QUORUM_OPTIONS,
       ...RENEWAL_OPTIONS,
@@ -473,14 +482,16 @@ export type CallRows = typeof ROWS
 
 export const CALL_NAMES = Object.keys(ROWS) as readonly CallName[]
 
-const optionsAmong = (fields: CallFields): Options =>
-  Object.fromEntries(Object.entries(fields).filter(([, { role }]) => role === 'option')) as unknown as Options
+const optionsOfRow = ({ fields = {}, unsentOptions }: CallRow): Options => ({
+  ...(Object.fromEntries(Object.entries(fields).filter(([, { role }]) => role === 'option')) as unknown as Options),
+  ...unsentOptions,
+})
 
 /** Lists the members one by one, so that all declarations share one V8 hidden class. Every call reads one of them. */
 const declarationOf = (name: CallName): CallDeclaration => {
   const row: CallRow = ROWS[name]
   const { parameters, fields = {}, since, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = row
-  const options = optionTable(optionsAmong(fields))
+  const options = optionTable(optionsOfRow(row))
   return { name, parameters, fields, options, since, returns, about, changes, scope, repeat, waits, ignoresTimeout }
 }
 
@@ -499,8 +510,7 @@ type OptionsByType = {
 
 const optionsByType = (): OptionsByType => {
   const tables: { [type: string]: Options } = {}
-  for (const { optionsType, fields = {} } of Object.values<CallRow>(ROWS))
-    if (optionsType) tables[optionsType] ??= optionsAmong(fields)
+  for (const row of Object.values<CallRow>(ROWS)) if (row.optionsType) tables[row.optionsType] ??= optionsOfRow(row)
   return tables as unknown as OptionsByType
 }
 

@@ -11,6 +11,12 @@ export interface DeadIdCall {
 /** The options of a read that asks the peers about an unknown id. */
 export const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
 
+/**
+ * The same for the read that precedes a write, which must not use up the allowance of cookies. The level marks it,
+ * because a cookie's read names none, and an earlier version ignores it.
+ */
+export const ASK_PEERS_FOR_WRITE = Object.freeze({ after: UNKNOWN_WRITE, read: 'local' })
+
 /** True if a read has failed because too few regions have answered, or too many calls are waiting for them. */
 export const isUnanswered = (error: unknown): boolean =>
   isSojournError(error, 'QUORUM_UNMET') || isSojournError(error, 'OVERLOADED')

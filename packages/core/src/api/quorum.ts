@@ -32,6 +32,9 @@ export interface QuorumTally {
   readonly members: number
 }
 
+/** The longest wait for a record before a write, whatever the call's timeout, because a logout may be waiting behind it. */
+export const MAX_PRIOR_READ_MS = 2_000
+
 /** The quorum read that precedes a write. Its outcome is set before the write is decided. */
 export interface PriorRead {
   missed: MissedRead | undefined
@@ -71,6 +74,16 @@ export const withFailure = (tally: QuorumTally, region: string): QuorumTally =>
 export const verdictOf = (tally: QuorumTally): QuorumVerdict =>
   tally.answered.length >= tally.need ? 'met' : tally.members - tally.failed.length < tally.need ? 'unmet' : 'open'
 
+const describeTally = ({ need, answered, failed, members }: QuorumTally, isWrite: boolean): string => {
+  const answers = `${answered.length} of the ${need} regions needed answered in time (${quotedList(answered)})`
+  if (isWrite) return `${answers}. The write is stored here and will spread`
+  if (failed.length === 0) return answers
+  // A read gives up as soon as its quorum is impossible, so a region without an answer may be healthy.
+  const isComplete = answered.length + failed.length === members
+  const summary = isComplete ? answers : `the read needs ${need} of the ${members} regions`
+  return `${summary}. Out of reach, or unable to read the session: ${quotedList(failed)}`
+}
+
 /**
  * Builds the QUORUM_UNMET error.
  * @param isWrite true for a write, which is durable in this region despite the error
@@ -80,9 +93,7 @@ export const verdictOf = (tally: QuorumTally): QuorumVerdict =>
 export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown, limit?: number): SojournError =>
   new SojournError(
     'QUORUM_UNMET',
-    `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
-      isWrite ? '. The write is stored here and will spread' : ''
-    }. Check the links with \`sojourn status\`, with --location for an embedded region`,
+    `${describeTally(tally, isWrite)}. Check the links with \`sojourn status\`, with --location for an embedded region`,
     {
       need: tally.need,
       got: tally.answered.length,

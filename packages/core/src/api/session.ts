@@ -209,7 +209,12 @@ export interface SessionApi<D extends object = AnyData> {
    * @throws as `update`; INVALID_DATA if the value is not an integer, if an enclosing value is not an object, or if the
    * result exceeds 2^53 (with `limit`)
    */
-  increment<T extends object = D>(id: string, path: string, by?: number, options?: UpdateOptions): Promise<Session<T>>
+  increment<T extends object = D>(
+    id: string,
+    path: string,
+    by?: number,
+    options?: Omit<UpdateOptions, 'read'>,
+  ): Promise<Session<T>>
   /**
    * Renews the idle timeout. Returns undefined if there is no live session.
    * @example

@@ -14,7 +14,7 @@ const ERRORS = {
   INVALID_DATA: [400, 'The data has a value that a session cannot hold; nothing was written. `path` says where.'],
   INVALID_OPTION: [400, 'An option is missing, unknown or out of range. The message says what is allowed.'],
   COMMAND_REFUSED: [400, 'A Redis or Memcached command is unknown, or has wrong arguments. The reply says which.'],
-  QUORUM_UNMET: [503, 'Too few regions answered in time. A write is stored here and will spread: do not repeat it. Check the links.'],
+  QUORUM_UNMET: [503, 'Too few regions answered in time. With `mayHaveApplied`, the write is stored here and will spread: do not repeat it. Check the links.'],
   OVERLOADED: [503, 'A queue is full; nothing was written. Retry later; the message names the limit.'],
   TIMEOUT: [504, 'No answer came in time. A write may have been applied: read before you repeat it.'],
   LOCK_TIMEOUT: [503, 'Earlier requests of the session kept its lock for too long. Exempt slow requests from `lock`.'],

@@ -6,7 +6,7 @@
  * several steps here, and must keep later calls from getting in between (ADR 42).
  */
 import {
-  ASK_PEERS,
+  ASK_PEERS_FOR_WRITE,
   asUncertain,
   Call,
   checkCall,
@@ -171,7 +171,7 @@ export class AllShards {
         await this.#askAll<EndReceipt>((shard) => this.#router.routeLater(shard, call, prepared), hasAny),
       )
     } catch (error) {
-      const askPeers = { ...ASK_PEERS, timeout: options?.timeout }
+      const askPeers = { ...ASK_PEERS_FOR_WRITE, timeout: options?.timeout }
       if (mayAskPeers && isSojournError(error, 'SESSION_NOT_FOUND') && (await this.#readFromPeers(call, askPeers)))
         return this.#endOthers(call, false)
       throw error

@@ -279,7 +279,9 @@ export class Router {
           if (attempt || (owner && !isUnreachable(owner))) {
             routed.isSent = !isProbe
             const result = await (attempt ??
-              (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
+              (isProbe
+                ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count))
+                : this.#send(routed, owner!, startedAt)))
             this.#confirmOwner(routed, owner)
             if (isProbe) continue
             // The owner may have refused an earlier write and then taken this call. Unless this call has changed
@@ -330,7 +332,7 @@ export class Router {
   }
 
   /** Makes one attempt. A call to another process gets its write id and the name of its batch here. */
-  #send(routed: RoutedCall, owner: NonNullable<CallTarget>): unknown {
+  #send(routed: RoutedCall, owner: NonNullable<CallTarget>, startedAt: number): unknown {
     const { shard } = routed
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
@@ -338,8 +340,10 @@ export class Router {
     if (!owner.recognizesNextIds) routed.call = writes.forOlderOwner(routed.call)
     routed.call = writes.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
-    if (mayRerun(routed.call))
-      return routed.call.withContext({ batch, onCommitted: () => this.#letLaterCallsPass(routed, owner) }).on(owner)
+    if (mayRerun(routed.call) || (routed.call.name === 'update' && routed.call.options?.read)) {
+      const onCommitted = mayRerun(routed.call) ? () => this.#letLaterCallsPass(routed, owner) : undefined
+      return routed.call.withContext({ batch, onCommitted, waitedMs: this.clock.monotonic() - startedAt }).on(owner)
+    }
     const call =
       batch && routed.call.declaration.options.rules.size > 0 ? routed.call.withContext({ batch }) : routed.call
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))

@@ -31,7 +31,6 @@ import {
   checkTopLevel,
   childOf,
   contextOf,
-  dataOfSlots,
   diff,
   FORMATS,
   hashData,
@@ -46,13 +45,13 @@ import {
   runDraft,
   SojournError,
   sameInOrder,
-  slotsOf,
   touchSession,
 } from '@sojourn/core/internal'
 import type { Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { copyData, copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
+import { mergePatch } from './merge-patch.js'
 
 /** The share of `limits.maxSessionBytes` that a session's deleted counters may take (ADR 2). */
 const DELETED_COUNTERS_SHARE = 1 / 4
@@ -143,6 +142,7 @@ export class Changes {
     id: string,
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
+    patch?: object,
   ): MaybePromise<Session<T>> {
     const { store, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
@@ -158,8 +158,7 @@ export class Changes {
       return write.edits
     }
     const reorder = (order: KeyOrder, data: Data) => orderAfterWrite(order, data, write.base, write.next)
-    const writeOptions = this.#commits.fetchForWrite(key, options)
-    const answer = this.#commits.order.runInOrder(key, () =>
+    return this.#commits.runChange(key, options, patch, (writeOptions) =>
       this.#commits.write(
         resolved,
         writeOptions,
@@ -183,20 +182,19 @@ export class Changes {
         notFound,
       ),
     )
-    if (unlessAfter) this.#commits.priorReads.share(key, writeOptions, answer)
-    return answer
   }
 
   /** Applies a merge patch, or a function that edits a draft. */
   update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
     let hasRun = false
-    const answer = this.change<T>(id, options, (data) => {
+    const writeFor = (data: Data) => {
       hasRun = true
       if (typeof update !== 'function')
         return writeBetween(data, mergePatch(data, checkTopLevel(update)) as object, this.dataOptions(options))
       const { next, isAssigned } = runDraft(data, update)
       return writeBetween(data, next, this.dataOptions(options, isAssigned))
-    })
+    }
+    const answer = this.change<T>(id, options, writeFor, typeof update === 'function' ? undefined : update)
     if (!hasRun && isFromApp(options)) {
       update = copyData(update, this.#runtime.settings.limits.maxSessionBytes).data
       options = copyOptions(options)
@@ -268,8 +266,7 @@ export class Changes {
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const request = { key, renewal, author: store.actor }
-    const writeOptions = this.#commits.fetchForWrite(key, options)
-    return this.#commits.order.runInOrder(key, () =>
+    return this.#commits.runChange(key, options, undefined, (writeOptions) =>
       this.#commits.write(
         resolved,
         writeOptions,
@@ -283,25 +280,4 @@ export class Changes {
       ),
     )
   }
-}
-
-/** Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when they are written. */
-const MAX_PATCH_DEPTH = 256
-
-/** Applies a JSON merge patch (RFC 7396). It decodes only the fields into which the patch merges an object. */
-const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown => {
-  if (!isPlainObject(patch) || depth > MAX_PATCH_DEPTH) return patch
-  const fields: Record<string, unknown> = isPlainObject(target) ? target : {}
-  const result = { ...slotsOf(fields) }
-  for (const [key, value] of Object.entries(patch)) {
-    if (value === null) {
-      delete result[key]
-      continue
-    }
-    const merged = isPlainObject(value) ? mergePatch(fields[key], value, depth + 1) : value
-    // An assignment would take this key for the prototype. The patch still has it, and is refused when it is written.
-    if (key === '__proto__') return patch
-    result[key] = merged
-  }
-  return dataOfSlots(result)
 }

@@ -1,7 +1,7 @@
 /**
  * The common path of all session calls. A write takes four steps:
  * 1. Read the record. The reading is `held` (it exists), `absent` or `corrupt`; a corrupt one is fetched from peers.
- *    So is the record of an unknown id, and any record if both consistency levels are above `local`.
+ *    So is the record of an unknown id, and any record that needs a prior read (`prior-reads.ts`).
  * 2. Check that the id *opens* the session: its secret is valid, and no *cutoff* (a logout of all sessions of its user)
  *    applies.
  * 3. Let the call *decide*: a pure function returns the next record, or a refusal.
@@ -18,6 +18,7 @@ import type {
   SessionKey,
   SessionRecord,
   SessionSource,
+  UpdateOptions,
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
@@ -51,7 +52,7 @@ import { copyOptions } from './arguments.js'
 import { CallOrder } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type HashedId, IdCache } from './id-cache.js'
-import { PriorReads } from './prior-reads.js'
+import { type CommitChange, PriorReads } from './prior-reads.js'
 import { checkSize } from './size-limit.js'
 import { UnknownIds } from './unknown-ids.js'
 
@@ -96,13 +97,28 @@ export class Commits {
   }
 
   /**
-   * Makes the next calls on a session wait until it is as current as a write needs it. Call it before the write takes
+   * Makes the next calls on a session wait until it is as current as a login or logout needs it. Call it before the write takes
    * its place in the order, and continue with the returned options.
    * @throws UNAVAILABLE
    */
   fetchForWrite<O extends WriteOptions>(key: SessionKey, options: O): O {
     this.fetchIfCatchingUp(key, options)
     return this.priorReads.start(key, this.order.isPending(key) ? copyOptions(options) : options)
+  }
+
+  /**
+   * Runs a change of a session's data or idle deadline in its order, once the session is as current as it needs it.
+   * @param patch the merge patch, if the change is one
+   * @throws UNAVAILABLE
+   */
+  runChange<T>(
+    key: SessionKey,
+    options: UpdateOptions,
+    patch: object | undefined,
+    write: CommitChange<T>,
+  ): MaybePromise<T> {
+    this.fetchIfCatchingUp(key, options)
+    return this.priorReads.runChange(key, options, patch, write)
   }
 
   /** True if a write must ask the peers about its id. It asks only once, and not after a missed prior read. */

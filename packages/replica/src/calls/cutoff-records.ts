@@ -3,7 +3,7 @@
  * ends all earlier sessions of a subject, so a region can have it without having the session.
  */
 import type { QuorumTally, SessionKey } from '@sojourn/core/internal'
-import { cutoffKey, providerSessionOf, verdictOf } from '@sojourn/core/internal'
+import { cutoffKey, providerSessionOf, verdictOf, withFailure } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 
@@ -37,7 +37,7 @@ export const fetchWithCutoffs = async (
  * @throws OVERLOADED
  */
 export const fetchFromQuorum = async (
-  { store, clock, reads, links }: Runtime,
+  { store, clock, reads, links, settings }: Runtime,
   key: SessionKey,
   need: number,
   timeoutMs: number,
@@ -53,6 +53,8 @@ export const fetchFromQuorum = async (
       tally = await reads.askRegions(recordKey, need, Math.max(0, deadline - clock.monotonic()), caller)
       return verdictOf(tally) === 'met'
     })
+    // A tally that is still open has timed out, so the silent regions have failed.
+    if (verdictOf(tally) === 'open') tally = [...settings.peers.keys()].reduce(withFailure, tally)
     if (!hasMissed()) outcome = tally
   })
   return outcome!

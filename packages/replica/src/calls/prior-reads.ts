@@ -3,17 +3,27 @@
  *
  * A write is decided on the local record. If the previous write's quorum left this region out, that record is stale: an
  * update would compute from old data, or find no session. So if both the write's level and the region's read level are
- * above `local`, the write makes a *prior read*, and later calls on its session wait for that.
+ * above `local`, the write makes a *prior read*, and later calls on its session wait for that. So does a
+ * patch at a write quorum that a stale record could swallow, and an update with the option `read`.
  *
  * If the prior read misses its quorum, the write is stored nevertheless. It succeeds only if the regions return within
- * its timeout, and turn out to have nothing that it has missed.
+ * its timeout, and turn out to have nothing that it has missed. Only an update with `read` fails without a write.
  */
-import type { MaybePromise, MissedRead, PriorRead, QuorumTally, SessionKey, WriteOptions } from '@sojourn/core/internal'
+import type {
+  MaybePromise,
+  MissedRead,
+  PriorRead,
+  QuorumTally,
+  SessionKey,
+  UpdateOptions,
+  WriteOptions,
+} from '@sojourn/core/internal'
 import {
   contextOf,
   deferred,
   isAboveLocal,
   isSojournError,
+  MAX_PRIOR_READ_MS,
   NO_SESSION,
   parseWritePosition,
   quorumUnmet,
@@ -26,41 +36,90 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
-import { withOwnValues } from './arguments.js'
-import type { CallOrder } from './call-order.js'
+import { copyOptions, withOwnValues } from './arguments.js'
+import { type CallOrder, readIfSync } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
+import { needsFreshTarget } from './merge-patch.js'
+import { SharedRead, SharedReads } from './shared-reads.js'
 
-/** The longest wait for a record in a prior read, whatever the call's timeout, because a logout may be waiting behind it. */
-const MAX_READ_MS = 2_000
-/** How long a missed read is still shared after the answer to its update, which can follow the commit at once. */
-const SHARED_MISS_MS = 1_000
+/** Decides and commits a change, with the options that its prior read has completed. */
+export type CommitChange<T> = (options: UpdateOptions) => MaybePromise<T>
 
 export class PriorReads {
+  readonly shared: SharedReads
   readonly #runtime: Runtime
   readonly #order: CallOrder
   /** Ends each pending read early. `limits.maxPendingQuorums` bounds their number. */
   readonly #cancels = new Set<() => void>()
-  /** For each client, the reads of its unanswered updates. See {@link share}. */
-  readonly #shared = new WeakMap<object, Map<SessionKey, PriorRead>>()
 
   constructor(runtime: Runtime, order: CallOrder) {
     this.#runtime = runtime
     this.#order = order
+    this.shared = new SharedReads(runtime.settings.limits.maxPendingQuorums)
   }
 
-  /** Starts the prior read of a write, if it needs one. Returns the options with which the write must continue. */
+  /**
+   * Starts the prior read of a login or logout, if it needs one. That read is never shared, because another region may
+   * just have retired the id. Returns the options with which the write must continue.
+   */
   start<O extends WriteOptions>(key: SessionKey, options: O): O {
-    if (!this.#isNeeded(options)) return options
-    const { settings, clock } = this.#runtime
-    const timeoutMs = callTimeoutMs(settings, options.timeout)
-    const shared = this.#sharedReadsFor(options)?.get(key)
-    if (shared) {
-      const { missed } = shared
-      return withContext(options, { priorRead: missed ? { missed: { ...missed, remainingMs: timeoutMs } } : shared })
+    const need = this.#needOf(options)
+    if (need === 1 || this.#hasRead(options)) return options
+    return this.#waitFor(key, options, this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller))
+  }
+
+  /** Commits a change in its order, after its prior read if it needs one. Overlapping changes share that read. */
+  runChange<T>(
+    key: SessionKey,
+    given: UpdateOptions,
+    patch: object | undefined,
+    commit: CommitChange<T>,
+  ): MaybePromise<T> {
+    let need = this.#needOf(given)
+    if (need === 1 && patch) need = this.#needOfPatch(key, patch, given)
+    const commitIfRead = given.read === undefined ? commit : this.#requireRead(key, given, commit)
+    const isConditional = contextOf(given).unlessAfter !== undefined
+    let options = given
+    if (this.#order.isPending(key)) {
+      options = copyOptions(given)
+      if (isConditional) this.shared.expectQueue(key)
     }
-    const deadline = clock.monotonic() + timeoutMs
+    let read: SharedRead | undefined
+    if (need > 1 && !this.#hasRead(options)) {
+      read = this.#sharedRead(key, need, this.#readTimeoutMs(options), isConditional)
+      options = this.#waitFor(key, options, read.tally)
+    }
+    const answer = this.#order.runInOrder(key, () => commitIfRead(options))
+    return read ? read.shareUntil(answer) : answer
+  }
+
+  #sharedRead(key: SessionKey, need: number, timeoutMs: number, isConditional: boolean): SharedRead {
+    const latest = this.shared.get(key, need)
+    if (latest?.serves(timeoutMs, isConditional)) return latest
+    // The read has no caller, so that one client's disconnection does not end it for the others.
+    const read = new SharedRead(this.#runtime.clock, timeoutMs, this.#read(key, need, timeoutMs))
+    this.shared.set(key, need, read)
+    return read
+  }
+
+  /** Starts the read for an update's option `read`. Returns a commit that fails with QUORUM_UNMET if the read has. */
+  #requireRead<T>(key: SessionKey, options: UpdateOptions, commit: CommitChange<T>): CommitChange<T> {
+    const need = regionsNeeded(options.read!, this.#runtime.settings.members, 'read')
+    if (need === 1) return commit
+    const tally = this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller)
+    const { priorRead } = contextOf(this.#waitFor(key, options, tally))
+    return (writeOptions) => {
+      if (priorRead?.missed) throw this.#runtime.fenced ?? quorumUnmet(priorRead.missed.tally, false)
+      return commit(writeOptions)
+    }
+  }
+
+  /** Makes the next calls on a session wait for a read. Returns options whose context will then have its outcome. */
+  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally>): O {
+    const { settings, clock } = this.#runtime
+    const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
     const priorRead: PriorRead = { missed: undefined }
-    const reading = this.#read(key, Math.min(timeoutMs, MAX_READ_MS), options).then((tally) => {
+    const reading = read.then((tally) => {
       if (verdictOf(tally) !== 'met')
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
@@ -68,37 +127,11 @@ export class PriorReads {
     return withContext(withOwnValues(options), { priorRead })
   }
 
-  /**
-   * Lets the read of a client's update also serve its next updates of that session, until the first has its answer.
-   *
-   * A client sends an update with a function only once the previous one has committed. If each made its own read, their
-   * waits would add up, and a logout behind them would time out before it is sent.
-   */
-  share(key: SessionKey, options: WriteOptions, answer: MaybePromise<unknown>): void {
-    const { priorRead } = contextOf(options)
-    if (priorRead === undefined) return
-    const reads = this.#sharedReadsFor(options)
-    if (reads === undefined || reads.has(key)) return
-    reads.set(key, priorRead)
-    const forget = () => void reads.delete(key)
-    const onAnswered = () => (priorRead.missed ? this.#runtime.clock.after(SHARED_MISS_MS, forget) : forget())
-    Promise.resolve(answer).then(onAnswered, onAnswered)
-  }
-
-  /** Returns undefined for any write other than a client's update with a function. */
-  #sharedReadsFor(options: WriteOptions): Map<SessionKey, PriorRead> | undefined {
-    const { caller, unlessAfter } = contextOf(options)
-    if (caller === undefined || unlessAfter === undefined) return undefined
-    if (!this.#shared.has(caller)) this.#shared.set(caller, new Map())
-    return this.#shared.get(caller)
-  }
-
-  #isNeeded(options: WriteOptions): boolean {
-    const { store } = this.#runtime
-    if (this.#needOf(options) === 1) return false
+  /** True if the caller has just read the session, or knows that it cannot exist. */
+  #hasRead(options: WriteOptions): boolean {
     const { readAt, isNewId } = contextOf(options)
     // A read in another region has not updated this one.
-    return !isNewId && (readAt === undefined || parseWritePosition(readAt).feed !== store.actor)
+    return isNewId || (readAt !== undefined && parseWritePosition(readAt).feed === this.#runtime.store.actor)
   }
 
   /**
@@ -114,14 +147,35 @@ export class PriorReads {
     return Math.min(readers, Math.max(regionsNeeded('majority', members, 'read'), members - fewestWriters + 1))
   }
 
+  /**
+   * Returns the number of regions that a patch must read although the default level is `local`. The read must not fail a
+   * write that could succeed. So it needs no more regions than the write, and is skipped without enough direct links,
+   * because only acknowledgements travel through other regions.
+   */
+  #needOfPatch(key: SessionKey, patch: object, options: WriteOptions): number {
+    const { settings, store, links } = this.#runtime
+    const level = options.write ?? settings.write
+    if (!isAboveLocal(level)) return 1
+    const majority = regionsNeeded('majority', settings.members, 'read')
+    const linked = [...links].filter(({ peer }) => !links.syncTracker.isOutOfReach(peer.region))
+    if (majority === 1 || 1 + linked.length < majority) return 1
+    const reading = readIfSync(store, key)
+    // A record that is not at hand may have any value.
+    if (reading?.state === 'held' && !needsFreshTarget(store.viewOf(reading)?.fields, patch)) return 1
+    return Math.min(majority, regionsNeeded(level, settings.members, 'write'))
+  }
+
+  #readTimeoutMs({ timeout }: WriteOptions): number {
+    return Math.min(callTimeoutMs(this.#runtime.settings, timeout), MAX_PRIOR_READ_MS)
+  }
+
   /** Never rejects: a read that fails, as with OVERLOADED, counts as answered by this region only. */
-  #read(key: SessionKey, timeoutMs: number, options: WriteOptions): Promise<QuorumTally> {
+  #read(key: SessionKey, need: number, timeoutMs: number, caller?: object): Promise<QuorumTally> {
     const { settings, reportFault } = this.#runtime
     const { promise, resolve } = deferred<QuorumTally>()
-    const need = this.#needOf(options)
     const cancel = () => resolve(startTally(need, settings.members, settings.region))
     this.#cancels.add(cancel)
-    fetchFromQuorum(this.#runtime, key, need, timeoutMs, contextOf(options).caller).then(resolve, (error) => {
+    fetchFromQuorum(this.#runtime, key, need, timeoutMs, caller).then(resolve, (error) => {
       if (!isSojournError(error)) reportFault(error)
       cancel()
     })
@@ -139,6 +193,7 @@ export class PriorReads {
     toResult: (committed: CommitResult) => T,
     need: number,
   ): Promise<T> {
+    const { caller } = contextOf(options)
     let committed!: CommitResult
     const keepCommit = (made: CommitResult) => {
       committed = made
@@ -146,11 +201,12 @@ export class PriorReads {
     }
     const merges = this.#runtime.intake.watchMerges(key)
     try {
-      const result = await this.#runtime.writes.run(commit, keepCommit, need, remainingMs, contextOf(options).caller)
+      const result = await this.#runtime.writes.run(commit, keepCommit, need, remainingMs, caller)
       // A call that has found no session has stored nothing, and a logout holds whatever it has missed.
       if (committed.decision === NO_SESSION || committed.entry?.record.kind !== 'live') return result
       // A successor is a copy, and the tombstone of its original would hide a missed write.
-      const isRead = committed.key === key && verdictOf(await this.#read(key, remainingMs, options)) === 'met'
+      const isRead =
+        committed.key === key && verdictOf(await this.#read(key, tally.need, remainingMs, caller)) === 'met'
       if (isRead && (await this.#isLive(key)) && merges.lastSequence <= committed.sequence) return result
       throw quorumUnmet(tally, true, result)
     } finally {

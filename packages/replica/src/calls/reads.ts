@@ -4,6 +4,7 @@
  */
 import type { FeedId, MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import {
+  ASK_PEERS_FOR_WRITE,
   contextOf,
   parseWritePosition,
   quorumUnmet,
@@ -41,7 +42,11 @@ export class Reads {
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
     if ((options?.read ?? this.#runtime.settings.read) === 'local')
       this.#commits.fetchIfCatchingUp(resolved.key, options)
-    if (options && order.isPending(resolved.key)) options = copyOptions(options)
+    if (options && order.isPending(resolved.key)) {
+      options = copyOptions(options)
+      // A client's update begins with such a read.
+      if (options.read === 'local') this.#commits.priorReads.shared.expectQueue(resolved.key)
+    }
     const session = order.runInOrder(resolved.key, () => this.#read<T>(id, resolved, options))
     // An asynchronous read leaves the record in memory, so the next read will cache the id.
     if (cached === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
@@ -65,7 +70,7 @@ export class Reads {
     const { settings } = this.#runtime
     if (options?.after === UNKNOWN_WRITE)
       return this.#commits.unknownIds
-        .opensWithin(resolved, options.timeout, 'cookie')
+        .opensWithin(resolved, options.timeout, options.read === ASK_PEERS_FOR_WRITE.read ? 'write' : 'cookie')
         .then((opens) => (opens ? this.#read<T>(id, resolved, undefined) : undefined))
     const level = options?.read ?? settings.read
     const need = level === 'local' ? 1 : regionsNeeded(level, settings.members, 'read')

@@ -1,0 +1,167 @@
+/** Calls on one session that overlap at a quorum, through clients and the processes of a region. */
+import { type AnyData, ASK_PEERS, type SessionApi } from '@sojourn/core/internal'
+import { FailoverCluster } from '@sojourn/sim'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+
+const ROUND_TRIP_MS = 200
+const READ = { read: 'majority' } as const
+const WRITE = { write: 'majority' } as const
+
+/** Returns three apps in eu: the process that runs its shards, another process, and a client. */
+const open = async (level: 'local' | 'majority', transport: 'socket' | 'fetch' = 'socket') => {
+  const linkMs = ROUND_TRIP_MS / 2
+  const cluster = new FailoverCluster(1, { transport, shards: 2, siblingRuns: 'none', farMs: linkMs, linkMs })
+  onTestFinished(() => {
+    cluster.app.kill(true)
+    return cluster.close()
+  })
+  await cluster.start({ consistency: { read: level, write: level }, servers: ['eu-1'] })
+  const { region: owner, options } = cluster.server('eu-1')
+  const { secret, location, shards, memory } = options
+  const { region: worker } = await cluster.open('eu-2', {
+    secret,
+    location,
+    shards,
+    memory,
+    processes: { runsShards: false },
+  } as typeof options)
+  const apps = { owner, worker, client: cluster.client } as Record<'owner' | 'worker' | 'client', SessionApi>
+  return { cluster, apps, us: cluster.server('us-1').region }
+}
+
+const count = (data: AnyData) => void data.n++
+const keep = () => {}
+const refuse = () => expect.unreachable()
+
+type Calls = (sessions: SessionApi, id: string) => Promise<unknown>[]
+
+/** For each default level, the calls that an app makes again and again. */
+const STREAMS: Record<'local' | 'majority', Record<string, Calls>> = {
+  majority: {
+    'increments and functions': (sessions, id) => [sessions.increment(id, '/views'), sessions.update(id, count)],
+    'renewals and functions': (sessions, id) => [sessions.touch(id), sessions.update(id, count)],
+    'renewals and idle functions': (sessions, id) => [sessions.touch(id), sessions.update(id, keep)],
+    'idle functions': (sessions, id) => [sessions.update(id, keep)],
+    'functions that throw': (sessions, id) => [sessions.update(id, refuse).catch(() => {})],
+  },
+  local: {
+    'idle patches and local functions': (sessions, id) => [
+      sessions.update(id, { gone: null }, WRITE),
+      sessions.update(id, count),
+    ],
+    'functions with read': (sessions, id) => [sessions.update(id, count, READ)],
+    'patches and functions with read': (sessions, id) => [
+      sessions.update(id, { gone: null }, { ...READ, ...WRITE }),
+      sessions.update(id, count, READ),
+    ],
+  },
+}
+
+describe.each(['majority', 'local'] as const)('with the default level %s', (level) => {
+  it.each([[['client']], [['worker']], [['client', 'worker', 'owner']]] as const)(
+    '[QUO-18] the waits of overlapping calls do not add up: %j',
+    async (senders) => {
+      const { cluster, apps } = await open(level)
+      for (const [name, calls] of Object.entries(STREAMS[level])) {
+        const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
+        const answers = []
+        for (let step = 0; step < 30; step++) {
+          answers.push(Promise.allSettled(senders.flatMap((sender) => calls(apps[sender], id))))
+          await cluster.after(ROUND_TRIP_MS / 4)
+        }
+        const lastCallAt = cluster.time.now
+        const failures = (await Promise.all(answers)).flat().filter(({ status }) => status === 'rejected')
+        expect.soft(failures.slice(0, 1), name).toEqual([])
+        expect.soft(cluster.time.now - lastCallAt, name).toBeLessThan(5 * ROUND_TRIP_MS)
+      }
+    },
+  )
+
+  it.each(['client', 'worker'] as const)(
+    '[QUO-18] in a partition, the logout of a %s is stored behind its updates',
+    async (sender) => {
+      const { cluster, apps, us } = await open(level)
+      const streams = Object.entries(STREAMS[level])
+      const sessions = await Promise.all(streams.map(() => apps[sender].create({ n: 0 }, { write: 'all' })))
+      for (const other of ['us-1', 'ap-1']) cluster.network.block('eu-1', other)
+      const logouts = streams.map(async ([name, calls], index) => {
+        const { id } = sessions[index]!
+        for (let step = 0; step < 8; step++) void Promise.allSettled(calls(apps[sender], id))
+        const startedAt = cluster.time.now
+        await expect.soft(apps[sender].end(id, WRITE), name).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+        expect.soft(cluster.time.now - startedAt, name).toBeLessThan(4_000)
+      })
+      await Promise.all(logouts)
+      for (const other of ['us-1', 'ap-1']) cluster.network.unblock('eu-1', other)
+      await cluster.after(15_000)
+      expect(await us.count()).toBe(0)
+    },
+  )
+})
+
+describe.each([
+  ['owner', 'socket'],
+  ['worker', 'socket'],
+  ['client', 'socket'],
+  ['client', 'fetch'],
+] as const)('%s (%s)', (sender, transport) => {
+  it('[QUO-17] an update with `read` sees the regions that it asks, and writes nothing without them', async () => {
+    const { cluster, apps, us } = await open('local', transport)
+    const sessions = apps[sender]
+    const { id } = await sessions.create({ n: 0 }, { write: 'all' })
+    for (const n of [10, 20]) {
+      await us.update(id, { n })
+      expect((await sessions.update(id, count, { read: 'all', write: 'all' })).data).toEqual({ n: n + 1 })
+    }
+    await us.update(id, { n: 30 })
+    const patch = { n: 21 }
+    const options = { read: 3, write: 1 }
+    const patching = sessions.update(id, patch, options)
+    patch.n = options.write = 99
+    await patching
+    expect((await us.get(id, { read: 'all' }))?.data).toEqual({ n: 21 })
+    await expect(sessions.update(id, count, { read: 4 })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
+    await expect(sessions.update('unknown', count, READ)).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
+
+    cluster.partition()
+    const edit = vi.fn(count)
+    for (const update of [edit, { n: 0 }])
+      await expect(sessions.update(id, update, READ)).rejects.toMatchObject({
+        code: 'QUORUM_UNMET',
+        mayHaveApplied: false,
+      })
+    expect(edit).not.toHaveBeenCalled()
+    expect((await sessions.update(id, { a: 1 }, { read: 'local' })).data).toEqual({ n: 21, a: 1 })
+  })
+
+  if (transport === 'socket')
+    it('[NET-16] updates with `read` keep their places', async () => {
+      const sessions = (await open('local')).apps[sender]
+      const { id } = await sessions.create({ n: 0 })
+      await sessions.get(id)
+      const calls = [
+        sessions.update(id, { n: 1 }, READ),
+        sessions.increment(id, '/n'),
+        sessions.update(id, count, READ),
+        sessions.get(id),
+      ]
+      expect((await Promise.all(calls)).map((session) => session?.data.n)).toEqual([1, 2, 3, 3])
+    })
+
+  it('[QUO-12] updates and `endOthers` of unknown ids leave the allowance of cookies', async () => {
+    const { cluster, apps, us } = await open('local', transport)
+    const old = cluster.server('eu-1')
+    await cluster.stopListening('eu-1')
+    const { region: owner, faults } = await cluster.restart(old, {
+      ...old.options,
+      limits: { maxUnknownIdsPerSecond: 2 },
+    })
+    await cluster.listen('eu-1')
+    await cluster.after(8_000)
+    const sessions = sender === 'owner' ? owner : apps[sender]
+    const writes = [...'abcdefghij'].flatMap((id) => [sessions.update(id, count), sessions.endOthers(id + id)])
+    await Promise.all(writes.map((write) => expect(write).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })))
+    expect(await owner.get((await us.create({})).id, ASK_PEERS)).toBeDefined()
+    expect(faults).toEqual([])
+  })
+})

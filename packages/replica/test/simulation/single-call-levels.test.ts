@@ -1,0 +1,114 @@
+/** Calls that name their own levels, in regions whose default is `local`. */
+import { sleep } from '@sojourn/core/internal'
+import { describe, expect, it, vi } from 'vitest'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+
+const MAJORITY = { write: 'majority' } as const
+const ROUND_TRIP_MS = 40
+
+/** `ap` is far away, so a majority of the others leaves it out. */
+const open = () =>
+  openRegions(['eu', 'us', 'ap'], {}, { latencyMs: (...ends) => (ends.includes('ap') ? ROUND_TRIP_MS / 2 : 1) })
+
+describe('[QUO-16] a patch at a write quorum', () => {
+  it.each<[string, object, object, object, object, number]>([
+    ['the stale value', { a: 0 }, { a: 1 }, { a: 0 }, { a: 0 }, 2],
+    ['a stale date', { a: new Date(0) }, { a: 1 }, { a: new Date(0) }, { a: new Date(0) }, 2],
+    ['a nested stale value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 0, c: 1 } }, { a: { b: 0, c: 1 } }, 2],
+    ['null', {}, { a: 1 }, { a: null }, {}, 2],
+    ['a nested null', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: null } }, { a: {} }, 2],
+    ['an empty object', { a: {} }, { a: null }, { a: {} }, { a: {} }, 2],
+    ['an array', { a: [0] }, { a: [0, 1] }, { a: [0, 2] }, { a: [0, 2] }, 2],
+    ['a new value', { a: 0 }, { a: 1 }, { a: 2 }, { a: 2 }, 1],
+    ['a nested new value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 2 } }, { a: { b: 2 } }, 1],
+  ])('holds in a stale region with %s', async (_, data, first, second, expected, roundTrips) => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create(data, { write: 'all' })
+    await eu.update(id, first, MAJORITY)
+    const startedAt = ap.now()
+    await ap.update(id, second, MAJORITY)
+    const took = Math.round((ap.now() - startedAt) / ROUND_TRIP_MS)
+    expect([(await eu.get(id, { read: 'all' }))?.data, took]).toEqual([expected, roundTrips])
+  })
+
+  it('is not affected by changes of its arguments during its read, nor is a patch behind it', async () => {
+    await using regions = await open()
+    const { id } = await regions.eu.create({}, { write: 'all' })
+    const patch = { gone: null, user: { n: 1 } }
+    const options = { write: 2 }
+    const writes = [regions.ap.update(id, patch, options)]
+    patch.user.n = 2
+    writes.push(regions.ap.update(id, patch))
+    patch.user.n = options.write = 9
+    expect((await Promise.all(writes)).map(({ data }) => data.user.n)).toEqual([1, 2])
+  })
+
+  it('does not read without links to a majority, and a local patch never does', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({ a: 0, b: 0 }, { write: 'all' })
+    const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
+    await ap.update(id, { a: null, b: 0 })
+    await regions.cutAll()
+    await expect(ap.update(id, { b: null }, { ...MAJORITY, timeout: '50ms' })).rejects.toMatchObject({
+      mayHaveApplied: true,
+    })
+    expect(askRegions).not.toHaveBeenCalled()
+  })
+
+  it('refuses a cyclic patch', async () => {
+    await using regions = await open()
+    const { id } = await regions.eu.create({})
+    const patch = { self: {} }
+    patch.self = patch
+    await expect(regions.eu.update(id, patch, MAJORITY)).rejects.toMatchObject({ code: 'INVALID_DATA' })
+  })
+})
+
+it('[QUO-17] a patch with `read` also holds inside an object that another region has just deleted', async () => {
+  await using regions = await open()
+  const { eu, ap } = regions
+  const { id } = await eu.create({ a: { b: 0 } }, { write: 'all' })
+  await eu.update(id, { a: null }, MAJORITY)
+  await ap.update(id, { a: { c: 1 } }, { ...MAJORITY, read: 'majority' })
+  expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ a: { c: 1 } })
+})
+
+describe('[QUO-18] a shared read', () => {
+  it('is renewed every second under a steady stream of writes', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({}, { write: 'all' })
+    const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
+    const writes = []
+    for (let n = 0; n < 100; n++) {
+      writes.push(ap.update(id, { n, gone: null }, MAJORITY))
+      await sleep(ap.runtime.clock, 25)
+    }
+    await Promise.all(writes)
+    expect(askRegions).toHaveBeenCalledTimes(3)
+  })
+
+  it('does not pass the short timeout of one write on to another', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ a: 0 }, { write: 'all' })
+    await eu.update(id, { a: 1 }, MAJORITY)
+    ap.update(id, { gone: null }, { ...MAJORITY, timeout: '5ms' }).catch(() => {})
+    await ap.update(id, { a: 0 }, MAJORITY)
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ a: 0 })
+  })
+})
+
+it.each([
+  ['cut', 'the read needs 3 of the 3 regions'],
+  ['stall', '2 of the 3 regions needed answered in time ("eu", "us")'],
+] as const)('[QUO-1] a failed read names the regions that are out of reach (%s)', async (fault, summary) => {
+  await using regions = await open()
+  const { id } = await regions.eu.create({}, { write: 'all' })
+  await regions[fault]('eu', 'ap')
+  await expect(regions.eu.get(id, { read: 'all', timeout: '100ms' })).rejects.toThrow(
+    `${summary}. Out of reach, or unable to read the session: "ap". Check`,
+  )
+})
