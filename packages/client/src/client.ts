@@ -138,6 +138,9 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
     const checkedArgs: unknown[] = []
     for (const parameter of declaration.parameters)
       checkedArgs.push(ARGUMENT_CHECKS[parameter](args[checkedArgs.length] as never, options))
+    // As in a replica, a call without options ignores a further argument.
+    if (declaration.options.rules.size === 0)
+      return this.#transport.sendCall(declaration, checkedArgs, options ? withContext({}, call.context) : undefined)
     checkCall(declaration.name, options)
     return this.#transport.sendCall(declaration, checkedArgs, withNextId(call, this.#transport.random).options)
   }

@@ -6,10 +6,9 @@
  * every import before they drop unused ones, so no file that this one imports may import a module of Node.js.
  */
 import type { AnyData } from '@sojourn/core'
-import { type DeclaredData, withTraces } from '@sojourn/core/edge'
-import { Client } from './client.js'
-import { FetchTransport } from './fetch/fetch-transport.js'
-import { resolveFetchOptions } from './fetch/options.js'
+import { CALL_SIGNATURES, type DeclaredData, withArgumentWarnings } from '@sojourn/core/edge'
+import type { Client } from './client.js'
+import { fetchClient } from './fetch/fetch-client.js'
 import type { FetchOptions } from './options.generated.js'
 
 /**
@@ -19,10 +18,8 @@ import type { FetchOptions } from './options.generated.js'
  * const session = await sessions.get(id)
  * @throws INVALID_OPTION
  */
-export const connect = async <D = AnyData>(options: FetchOptions): Promise<Client<DeclaredData<D>>> => {
-  const settings = resolveFetchOptions(options)
-  return withTraces(new Client(settings.timeoutMs, new FetchTransport(settings)))
-}
+export const connect = async <D = AnyData>(options: FetchOptions): Promise<Client<DeclaredData<D>>> =>
+  withArgumentWarnings(fetchClient(options), CALL_SIGNATURES)
 
 export {
   type Authenticated,

@@ -1,9 +1,16 @@
 /** The entry point of `@sojourn/client`, through which apps call a Sojourn server over a WebSocket or `fetch`. */
 /// <reference types="node" preserve="true" />
-import { type AnyData, type DeclaredData, isUnencryptedRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
+import {
+  type AnyData,
+  type DeclaredData,
+  isUnencryptedRemote,
+  reportUnsafe,
+  withCallWarnings,
+  withTraces,
+} from '@sojourn/core/internal'
 import { withRegionCapabilities } from '@sojourn/wire'
 import { Client } from './client.js'
-import { connect as connectOverFetch } from './edge.js'
+import { fetchClient } from './fetch/fetch-client.js'
 import type { ClientOptions, FetchOptions } from './options.generated.js'
 import { type ClientSettings, resolveOptions } from './options.js'
 import { SocketTransport } from './socket-transport.js'
@@ -18,7 +25,7 @@ import { SocketTransport } from './socket-transport.js'
  * `connectTimeout`)
  */
 export const connect = async <D = AnyData>(options: ClientOptions | FetchOptions): Promise<Client<DeclaredData<D>>> => {
-  const client = await (isForFetch(options) ? connectOverFetch(options) : connectOverSocket(options))
+  const client = withCallWarnings(isForFetch(options) ? fetchClient(options) : await connectOverSocket(options))
   if ((options.urls ?? [options.url!]).some(isUnencryptedRemote))
     reportUnsafe(
       'Calls to a server on another machine are not encrypted, so the network can read the token, ids and data. Set clients.tls on the server, and connect to wss:// or https://',

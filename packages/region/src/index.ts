@@ -1,12 +1,38 @@
 /** The entry point of `@sojourn/region`: `openRegion` for apps, and internal exports for the server and commands. */
 /// <reference types="node" preserve="true" />
-import { type AnyData, type DeclaredData, openShared } from '@sojourn/core/internal'
-import { reportUnsafeLinks, warnOfRelativeLocation } from '@sojourn/replica'
+import {
+  type AnyData,
+  type DeclaredData,
+  HANDLE_RULE,
+  hasHandleForm,
+  type MethodSignatures,
+  NO_PARAMETERS,
+  openShared,
+  withCallWarnings,
+} from '@sojourn/core/internal'
+import { REPLICA_SIGNATURES, reportUnsafeLinks, warnOfRelativeLocation } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import { reportPublicCalls } from './own-address.js'
 import type { Region } from './region.js'
 import type { WidenedOptions } from './widened-options.js'
+
+/** The parameters of a region's methods beyond the session calls, for the warnings about ignored arguments. */
+const SIGNATURES: MethodSignatures = {
+  ...REPLICA_SIGNATURES,
+  health: NO_PARAMETERS,
+  drain: NO_PARAMETERS,
+  replicated: { parameters: ['options'] },
+  inspect: {
+    parameters: [
+      {
+        name: 'handle',
+        allowed: HANDLE_RULE.allowed,
+        takes: (value) => typeof value === 'string' && hasHandleForm(value),
+      },
+    ],
+  },
+}
 
 /**
  * Joins a region: all processes with the same `location` are one region, and each has the whole session API.
@@ -20,7 +46,8 @@ import type { WidenedOptions } from './widened-options.js'
 export const openRegion = async <D = AnyData, Text extends string = string>(
   options: WidenedOptions<RegionOptions, Text>,
 ): Promise<Region<DeclaredData<D>>> => {
-  const region = await openShared('region', options, () => hostRegion(options, {}))
+  const open = async () => withCallWarnings(await hostRegion(options, {}), SIGNATURES, options.session?.merge)
+  const region = await openShared('region', options, open)
   reportUnsafeLinks(options)
   warnOfRelativeLocation(options.location)
   if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)

@@ -3,7 +3,8 @@
  * of other regions.
  */
 /// <reference types="node" preserve="true" />
-import { openShared, warnOfMemory, withTraces } from '@sojourn/core/internal'
+import { openShared, warnOfMemory, withCallWarnings, withTraces } from '@sojourn/core/internal'
+import { REPLICA_SIGNATURES } from './method-signatures.js'
 import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
 import { warnOfRelativeLocation } from './relative-location.js'
@@ -23,7 +24,7 @@ export const openReplica = async (options: ReplicaOptions): Promise<Replica> => 
     const settings = resolveOptions(options)
     warnOfMemory(settings.memory)
     const replica = new Replica(await Runtime.open(settings))
-    return withTraces(replica, replica.levels)
+    return withCallWarnings(withTraces(replica, replica.levels), REPLICA_SIGNATURES, settings.merge)
   }
   const replica = await openShared('replica', options, open)
   reportUnsafeLinks(options)
@@ -86,6 +87,8 @@ export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 /** @internal */
 export { EVENT_NAMES } from './events.js'
+/** @internal */
+export { REPLICA_SIGNATURES } from './method-signatures.js'
 /** @internal */
 export { proveOwnership, ShardCopy } from './moving/shard-copy.js'
 export type { EventOptions, Ports, ReplicaOptions } from './options.js'

@@ -372,17 +372,23 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   }
 
   /**
-   * Returns a checksum of the records in a slice of the keys (by their first byte, 0 to 255), for external comparisons.
-   * Two regions with the same records have the same digest.
+   * Returns a checksum of the records, for external comparisons. Regions with the same records have the same digest.
+   * @param slice limits it to the keys with this first byte, 0 to 255
    * @param asOf excludes records that are due by this time (milliseconds since the epoch), which some regions may have
-   * purged
+   * purged. Default: now
    */
-  async digest(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
+  async digest(
+    slice?: number,
+    asOf: number = this.now(),
+  ): Promise<{ readonly records: number; readonly digest: string }> {
     return this.#checkedRuntime().digests.digestOf(slice, asOf)
   }
 
   /** Returns the keys and version hashes of the records behind {@link digest}, without ids or data. */
-  async versions(slice: number, asOf: number): Promise<readonly Readonly<{ key: SessionKey; version: string }>[]> {
+  async versions(
+    slice?: number,
+    asOf: number = this.now(),
+  ): Promise<readonly Readonly<{ key: SessionKey; version: string }>[]> {
     return this.#checkedRuntime().digests.versions(slice, asOf)
   }
 

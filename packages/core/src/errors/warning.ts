@@ -1,7 +1,7 @@
 /** Prints warnings for developers. They go through `process.emitWarning`, which Node.js prints by default. */
 import { node } from '../ports/platform.js'
 
-const printedCodes = new Set<string>()
+const printed = new Set<string>()
 
 /** Prints a warning. @param code identifies it, and begins with `SOJOURN_` */
 export const printWarning = (code: string, message: string, type = 'SojournWarning'): void => {
@@ -10,12 +10,15 @@ export const printWarning = (code: string, message: string, type = 'SojournWarni
   else node.emitWarning(message, { type, code })
 }
 
-/** Prints the warning with this code once per process. */
-export const warnOnce = (code: string, message: string, type?: string): void => {
-  if (printedCodes.has(code)) return
-  printedCodes.add(code)
+/** Prints the warning with this code once per process and topic. @param topic from a fixed list, such as of methods */
+export const warnOnceAbout = (topic: string, code: string, message: string, type?: string): void => {
+  if (printed.has(code + topic)) return
+  printed.add(code + topic)
   printWarning(code, message, type)
 }
+
+/** Prints the warning with this code once per process. */
+export const warnOnce = (code: string, message: string, type?: string): void => warnOnceAbout('', code, message, type)
 
 /**
  * Warns once about a deprecated name. `node --no-deprecation` hides it.

@@ -120,6 +120,27 @@ const notAnObjectError = (given: unknown, { rules }: OptionTable, owner: string)
 /** Names under which other libraries take secrets. */
 const SECRET_NAME = /secret|pass(word|wd|phrase|$)|token|keys?$/i
 
+/** Names that are no typos, although `ttl` looks like `tls`: the options that they can mean, and otherwise a hint. */
+const KNOWN_NAMES = new Map<string, { readonly means: readonly string[]; readonly hint?: string }>([
+  [
+    'ttl',
+    {
+      means: ['idleTimeout', 'session.idleTimeout'],
+      hint: 'The TTL of sessions is `session.idleTimeout` of the region or server',
+    },
+  ],
+  ['port', { means: ['listen.port', 'url'] }],
+  [
+    'counters',
+    { means: [], hint: 'Call increment(id, path), or give `counters` to the middleware, SojournStore or replace' },
+  ],
+])
+
+const hasPath = ({ rules }: OptionTable, path: string): boolean => {
+  const [name, inner] = path.split('.')
+  return inner === undefined ? rules.has(path) : rules.get(name!)?.inside?.rules.has(inner) === true
+}
+
 const unknownOptionError = (
   name: string,
   value: unknown,
@@ -128,8 +149,10 @@ const unknownOptionError = (
   groupPath: string,
 ): SojournError => {
   const names = [...table.rules.keys()]
-  const hint = table.elsewhere.get(name)
-  const suggestion = hint === undefined ? (nearestName(name, names) ?? findInGroups(name, table)) : undefined
+  const known = KNOWN_NAMES.get(name)
+  const meant = known?.means.find((path) => hasPath(table, path))
+  const hint = table.elsewhere.get(name) ?? (meant ? undefined : known?.hint)
+  const suggestion = hint === undefined ? (meant ?? nearestName(name, names) ?? findInGroups(name, table)) : undefined
   const isSecret = SECRET_NAME.test(name) || (suggestion !== undefined && table.rules.get(suggestion)?.isSecret)
   const valueText = isSecret ? maskedValue(value) : formatUnknownValue(value)
   const question = suggestion === undefined ? '' : `Did you mean ${pathIn(groupPath, suggestion)}? `

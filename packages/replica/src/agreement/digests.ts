@@ -246,19 +246,22 @@ export class Digests {
   }
 
   /**
-   * Lists the versions in a slice, for tools that compare regions.
+   * Lists the versions in a slice, or in all, for tools that compare regions.
    * @param asOf excludes records that are purgeable by this time, because one side may have purged them already
    */
-  async versions(slice: number, asOf: number): Promise<KeyVersion[]> {
+  async versions(slice: number | undefined, asOf: number): Promise<KeyVersion[]> {
     const versions: KeyVersion[] = []
-    for await (const [key, reading] of scanRecords(this.#context, slice & 0xff))
+    for await (const [key, reading] of scanRecords(this.#context, slice === undefined ? slice : slice & 0xff))
       if (reading.state === 'held' && invisibleEverywhereAt(reading.record) > asOf)
         versions.push({ key, version: recordVersion(reading.record) })
     return versions
   }
 
   /** Returns one SHA-256 over the `versions` of a slice, for the same tools. It is not a `Digest` message. */
-  async digestOf(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
+  async digestOf(
+    slice: number | undefined,
+    asOf: number,
+  ): Promise<{ readonly records: number; readonly digest: string }> {
     const versions = await this.versions(slice, asOf)
     const sum = createHash('sha256')
     for (const { key, version } of versions) sum.update(`${key} ${version}\n`)
