@@ -21,14 +21,17 @@ import {
   refuseOption,
   rejectedCookies,
   rejectOnThrow,
+  type SessionKey,
   type Session as StoredSession,
   sameValue,
   sessionKey,
+  withArgumentWarnings,
 } from '@sojourn/core/internal'
 import {
   Adoption,
   type DeviceLogin,
   getSession,
+  idsBeforeLogin,
   isReauthenticated,
   LOGGED_OUT,
   NO_DATA,
@@ -58,7 +61,9 @@ import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
 import { type FollowedRead, StoreFollowing } from './follow.js'
 import { withChangeableId } from './id-changes.js'
 import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
+import { ListedSessions, listedHandleOf } from './listed-sessions.js'
 import { StoreLocks } from './locks.js'
+import { STORE_SIGNATURES } from './method-signatures.js'
 import { clearPrevious, findOrAdopt, hasLostEntry } from './migration.js'
 import {
   hasRejectedSignature,
@@ -98,6 +103,7 @@ export class SojournStore extends session.Store {
   readonly #tracker: RequestTracker
   readonly #locks: StoreLocks
   readonly #following: StoreFollowing
+  readonly #listed: ListedSessions
   /** With `syncWith`, counts the changes of old instances that this process has found. */
   readonly sync: Readonly<SyncCounts> | undefined
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
@@ -129,6 +135,7 @@ export class SojournStore extends session.Store {
     this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) =>
       this.#unknownIds.set(id, missingId),
     )
+    this.#listed = new ListedSessions(this.#settings.warnings)
     this.sync = this.#settings.sync?.counts
     this.#delivery = new ResultDelivery(clock, timeoutMs, (this.sync || adoptFrom) && withOutageStatus)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
@@ -142,6 +149,10 @@ export class SojournStore extends session.Store {
         this.#generate = (request) => this.#generateSession(request, generate)
       },
     })
+    // A subclass may give a method other parameters.
+    const isInherited = ([name]: [string, unknown]) =>
+      Reflect.get(this, name) === Reflect.get(SojournStore.prototype, name)
+    withArgumentWarnings(this, Object.fromEntries(Object.entries(STORE_SIGNATURES).filter(isInherited)), 'store.')
   }
 
   /**
@@ -162,6 +173,7 @@ export class SojournStore extends session.Store {
   /** @param unknownId the id in the cookie that the new one replaces, if this region does not know it */
   #onNewId(sid: string, unknownId: string | undefined): void {
     this.#unusedIds.set(sid, true)
+    this.#listed.noteId(sid)
     if (unknownId) this.#unknownIds.set(sid, unknownId)
   }
 
@@ -176,7 +188,8 @@ export class SojournStore extends session.Store {
   override get(sid: string, callback?: SecondArgument<never>, call?: KoaCall): Promise<SessionData | null> {
     const secondArgument = callback as SecondArgument<SessionData | null>
     const toResult = (found?: StoredSession, data?: Data) => {
-      if (!found) rejectedCookies.no_session++
+      if (found) this.#listed.noteId(sid)
+      else rejectedCookies.no_session++
       return this.#toSessionData(sid, found, koaContextIn(callback) ?? koaContextIn(call), data)
     }
     const followed = this.#following.takeRead(sid)
@@ -194,6 +207,7 @@ export class SojournStore extends session.Store {
   /** Reads a session, or adopts it from the previous store. A new id that is still being saved is waited for. */
   #find(sid: string, followed: FollowedRead | undefined): MaybePromise<StoredSession | undefined> {
     this.#unusedIds.take(sid)
+    if (listedHandleOf(sid)) return void this.#settings.warnings.emitOnce('SOJOURN_LISTED_ID')
     if (followed?.position === LOGGED_OUT) return undefined
     const saving = this.#tracker.pendingIds.outcomeOf(sid)
     if (saving) return saving.then(() => this.#find(sid, followed))
@@ -351,6 +365,7 @@ export class SojournStore extends session.Store {
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
     if (settings.sync && koaContext) refuseOption('syncWith', 'needs express-session. With koa-session, use adoptFrom')
+    this.#listed.checkSave(sid, data)
     this.#unusedIds.take(sid)
     const tracked = this.#tracker.findOrCreate(sid, data, koaContext)
     if (tracked.isAbandoned) return
@@ -393,6 +408,7 @@ export class SojournStore extends session.Store {
   /** Renews the session, and also writes its `cookie` object if the request has changed it. */
   override touch(sid: string, data: SessionData, callback?: SecondArgument<void>): Promise<void> {
     const touch = () => {
+      this.#listed.checkSave(sid, data)
       const tracked = this.#tracker.find(sid, data)
       const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, tracked?.data)
       if (isExpired(idleTimeoutMs)) return this.#end(sid)
@@ -447,6 +463,9 @@ export class SojournStore extends session.Store {
 
   override destroy(sid: string, callback?: SecondArgument<void>): Promise<void> {
     const koaContext = koaContextIn(callback)
+    // koa-session's id comes from a browser, which must not be able to end a session by its public handle.
+    const handle = koaContext ? undefined : listedHandleOf(sid)
+    if (handle) return this.#runAndDeliver(callback, () => this.#sessions.endHandle(handle).then(noop))
     // koa-session destroys only the session of the current request. If that request has neither read nor saved this id,
     // koa-session has just generated it.
     if (koaContext && !this.#tracker.find(sid, {}, koaContext)) {
@@ -463,7 +482,13 @@ export class SojournStore extends session.Store {
       this.#end(id).catch((error: unknown) => {
         if (!mayBeLogin || !this.#excuse(error)) throw error
       })
-    return this.#runAndDeliver(callback, () => andThen(this.#tracker.pendingIds.storedIdOf(sid), end))
+    return this.#runAndDeliver(callback, () => {
+      this.#listed.checkDestroy(sid)
+      // A logout follows a session that is in `#readLogins` to its new id.
+      if (idsBeforeLogin.take(sid) && !this.#readLogins.get(sid))
+        this.#settings.warnings.emitOnce('SOJOURN_ID_BEFORE_LOGIN')
+      return andThen(this.#tracker.pendingIds.storedIdOf(sid), end)
+    })
   }
 
   /**
@@ -499,6 +524,8 @@ export class SojournStore extends session.Store {
 
   /** express-session starts a new session even if it could not end the present one. The browser then keeps its cookie. */
   override regenerate(request: Request, callback: (error?: unknown) => void): this {
+    // If a concurrent login has replaced this id, that is no mistake of the app.
+    idsBeforeLogin.take(request.sessionID)
     super.regenerate(request, (error) => {
       if (this.#excuse(error)) return callback()
       if (error && this.#settings.sync) omitCookie(request, request.sessionID)
@@ -507,17 +534,19 @@ export class SojournStore extends session.Store {
     return this
   }
 
-  /** Returns the data of all live sessions, without ids, which the store does not keep. */
+  /** Returns the data of all live sessions. The store keeps no ids, so their `id` only works with `destroy`. */
   override all(callback?: SecondArgument<SessionData[]>): Promise<SessionData[]> {
-    return this.#runAndDeliver(callback, async (onProgress) => {
-      const allSessions: SessionData[] = []
-      for await (const { data, expiresAt } of this.#sessions.sessions()) {
-        onProgress()
-        const now = this.#settings.clock.now()
-        if (!isCookieExpired(data, now) && !hasLostEntry(data)) allSessions.push(fillSession(data, expiresAt, now))
-      }
-      return allSessions
-    })
+    return this.#runAndDeliver(callback, (onProgress) =>
+      this.#listed.collect(this.#liveSessions(onProgress), /* isIdReserved */ this.#generate !== undefined),
+    )
+  }
+
+  async *#liveSessions(onProgress: () => void): AsyncIterable<[SessionKey, SessionData]> {
+    for await (const { key, data, expiresAt } of this.#sessions.sessions()) {
+      onProgress()
+      const now = this.#settings.clock.now()
+      if (!isCookieExpired(data, now) && !hasLostEntry(data)) yield [key, fillSession(data, expiresAt, now)]
+    }
   }
 
   override length(callback?: SecondArgument<number>): Promise<number> {

@@ -8,6 +8,12 @@ const MESSAGES = {
     "express-session did not send the cookie of a new session, because cookie.secure is true and the request came over plain HTTP. The browser loses its session. Behind a proxy that terminates TLS, call app.set('trust proxy', 1). Without TLS, on your own machine, set cookie.secure to 'auto'",
   SOJOURN_ENDED_ID: () =>
     'a save failed, because a session with its id has ended, and no id is used twice. If a library deletes a key and writes it again, as express-openid-connect does for back-channel logouts, give it sojournDriver of sojourn/unstorage (docs/reference/logins.md)',
+  SOJOURN_ID_BEFORE_LOGIN: () =>
+    'store.destroy() ended nothing, because a login has replaced its id. With `subject`, req.sessionID changes when a login is saved, so read it after req.session.save() has finished. To log a user out everywhere, call endSubject',
+  SOJOURN_LISTED_ID: () =>
+    'store.get() found nothing, because an id from store.all() only works with destroy(). The listed session already has its data',
+  SOJOURN_LIST_POSITION: () =>
+    'a session was saved under a number that looks like a position in the array of store.all(). If it is one, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id)',
   SOJOURN_PARTLY_CLEARED: () =>
     'store.clear() does not end sessions that only the previous store has. Clear that store, too',
   SOJOURN_UNREAD_SAVE: () =>

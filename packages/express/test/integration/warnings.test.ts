@@ -5,7 +5,7 @@ import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { closeOpened, login, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
 import { until } from '#support/until.js'
 
 /** The default idle timeout has its own warning. */
@@ -87,4 +87,25 @@ describe('[EXPR-14] the option onSaveError', () => {
       expect(onSaveError.mock.calls[0]![0].handle).toMatch(/^[0-9a-f]{32}$/)
     },
   )
+})
+
+it.each([
+  ['before', ['SOJOURN_ID_BEFORE_LOGIN'], 'ada'],
+  ['after', [], undefined],
+])('[EXPR-43] destroying the id from %s the save of a login warns of %j', async (moment, warnings, user) => {
+  const { eu } = await regionsOf(['eu'], { ...CHOSEN_TIMEOUT, subjectKey: 'names the users of this test' })
+  const routes: Record<string, RequestHandler> = {
+    '/view': view,
+    '/': show,
+    '/login': (req, res) => {
+      const before = req.sessionID
+      Object.assign(req.session, { user: 'ada' }).save(() => res.json({ before, after: req.sessionID }))
+    },
+  }
+  const { url } = await serve(eu, routes, { subject: (data) => data.user })
+  const browser = new Browser()
+  await browser.json('GET', `${url}/view`)
+  const ids = await browser.json('GET', `${url}/login`)
+  await new SojournStore({ sessions: eu }).destroy(ids[moment])
+  expect([(await browser.json('GET', url)).user, warned]).toEqual([user, warnings])
 })

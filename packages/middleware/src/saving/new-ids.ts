@@ -15,9 +15,13 @@
  */
 import { type Data, newSessionId, type Random, resolveId, withNewSecret } from '@sojourn/core/internal'
 import type { Snapshot } from '../snapshots/snapshot.js'
+import { RecentIds } from '../store/recent-ids.js'
 import { loginChangeBetween } from './login-change.js'
 import type { RequestSessionState } from './session-state.js'
 import type { LoginOptions } from './subject.js'
+
+/** The latest ids that logins in this process have replaced. An app that still uses one gets a warning. */
+export const idsBeforeLogin = new RecentIds<true>()
 
 interface ReservedId {
   readonly id: string

@@ -36,7 +36,7 @@ import {
 } from '../store/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
 import { type LoginChange, loginChangeBetween, userIn } from './login-change.js'
-import { NewIds } from './new-ids.js'
+import { idsBeforeLogin, NewIds } from './new-ids.js'
 import type { SaveQueue } from './save-queue.js'
 import { ENDED, idIn, type RequestSessionState } from './session-state.js'
 import { isSmall } from './small-data.js'
@@ -134,6 +134,8 @@ export class Saver {
 
   /** Records the result of a read or write as the session's current state. */
   stored(stored: Session): void {
+    const previousId = this.live?.id ?? stored.id
+    if (previousId !== stored.id) idsBeforeLogin.set(previousId, true)
     this.state = { name: 'live', stored }
     this.ids.release(stored.id)
   }

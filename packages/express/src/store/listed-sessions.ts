@@ -1,0 +1,108 @@
+/**
+ * The ids of the sessions that `store.all()` lists.
+ *
+ * Apps ban a user by listing the store, and destroying that user's sessions. With connect-redis, they take the ids from
+ * `session.id`, and with the memory store, from the keys of the result. Sojourn stores no ids. So a listed session gets
+ * a *listed id*, which holds its handle and can only end it. The keys of our array are positions, which must not pass
+ * for ids: a copy of a session under the id "0" would log in everybody who can send that cookie.
+ */
+import { hasHandleForm, refuseOption, type SessionKey, sessionKey } from '@sojourn/core/internal'
+import type { SessionData } from 'express-session'
+import type { Warnings } from './warnings.js'
+
+const ID_PREFIX = 'sojourn-handle:'
+const WHOLE_NUMBER = /^(?:0|[1-9]\d*)$/
+/** A list is searched for the ids from 0 to its length, and for this many more. */
+const EXTRA_NUMBERS = 1_000
+
+const REMEDY = 'To end a listed session, call destroy(session.id). It cannot be changed, so let its user log in again'
+
+/** Returns the handle in a listed id, or undefined for any other value. */
+export const listedHandleOf = (sid: unknown): SessionKey | undefined => {
+  const handle = typeof sid === 'string' && sid.startsWith(ID_PREFIX) ? sid.slice(ID_PREFIX.length) : ''
+  return hasHandleForm(handle) ? handle : undefined
+}
+
+/** The id is no part of the data, unless the app assigns one. */
+const defineListedId = (session: object, handle: SessionKey): void =>
+  void Object.defineProperty(session, 'id', {
+    configurable: true,
+    get: () => ID_PREFIX + handle,
+    set(value: unknown) {
+      Object.defineProperty(this, 'id', { value, configurable: true, enumerable: true, writable: true })
+    },
+  })
+
+const isNumber = (sid: unknown): boolean => typeof sid === 'string' && WHOLE_NUMBER.test(sid)
+
+export class ListedSessions {
+  readonly #warnings: Warnings
+  /** The origin of each listed session, and of its `cookie` object, which a shallow copy shares. */
+  readonly #origins = new WeakMap<object, { readonly position: string; readonly handle: SessionKey }>()
+  #maxLength = 0
+  /** True once the app is known to use numbers as ids. A number alone then says nothing. */
+  #hasNumericIds = false
+
+  constructor(warnings: Warnings) {
+    this.#warnings = warnings
+  }
+
+  /**
+   * Builds the result of `all`.
+   * @param isIdReserved true with express-session, where an app cannot have its own field `id`
+   */
+  async collect(
+    sessions: AsyncIterable<readonly [SessionKey, SessionData]>,
+    isIdReserved: boolean,
+  ): Promise<SessionData[]> {
+    const listed: SessionData[] = []
+    const numberHandles = new Set(Array.from({ length: EXTRA_NUMBERS }, (_, number) => sessionKey(String(number))))
+    for await (const [handle, session] of sessions) {
+      const origin = { position: String(listed.length), handle }
+      for (const part of [session, session.cookie])
+        if (part && typeof part === 'object') this.#origins.set(part, origin)
+      numberHandles.add(sessionKey(String(numberHandles.size)))
+      listed.push(session)
+    }
+    // If the app keeps its user in the field `id`, a listed id would make a visitor look like a user.
+    const isAppField = !isIdReserved && listed.some((session) => 'id' in session)
+    for (const session of listed) {
+      const { handle } = this.#origins.get(session)!
+      this.#hasNumericIds ||= numberHandles.has(handle)
+      if (!isAppField && !('id' in session)) defineListedId(session, handle)
+    }
+    this.#maxLength = Math.max(this.#maxLength, listed.length)
+    return listed
+  }
+
+  /** Records an id that is certainly the app's own. */
+  noteId(sid: string): void {
+    this.#hasNumericIds ||= isNumber(sid)
+  }
+
+  #mayBePosition(sid: string): boolean {
+    return !this.#hasNumericIds && isNumber(sid) && Number(sid) < this.#maxLength
+  }
+
+  /** @throws INVALID_OPTION for a position */
+  checkDestroy(sid: string): void {
+    if (this.#mayBePosition(sid)) refusePosition()
+  }
+
+  /**
+   * Checks the id of `set` or `touch`.
+   * @throws INVALID_OPTION for a listed id, and for the position of this session
+   */
+  checkSave(sid: string, session: SessionData): void {
+    if (listedHandleOf(sid)) refuseOption('id', `is from store.all(), and opens no session. ${REMEDY}`)
+    if (!isNumber(sid)) return
+    const origin = this.#origins.get(session) ?? this.#origins.get(session?.cookie)
+    if (origin?.position === sid && origin.handle !== sessionKey(sid)) refusePosition()
+    // This is a deep copy of a listed session, or the first session with a numeric id.
+    if (this.#mayBePosition(sid)) this.#warnings.emitOnce('SOJOURN_LIST_POSITION')
+    this.noteId(sid)
+  }
+}
+
+const refusePosition = (): never =>
+  refuseOption('id', `is a position in the array of store.all(), not an id. ${REMEDY}`)

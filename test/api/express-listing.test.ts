@@ -1,0 +1,80 @@
+/** Apps that end or change the sessions which `store.all()` lists. */
+import type { AnyData } from '@sojourn/core'
+import { SojournStore } from '@sojourn/express'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { closeOpened, regionsOf } from '#support/adapters/express-app.js'
+import { refuses } from '#support/regions/replica.js'
+
+afterEach(closeOpened)
+
+const sessionOf = (fields: object): AnyData => ({ cookie: { originalMaxAge: 600_000 }, ...fields })
+
+/** Lists these sessions with a store that has not seen their ids. */
+const list = async (entries: Record<string, object> = { a: { user: 'ada' }, b: { user: 'bob' } }) => {
+  const { eu } = await regionsOf(['eu'])
+  const other = new SojournStore({ sessions: eu })
+  for (const [id, fields] of Object.entries(entries)) await other.set(id, sessionOf(fields))
+  const store = new SojournStore({ sessions: eu })
+  return { store, other, listed: (await store.all()) as AnyData[] }
+}
+
+describe('[EXPR-42] the id of a listed session', () => {
+  it('ends that session, also in another instance of the app', async () => {
+    const { store, other, listed } = await list()
+    await other.destroy(listed.find(({ user }) => user === 'bob').id)
+    expect([(await store.get('a'))?.user, await store.get('b')]).toEqual(['ada', null])
+  })
+
+  it('opens and creates nothing, and ends nothing as a cookie of koa-session', async () => {
+    const {
+      store,
+      listed: [session],
+    } = await list()
+    expect(await store.get(session.id)).toBeNull()
+    for (const call of ['set', 'touch'] as const) await refuses(store[call](session.id, session), 'INVALID_OPTION')
+    await store.destroy(session.id, { ctx: {} })
+    expect(await store.length()).toBe(2)
+  })
+
+  it('is not enumerable until the app assigns it', async () => {
+    const [session] = (await list()).listed
+    expect(Object.keys(session)).toEqual(['cookie', 'user'])
+    session.id = 7
+    expect({ ...session }.id).toBe(7)
+  })
+
+  it("gives way to the app's own field, even in sessions without it", async () => {
+    const { listed } = await list({ a: { id: 7 }, b: {} })
+    expect(listed.map(({ id }) => id).sort()).toEqual([7, undefined])
+  })
+})
+
+describe('[EXPR-42] a position in the list', () => {
+  it('is refused as an id, but a larger number is not', async () => {
+    const { store, listed } = await list()
+    for (const [position, session] of Object.entries(listed)) {
+      for (const saved of [session, { ...session, role: 'reader' }])
+        await refuses(store.set(position, saved), 'INVALID_OPTION')
+      await refuses(store.destroy(position), 'INVALID_OPTION')
+    }
+    await store.destroy('2')
+    expect(await store.length()).toBe(2)
+  })
+
+  it('only causes a warning if the saved data may be new', async () => {
+    const { store, listed } = await list()
+    using warn = vi.spyOn(process, 'emitWarning')
+    await store.set('0', structuredClone(listed[0]))
+    expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'SOJOURN_LIST_POSITION' }]])
+  })
+
+  it.each(['0', '500'])('is a valid id in an app that has the id %s', async (id) => {
+    const { store, listed } = await list({ [id]: { user: 'ada' } })
+    await store.set(id, listed[0])
+    const second = await list({ [id]: {}, a: {}, b: {} })
+    using warn = vi.spyOn(process, 'emitWarning')
+    await second.store.destroy('1')
+    await second.store.set('2', sessionOf({}))
+    expect([await second.store.length(), warn.mock.calls]).toEqual([4, []])
+  })
+})
