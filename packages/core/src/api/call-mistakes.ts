@@ -1,15 +1,21 @@
 /**
- * The warnings for calls that succeed, but do not do what the app meant. Beyond ignored arguments, two mistakes show
- * only in a call's result. The bundle for edge functions leaves this file out, to stay small.
+ * The warnings for calls that succeed, but do not do what the app meant. Some mistakes show only in a call's result.
+ * To stay small, the bundle for edge functions leaves this file out, and warns only of surplus arguments.
  */
 import { isPlainObject, sameValue } from '../document/value.js'
 import { warnOnce } from '../errors/warning.js'
 import type { CallOptions } from './call.js'
 import { CALL_SIGNATURES } from './call-signatures.js'
 import type { CallName } from './calls.js'
-import { type MethodSignatures, withArgumentWarnings } from './ignored-arguments.js'
+import { type LenientParameter, type MethodSignatures, withArgumentWarnings } from './ignored-arguments.js'
 import type { Session, SessionApi } from './session.js'
-import { hasHandleForm } from './session-id.js'
+import { hasHandleForm, isGenerated } from './session-id.js'
+
+const SUBJECT: LenientParameter = {
+  name: 'subject',
+  allowed: 'the id of a user, not of a session',
+  takes: (value) => typeof value !== 'string' || !isGenerated(value),
+}
 
 /**
  * Adds the warnings to the object that an app gets.
@@ -21,16 +27,22 @@ export const withCallWarnings = <T extends SessionApi>(
   others: MethodSignatures = {},
   declaredMerge: readonly string[] = [],
 ): T => {
-  const reviews = {
-    get: handleReview(sessions, 'get'),
-    touch: handleReview(sessions, 'touch'),
-    end: handleReview(sessions, 'end'),
-    create: createReview(declaredMerge),
-    update: reviewUpdate,
-    replace: reviewUpdate,
+  const details = {
+    count: { advice: 'It counts all sessions. For those of one user, call sessionsOf(subject)' },
+    sessions: {
+      advice: 'It lists all sessions. To stop early, leave the loop. For one user, call sessionsOf(subject)',
+    },
+    sessionsOf: { parameters: [SUBJECT] },
+    endSubject: { parameters: [SUBJECT, 'options'] },
+    get: { review: handleReview(sessions, 'get') },
+    touch: { review: handleReview(sessions, 'touch') },
+    end: { review: handleReview(sessions, 'end') },
+    create: { review: createReview(declaredMerge) },
+    update: { review: reviewUpdate },
+    replace: { review: reviewUpdate },
   }
   const signatures = { ...CALL_SIGNATURES, ...others }
-  for (const [name, review] of Object.entries(reviews)) signatures[name] = { ...signatures[name]!, review }
+  for (const [name, detail] of Object.entries(details)) signatures[name] = { ...signatures[name]!, ...detail }
   return withArgumentWarnings(sessions, signatures)
 }
 
