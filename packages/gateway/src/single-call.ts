@@ -2,17 +2,23 @@
  * The requests and answers of `POST /calls/<name>`, which makes one call for curl, or for a program without our client.
  * So a session has the fields of the session API here, and none of those that a batch adds for the `fetch` client.
  */
-import type { Call, CallDeclaration, Session, SojournError } from '@sojourn/core/internal'
-import { CALLS, dataToJson, formatValue, invalidOption, isPlainObject, sessionNotFound } from '@sojourn/core/internal'
+import type { Call, CallDeclaration, Session } from '@sojourn/core/internal'
+import { CALLS, dataToJson, formatValue, isPlainObject, SojournError, sessionNotFound } from '@sojourn/core/internal'
 import { parseJson } from '@sojourn/net'
-import { callFromJson, errorToJson, holdsData, PUBLIC_CALLS } from '@sojourn/wire'
+import { callFromJson, errorToJson, PUBLIC_CALLS } from '@sojourn/wire'
+
+/** `by` has a default, and `endSubject` can take the option `sid` in place of a subject. */
+const OPTIONAL_PARAMETERS = ['by', 'subject']
+
+const invalidRequest = (message: string) => new SojournError('INVALID_OPTION', message)
 
 /** @throws INVALID_OPTION */
 const declarationAt = (path: string): CallDeclaration => {
-  if (path.includes('?')) throw invalidOption('url', 'has a query. Send the arguments and options as JSON in the body')
+  if (path.includes('?'))
+    throw invalidRequest('the URL has a query. Send the arguments and options as JSON in the body')
   const name = PUBLIC_CALLS.find((name) => path === name || path === `${name}/`)
   if (name) return CALLS[name]
-  throw invalidOption('call', `${formatValue(path)} is unknown. The calls are ${PUBLIC_CALLS.join(', ')}`)
+  throw invalidRequest(`call ${formatValue(path)} is unknown. The calls are ${PUBLIC_CALLS.join(', ')}`)
 }
 
 /**
@@ -25,15 +31,14 @@ export const parseSingleCall = (path: string, text: string): Call => {
   const body = text.trim() === '' ? {} : parseJson(text, 'the body')
   const fields: string[] = options.rules.size > 0 ? [...parameters, 'options'] : [...parameters]
   const usage = `${name} takes ${fields.length > 0 ? `{ ${fields.join(', ')} }` : 'no arguments'}`
-  if (!isPlainObject(body)) throw invalidOption('body', `must be a JSON object: ${usage}`)
+  if (!isPlainObject(body)) throw invalidRequest(`the body must be a JSON object: ${usage}`)
   const unknown = Object.keys(body).find((field) => !fields.includes(field))
   if (unknown !== undefined) {
     const problem = options.rules.has(unknown) ? 'belongs in "options"' : 'is unknown'
-    throw invalidOption('body', `has the field ${formatValue(unknown)}, which ${problem}: ${usage}`)
+    throw invalidRequest(`the body has the field ${formatValue(unknown)}, which ${problem}: ${usage}`)
   }
-  // The session API would not name these if they are missing, and `isLive` would answer `false`.
-  const missing = parameters.find((field) => (holdsData(field) || field === 'handle') && body[field] === undefined)
-  if (missing) throw invalidOption(missing, `is missing: ${usage}`)
+  const missing = parameters.find((field) => !OPTIONAL_PARAMETERS.includes(field) && body[field] === undefined)
+  if (missing) throw invalidRequest(`${missing} is missing: ${usage}`)
   return callFromJson({ ...body, call: name })
 }
 

@@ -81,6 +81,7 @@ describe('[EDGE-5] POST /calls/<name>', () => {
     ['count', { call: 'endAll' }, '"call", which is unknown'],
     ['count', { options: { subject: 'ada' } }, 'count takes no arguments'],
     ['update', { id: 'a' }, 'patch is missing'],
+    ['increment', { id: 'a' }, 'path is missing'],
     ['isLive', {}, 'handle is missing'],
     ['get', {}, 'id '],
     ['end', {}, 'id '],
