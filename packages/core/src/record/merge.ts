@@ -38,6 +38,7 @@ export interface MergeContext {
 }
 
 const MISSING: Decision = { ...UNCHANGED, isMissing: true }
+const UPDATED: Transition = { name: 'updated' }
 const REFUSED: Decision = { ...UNCHANGED, isRefused: true }
 
 /** Limits for one change. Changes that fit into a record are below them. */
@@ -66,11 +67,11 @@ export const applyItem = (
   if (current.kind === 'ended') return UNCHANGED
   const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits, hasView) : { record: current }
   if (merged === undefined) return MISSING
-  const { sets, conflicts, change } = merged
+  const { sets, conflicts, change, event } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
   if (record === current && idle === record.idle) return UNCHANGED
-  return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts, change })
+  return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts, change, event })
 }
 
 /** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
@@ -96,10 +97,10 @@ const decisionAfterMerge = (
   current: SessionRecord | undefined,
   next: SessionRecord,
   now: number,
-  { item, encoded, sets, conflicts, change }: Pick<Decision, 'item' | 'encoded' | 'sets' | 'conflicts' | 'change'>,
+  { item, encoded, sets, conflicts, change, event: knownEvent }: Partial<Decision>,
 ): Decision => {
   const isRevived = current?.kind === 'live' && !isVisible(current, now) && isVisible(next, now)
-  const event: Transition | undefined = isRevived || sets ? { name: 'updated' } : transitionBetween(current, next)
+  const event = isRevived ? UPDATED : (knownEvent ?? transitionBetween(current, next))
   return { next, item: isRevived ? undefined : item, event, encoded, sets, isRevived, conflicts, change }
 }
 
@@ -114,11 +115,9 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
   const identityAfter = after.identity
   if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
     return { name: 'elevated' }
-  if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
+  if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return UPDATED
   if (!sameIdentity(identityBefore, identityAfter)) return { name: 'rotated' }
-  return before.others === after.others || orderOf(before).text === orderOf(after).text
-    ? undefined
-    : { name: 'updated' }
+  return before.others === after.others || orderOf(before).text === orderOf(after).text ? undefined : UPDATED
 }
 
 const conflictsOfJoin = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): Decision['conflicts'] => {
@@ -141,7 +140,9 @@ const timestampedPartsOf = (record: SessionRecord): readonly { readonly timestam
   return authentication ? [record.idle, authentication] : [record.idle]
 }
 
-type ChangedRecord = { readonly record: LiveRecord } & Pick<Decision, 'sets' | 'conflicts' | 'change'>
+type ChangedRecord = { readonly record: LiveRecord } & Partial<
+  Pick<Decision, 'sets' | 'conflicts' | 'change' | 'event'>
+>
 
 /** Applies changes. Returns the same record if all are known, and undefined if one depends on missing changes. */
 const mergeChanges = (
@@ -155,10 +156,15 @@ const mergeChanges = (
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
     const withList = !hasView && splicePeerList(current.bytes, first.change, first.hash, changes[0]!.context)
-    if (withList) return { record: new CompactRecord(withList, current), change: first.change }
+    if (withList) return { record: new CompactRecord(withList, current), change: first.change, event: UPDATED }
     const spliced = spliceChange(current.bytes, first.change, first.hash, changes[0]!.context)
     if (spliced)
-      return { record: new CompactRecord(spliced.document, current), sets: spliced.sets, change: first.change }
+      return {
+        record: new CompactRecord(spliced.document, current),
+        sets: spliced.sets,
+        change: first.change,
+        event: UPDATED,
+      }
   }
   const before = current.document
   let document = before

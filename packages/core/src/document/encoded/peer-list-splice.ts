@@ -14,9 +14,10 @@ import { type ChangeContext, MAX_MAP_DEPTH } from '../fold.js'
 import { TAG_KEY } from '../live.js'
 import type { Content } from '../value.js'
 import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
+import { TYPE_CODE } from './layout.js'
 import { EncodedMap, type EncodedOp, ListChange, MAX_CHANGED_ITEMS, readOp } from './list-change.js'
 import { followsAllHeads, type Preamble, readPreamble, splice } from './splice.js'
-import { isAscii, targetOf, walkTargets } from './targets.js'
+import { isAscii } from './targets.js'
 
 /** The deepest nesting of a list, and of the maps in a new value. With the element, they stay within the limit. */
 const MAX_NESTED_MAPS = MAX_MAP_DEPTH / 2 - 1
@@ -43,7 +44,8 @@ export const splicePeerList = (
   const preamble = readPreamble(document)
   if (!followsAllHeads(preamble, change, context)) return undefined
   try {
-    const repeated = repeatEdit(preamble, findList(preamble, listId), change)
+    const list = orGiveUp(findMap(preamble, listId, preamble.cursor.uint(), MAX_NESTED_MAPS))
+    const repeated = repeatEdit(preamble, new EncodedMap(preamble, list), change)
     orGiveUp(change.ops.every((op, index) => hasSameTarget(op, repeated.ops[index])))
     return splice(preamble, (actorIndex) => repeated.patches(actorIndex), change, hash)
   } catch (error) {
@@ -69,22 +71,23 @@ const editedListOf = ({ ops, startOp }: Change): OpId | undefined => {
   return list && ops.every(isInList) ? list : undefined
 }
 
-/** Finds a list by its id. Gives up if it is gone, or inside another list. */
-const findList = (preamble: Preamble, id: OpId): EncodedMap => {
-  const { cursor, actors } = preamble
-  const target = targetOf('set', TAG_KEY, (map) => map?.counter === id.counter && actors[map.actor]!.id === id.actor)
-  const { isList, depth, keyAt, keyLength } = orGiveUp(walkTargets(cursor, [target]) && target.fields?.map)
-  orGiveUp(isList && depth <= MAX_NESTED_MAPS)
-  cursor.at = keyAt + keyLength
-  return new EncodedMap(preamble, orGiveUp(findOp(preamble, id)))
-}
-
-/** Finds an operation in the field whose key the cursor has just passed. */
-const findOp = (preamble: Preamble, id: OpId | undefined): EncodedOp | undefined => {
-  for (let count = preamble.cursor.uint(); count > 0; count--) {
-    const op = readOp(preamble)
-    if (sameId(op, id)) return op
-    preamble.cursor.skipContent(op.type)
+/**
+ * Searches the fields at the cursor for a map, and stops there, so that the map's own fields are not read.
+ * @param depth how many levels of maps to search
+ */
+const findMap = (preamble: Preamble, id: OpId | undefined, fields: number, depth: number): EncodedOp | undefined => {
+  const { cursor } = preamble
+  for (let field = 0; field < fields; field++) {
+    cursor.skipBytes()
+    for (let count = cursor.uint(); count > 0; count--) {
+      const op = readOp(preamble)
+      const isMap = op.type === TYPE_CODE.map
+      if (isMap && sameId(op, id)) return op
+      if (isMap && depth > 1) {
+        const found = findMap(preamble, id, cursor.uint(), depth - 1)
+        if (found) return found
+      } else cursor.skipContent(op.type)
+    }
   }
   return undefined
 }
@@ -93,8 +96,7 @@ const findOp = (preamble: Preamble, id: OpId | undefined): EncodedOp | undefined
 const findElement = (preamble: Preamble, list: EncodedMap, id: OpId | undefined) => {
   for (const fieldAt of list.offsets.slice(0, -1)) {
     preamble.cursor.at = fieldAt
-    preamble.cursor.skipBytes()
-    const op = findOp(preamble, id)
+    const op = findMap(preamble, id, /* fields */ 1, /* depth */ 1)
     if (op) return { fieldAt, element: new EncodedMap(preamble, op) }
   }
   throw NOT_IN_PLACE
