@@ -32,8 +32,8 @@ export interface LogCheck {
 
 export const checkLogs = async (directory: string): Promise<LogCheck> => {
   const allLogs = dataFilesIn(directory).filter((path) => path.endsWith('.log'))
-  const manifest = allLogs.length === 0 || lacksManifest(directory) ? {} : await readManifestEnd(directory)
-  const { log = 0, lastSequence = Number.POSITIVE_INFINITY, isTorn } = manifest
+  const manifest = allLogs.length === 0 || lacksManifest(directory) ? UNKNOWN_END : await readManifestEnd(directory)
+  const { log, lastSequence, isTorn } = manifest
   const logs = allLogs.filter((path) => numberOf(path) >= log).sort((a, b) => numberOf(a) - numberOf(b))
   const isManifestOutdated = log > 0 && logs.length > 0 && numberOf(logs[0]!) > log
   // If the manifest looks whole, the log that it names is lost.
@@ -46,15 +46,17 @@ const numberOf = (path: string): number => Number.parseInt(basename(path), 10)
 
 interface ManifestEnd {
   /** The number of the oldest log that is in no table. It is 0 in a new or repaired database. */
-  log?: number
+  log: number
   /** No write in a table has a higher sequence number. */
-  lastSequence?: number
+  lastSequence: number
   /** True if damaged or incomplete bytes follow the last change. */
-  isTorn?: boolean
+  isTorn: boolean
 }
 
+const UNKNOWN_END: ManifestEnd = { log: 0, lastSequence: Number.POSITIVE_INFINITY, isTorn: false }
+
 const readManifestEnd = async (directory: string): Promise<ManifestEnd> => {
-  const end: ManifestEnd = {}
+  const end = { ...UNKNOWN_END }
   await readRecords(manifestIn(directory), (head) => {
     end.isTorn = head === undefined
     if (head?.[0] !== TAG.log) return

@@ -26,7 +26,7 @@ import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES } from './write-buffer.js'
 
 /** `Level` with the methods that its types omit because browsers lack them. */
-export interface Database extends Level<Uint8Array, Uint8Array> {
+export interface NativeLevel extends Level<Uint8Array, Uint8Array> {
   compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
   getProperty(name: string): string
 }
@@ -53,17 +53,17 @@ export const translateError = (error: unknown, operation: string): SojournError 
 }
 
 /** Opens LevelDB without compression, so that a flipped bit damages one row instead of its whole block. */
-export const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
+export const openLevel = async (directory: string, writeBufferSize: number): Promise<NativeLevel> => {
   // Without its file CURRENT, LevelDB would create a new database, and delete the tables that it finds.
   const createIfMissing = dataFilesIn(directory).length === 0
   const options = { ...ENCODINGS, compression: false, writeBufferSize, createIfMissing }
-  const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as Database
+  const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as NativeLevel
   await level.open()
   return level
 }
 
 /** Rebuilds LevelDB from its readable tables and logs. @param lacksTable true if that is known to lose rows */
-export const repairLevel = async (directory: string, bufferBytes: number, lacksTable = false): Promise<Database> => {
+export const repairLevel = async (directory: string, bufferBytes: number, lacksTable = false): Promise<NativeLevel> => {
   checkRepairable(directory)
   if (lacksTable) markLoss(directory, 'table')
   writeWhole(join(directory, REPAIR_FILE), '')
@@ -77,7 +77,7 @@ export const repairLevel = async (directory: string, bufferBytes: number, lacksT
  * Merges the tables after a repair. Until then, LevelDB reads each row from the newest file that has it, and that value
  * may be outdated. If the merge fails, the next write reports the cause.
  */
-const finishRepair = async (directory: string, level: Database): Promise<void> => {
+const finishRepair = async (directory: string, level: NativeLevel): Promise<void> => {
   const file = join(directory, REPAIR_FILE)
   if (!existsSync(file)) return
   await level.compactRange(Uint8Array.of(0), KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
@@ -85,7 +85,7 @@ const finishRepair = async (directory: string, level: Database): Promise<void> =
 }
 
 export interface OpenedLevel {
-  readonly level: Database
+  readonly level: NativeLevel
   readonly bufferBytes: number
   readonly isRepaired: boolean
   /** A table that was kept although reads of it fail. */

@@ -15,8 +15,8 @@ import { blameTable, sizeOfFiles, type TruncatedTable } from './level-damage.js'
 import { manifestBytesIn, maxManifestBytes } from './level-manifest.js'
 import { codeOf } from './level-module.js'
 import {
-  type Database,
   KEY_AFTER_ALL_ROWS,
+  type NativeLevel,
   type OpenedLevel,
   openLevel,
   openOrRepair,
@@ -80,7 +80,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
-  #level: Database
+  #level: NativeLevel
   /** Resolves when all writes so far have ended. */
   #lastWrite: Promise<void> = Promise.resolve()
   /** Set while the database is being reopened. Reads wait for it. */
