@@ -5,6 +5,7 @@ import { openRegion, type Region, type RegionOptions } from 'sojourn'
 import { afterEach, expect, it } from 'vitest'
 import { contents, openRegions, SECRET } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
+import { ringOf } from '#support/stores/encrypted.js'
 import { make, rowsAt } from '#support/stores/rot.js'
 import { until } from '#support/until.js'
 
@@ -63,6 +64,17 @@ it.each([1, 2])(
     expect(await isHealthyWithoutPeer()).toBe(true)
   },
 )
+
+it('[ROT-5] a peer refills a region whose data keys were in a lost table', async () => {
+  await using regions = await openRegions(['eu', 'us'], { disk: true, encryption: ringOf('a') })
+  await make(regions.eu, 10)
+  await regions.settled()
+  await regions.shut('eu')
+  rmSync(newestTable(regions.location('eu')))
+  await regions.reopen('eu')
+  await until(() => regions.eu.status().isCaughtUp, 'the refill')
+  expect((await contents(regions.eu)).sessions).toHaveLength(10)
+})
 
 it('[ROT-5] two regions that have lost different rows fill each other', async () => {
   const names = ['eu', 'us'] as const
