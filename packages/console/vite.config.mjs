@@ -19,7 +19,7 @@ const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|connecting\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins|subject-calls|aes-gcm|unknown-ids|end-log|size-limit|status|unsent-logouts|split-gate|scrub|erasure|reclaimer|refused-logouts|move-marker|spacing)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|connecting\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins|subject-calls|aes-gcm|unknown-ids|end-log|size-limit|status|unsent-logouts|split-gate|scrub|erasure|reclaimer|refused-logouts|move-marker|spacing|method-signatures|shard-probe)\.js$|events\/src\/index\.ts$/
 /** Modules that only re-exported, unused code imports. The bundler drops that code. */
 const UNUSED = /^(node:|ws$|level$)/
 
@@ -29,6 +29,7 @@ const browserPlatform = {
   resolveId(id, importer) {
     if (PORTED.test(id)) return shimPath(id.slice('node:'.length))
     if (id.endsWith('/api/tracing.js')) return shimPath('tracing')
+    if (id.endsWith('/api/call-mistakes.js')) return shimPath('call-mistakes')
     if (id.endsWith('/api/open-regions.js')) return shimPath('open-regions')
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null

@@ -1,7 +1,7 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
  * event sinks, locks, `endAll`, subjects, the limits of logins and of size, unknown ids, states for clients, the status,
- * moves and splits, the upkeep of a disk, the warning of `close`, and inspection. vite.config.mjs redirects their imports
+ * moves and splits, the upkeep of a disk, warnings, probes, and inspection. vite.config.mjs redirects their imports
  * here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
@@ -113,6 +113,7 @@ export const EVENT_OPTIONS = {}
 export const ARCHIVE_OPTION = optionalGroup({}, '', '')
 export const EVENTS_OPTION = ARCHIVE_OPTION
 export const LINK_TLS_OPTIONS = {}
+export const REPLICA_SIGNATURES = {}
 export {
   absent as moveMarkerWrite,
   absent as decodeMoveMarker,
@@ -136,6 +137,8 @@ export {
   absent as endAll,
   absent as ExcessSessions,
   absent as inspectSession,
+  absent as isImpaired,
+  absent as probeShard,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
   absent as tlsFaults,
