@@ -7,10 +7,17 @@ import { SojournStore } from '@sojourn/express'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const OPTIONS = { region: 'eu', location: ':memory:', subjectKey: 'names the users of this test' }
 const CODES = ['SOJOURN_ARGUMENT', 'SOJOURN_HANDLE_AS_ID', 'SOJOURN_MERGE_AT_CREATE']
+
+// Other files share this process, and must not share their modules with this one.
+vi.hoisted(() => vi.resetModules())
+afterAll(() => {
+  vi.doUnmock('../../../core/src/errors/warning.js')
+  vi.resetModules()
+})
 
 /** The warnings of a test. The real module would print each only once in the process. */
 const printed = vi.hoisted(() => [] as { code: string; message: string }[])
