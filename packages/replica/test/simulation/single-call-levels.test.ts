@@ -11,7 +11,7 @@ const open = () =>
   openRegions(['eu', 'us', 'ap'], {}, { latencyMs: (...ends) => (ends.includes('ap') ? ROUND_TRIP_MS / 2 : 1) })
 
 describe('[QUO-16] a patch at a write quorum', () => {
-  it.each<[string, object, object, object, object, number]>([
+  it.each<[string, object, Record<string, unknown>, Record<string, unknown>, object, number]>([
     ['the stale value', { a: 0 }, { a: 1 }, { a: 0 }, { a: 0 }, 2],
     ['a stale date', { a: new Date(0) }, { a: 1 }, { a: new Date(0) }, { a: new Date(0) }, 2],
     ['a nested stale value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 0, c: 1 } }, { a: { b: 0, c: 1 } }, 2],
