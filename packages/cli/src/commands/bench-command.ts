@@ -1,9 +1,18 @@
 /** Declares `sojourn bench`, which measures a cluster through one of its servers, and prints the figures. */
-import type { SessionApi } from '@sojourn/core/internal'
+import { isSojournError, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { ADMIN_FLAGS, CERTIFICATE_FLAGS, readCredentials } from '../admin/admin-client.js'
 import { type BenchFigures, Benchmark, type BenchPlan, lifetimeMsOf, SESSIONS_PER_CALLER } from '../bench/benchmark.js'
 import { EXIT, exitCodeOfSignal } from '../exit-codes.js'
-import { countFlag, durationFlag, JSON_FLAG, levelFlag, QUIET_FLAG, textFlag, usageError } from '../flags/flags.js'
+import {
+  countFlag,
+  durationFlag,
+  invalidFlagError,
+  JSON_FLAG,
+  levelFlag,
+  QUIET_FLAG,
+  textFlag,
+  usageError,
+} from '../flags/flags.js'
 import { formatMegabytes } from '../terminal/counted.js'
 import { type Output, printable } from '../terminal/output.js'
 import { formatDuration, formatTable } from '../terminal/table.js'
@@ -40,6 +49,21 @@ const planOf = ({ level, callers, size, duration }: Invocation<typeof FLAGS>['fl
   return { level, callers, sizeBytes: size, durationMs: duration }
 }
 
+/** @throws INVALID_OPTION, and the errors of `connect` */
+const connectToServer = async (flags: Invocation<typeof FLAGS>['flags'], env: NodeJS.ProcessEnv) => {
+  const { url } = flags
+  const allowed = 'the clients port of a server with ws:// or wss://, such as ws://127.0.0.1:7401'
+  if (url === undefined) throw usageError('url', `give --url: ${allowed}`)
+  if (!/^wss?:/i.test(url)) throw invalidFlagError('--url', url, allowed)
+  const credentials = readCredentials(flags, env)
+  const { connect } = await import('@sojourn/client')
+  return connect({ url, ...credentials }).catch((error: unknown) => {
+    if (credentials.token !== undefined || !isSojournError(error, 'TOKEN_REFUSED')) throw error
+    // The server's advice names an option of `connect`, which this command does not have.
+    throw new SojournError('TOKEN_REFUSED', 'the server needs a token. Set SOJOURN_TOKEN, or give --token-file')
+  })
+}
+
 const reportText = (plan: BenchPlan, figures: Record<string, BenchFigures>, { paint }: Output): string => {
   const rows = Object.entries(figures).map(([name, { calls, perSecond, latencyMs, errors }]) => [
     name,
@@ -49,9 +73,7 @@ const reportText = (plan: BenchPlan, figures: Record<string, BenchFigures>, { pa
     Object.values(errors).reduce((sum, { count }) => sum + count, 0),
   ])
   const errorLines = Object.entries(figures).flatMap(([name, { errors }]) =>
-    Object.entries(errors).map(([code, { count, message }]) =>
-      printable(`${count} of the ${name} failed with ${code}: ${message}`),
-    ),
+    Object.values(errors).map(({ count, message }) => printable(`${count} of the ${name} failed with ${message}`)),
   )
   return [
     `Level ${plan.level}, ${plan.callers} at a time, ${plan.callers * SESSIONS_PER_CALLER} sessions of ${plan.sizeBytes} bytes`,
@@ -104,10 +126,7 @@ It uses only sessions that it has created, and ends them, also after Ctrl-C. The
 The load reaches every region, and slows down your users' calls. Exits with 5 if any call fails.`,
   async run({ flags, env, out }) {
     const plan = planOf(flags)
-    if (flags.url === undefined)
-      throw usageError('url', 'give --url with the clients port of a server, such as ws://127.0.0.1:7401')
-    const { connect } = await import('@sojourn/client')
-    const sessions = await connect({ url: flags.url, ...readCredentials(flags, env) })
+    const sessions = await connectToServer(flags, env)
     return runBenchmark(sessions, plan, out).finally(() => sessions.close())
   },
 })

@@ -54,7 +54,7 @@ it('[CLI-15] bench calls at the given level, and reports the calls that miss the
   const url = cut.get('eu').url('clients')
   const { code, stdout } = await bench(url, '--level', 'majority')
   expect(stdout).toMatch(/^writes +0 +0 +–/m)
-  for (const name of ['writes', 'reads']) expect(stdout).toContain(`of the ${name} failed with QUORUM_UNMET`)
+  for (const name of ['writes', 'reads']) expect(stdout).toContain(`of the ${name} failed with QUORUM_UNMET: 1 of`)
   expect(code).toBe(5)
   expect(await (await opened.connect({ url, token: TOKENS.read })).count()).toBe(0)
 })
@@ -94,6 +94,18 @@ it.each([
   const { url, create } = await serveWatched({ session: { maxLifetime: '10m' } })
   expect(await bench(url, ...flags.split(' '))).toMatchObject({ code: 2, stderr: expect.stringContaining(reason) })
   expect(create).not.toHaveBeenCalled()
+})
+
+it.each(['http://', 'HTTPS://', ''])('[CLI-15] bench asks for a WebSocket address instead of "%s"', async (scheme) => {
+  const { url } = await opened.serve()
+  const stderr = expect.stringMatching(/--url is .* clients port .* ws:/)
+  expect(await bench(url.replace('ws://', scheme))).toMatchObject({ code: 2, stderr })
+})
+
+it('[CLI-15] if the server needs a token, bench says how to give one', async () => {
+  await using servers = await openServers(['eu'])
+  const stderr = expect.stringMatching(/TOKEN_REFUSED.*SOJOURN_TOKEN.*--token-file/)
+  expect(await commandHere(['bench', '--url', servers.get('eu').url('clients')])).toMatchObject({ code: 5, stderr })
 })
 
 it('[CLI-15] bench has no default server', async () => {
