@@ -297,6 +297,7 @@ it.each(['serve', 'config check'])('[CFG-4] `%s --help` shows only the common se
   expect(code).toBe(0)
   for (const flag of ['config', 'region', 'peers', 'consistency-write', 'clients-port', 'help-all'])
     expect(stdout).toContain(` --${flag} `)
+  for (const callers of ['other regions', 'apps', 'operators']) expect(stdout).toContain(`The port for ${callers}`)
   expect(stdout).not.toContain('--purge-grace')
   expect((await run('--help', '--help-all')).stdout).toContain('--purge-grace')
   expect((await run('--purge-grase')).stderr).toContain('did you mean --purge-grace?')

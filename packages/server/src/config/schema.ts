@@ -211,13 +211,15 @@ export const SERVER_OPTIONS = {
     REPLICA_OPTIONS.archive.about,
   ),
   links: group({
-    ...ADDRESS_OPTIONS,
+    host: ADDRESS_OPTIONS.host,
+    port: optional(PORT, 'The port for other regions', 'no listener'),
     tls: group(LINK_TLS_OPTIONS),
     allowedOrigins,
     ...LINK_OPTIONS,
   }),
   clients: group({
-    ...ADDRESS_OPTIONS,
+    host: ADDRESS_OPTIONS.host,
+    port: optional(PORT, 'The port for apps', 'no listener'),
     advertise: optional(
       textRule('an address with ws:// or wss://', isPeerUrl),
       'The address at which clients reach this server, for calls about the sessions that it runs',
@@ -238,7 +240,7 @@ export const SERVER_OPTIONS = {
   keyspace: group(KEYSPACE_OPTIONS),
   admin: group({
     host: ADDRESS_OPTIONS.host,
-    port: option(PORT, 7402, 'The port'),
+    port: option(PORT, 7402, 'The port for operators and health checks'),
     tls: group(TLS_OPTIONS),
     dangerouslyAllowAnyone: switchOption(
       'Accept requests without a token for the whole admin API, which can copy every session',
