@@ -48,6 +48,12 @@ describe('quorums in the demo', () => {
     expect(summaryOf(world, world.orders[3]!)).toBe('met 80 (eu 0,us 80) in eu,us,ap')
   })
 
+  it('[DEMO-10] the first item travels as that item, and not as a whole session', async () => {
+    const world = await QuorumWorld.open(1)
+    await world.play(['eu.tea', 20])
+    expect(world.flights.map(({ cargo }) => cargo)).toEqual(['tea', 'tea'])
+  })
+
   it.each(SEEDS)(
     '[DEMO-10] the confirmations of random writes agree with their answers, with seed %i',
     async (seed) => {

@@ -50,7 +50,7 @@ export class QuorumWorld extends DemoWorld<`${RegionName}.${Product}` | `level.$
     const world = new QuorumWorld(seed)
     for (const link of LINKS) world.setLatency(link, LATENCIES_MS[link])
     await world.start((name) => world.#startRegion(name))
-    await world.runUntilDone(world.machines.eu.replica.create({ cart: [] }, { id: SESSION_ID, write: 'all' }))
+    await world.runUntilDone(world.machines.eu.replica.create({}, { id: SESSION_ID, write: 'all' }))
     // This drops the flights of the set-up, which the page should not draw.
     await world.play([0])
     return world
@@ -97,7 +97,7 @@ export class QuorumWorld extends DemoWorld<`${RegionName}.${Product}` | `level.$
     // Reads the store, because `get` may ask the peers, and so spread a write by itself.
     replica.on('committed', async () => {
       const reading = await store.readCommitted(sessionKey(SESSION_ID), 'scan')
-      if (reading.state === 'held') this.carts[name] = store.viewOf(reading)!.data.cart as unknown as CartLine[]
+      if (reading.state === 'held') this.carts[name] = (store.viewOf(reading)!.data.cart ?? []) as unknown as CartLine[]
     })
   }
 
@@ -106,7 +106,8 @@ export class QuorumWorld extends DemoWorld<`${RegionName}.${Product}` | `level.$
     const { level, now } = this
     const order: QuorumOrder = { number: this.orders.length + 1, region, product, level, at: now, confirmedAfterMs: {} }
     const call: OpenCall = {}
-    const addLine = (data: { cart: CartLine[] }) => {
+    const addLine = (data: { cart?: CartLine[] }) => {
+      data.cart ??= []
       data.cart.push({ order: order.number, product })
       call.sequence = replica.runtime.store.head + 1
     }
