@@ -135,8 +135,8 @@ export interface Storage {
 
 /** @internal A loss of rows. Every opening reports it, until it is forgotten. */
 export interface RowLoss {
-  /** The kind of the damaged file. */
-  readonly cause: 'table' | 'log'
+  /** The damaged part. A `block` of a table is found while the store runs. */
+  readonly cause: 'table' | 'log' | 'block'
   forget(): void
 }
 

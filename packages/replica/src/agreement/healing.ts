@@ -93,6 +93,7 @@ const requestRecords = (links: Iterable<PeerLink>, keys: Iterable<SessionKey>): 
 const ROW_LOSSES = {
   table: 'a file of the store is missing or truncated',
   log: "a part of LevelDB's log is lost or corrupt",
+  block: 'an earlier run has dropped a damaged part of a table',
 }
 
 /** Returns a message, with the remedy, for each part of the store that recovery found lost. */

@@ -2,7 +2,7 @@
  * The file which says that a store has lost rows (ADR 132). A repaired store looks intact, so without this file, a
  * restart before the peers have replaced those rows would forget the loss.
  */
-import { rmSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RowLoss } from '@sojourn/core/internal'
 import { readIfExists, tryOrUndefined, writeWhole } from './small-files.js'
@@ -18,6 +18,13 @@ export const lossIn = (directory: string): RowLoss | undefined => {
   const path = join(directory, LOSS_FILE)
   const cause = readIfExists(path)
   if (cause === undefined) return undefined
-  // If the file cannot be removed, the next start only catches up once more.
-  return { cause: cause === 'log' ? cause : 'table', forget: () => tryOrUndefined(() => rmSync(path)) }
+  const readInode = () => tryOrUndefined(() => statSync(path, { bigint: true }).ino)
+  const inode = readInode()
+  return {
+    cause: cause === 'log' || cause === 'block' ? cause : 'table',
+    forget() {
+      // The marker of a later loss stays. If the file cannot be removed, the next start only catches up once more.
+      if (readInode() === inode) tryOrUndefined(() => rmSync(path))
+    },
+  }
 }

@@ -2,9 +2,9 @@
  * Opens LevelDB, and repairs it if its files are damaged (ADR 132). If rows are lost, it first leaves a marker
  * (`loss-marker.ts`), because the opening removes the evidence. Damaged files end up in the folder `lost`.
  */
-import { copyFileSync, existsSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, linkSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { type RowLoss, SojournError } from '@sojourn/core/internal'
 import type { Level } from 'level'
 import { markLoss } from '../directory/loss-marker.js'
 import { makePrivateDirectory } from '../directory/private-directory.js'
@@ -62,10 +62,14 @@ export const openLevel = async (directory: string, writeBufferSize: number): Pro
   return level
 }
 
-/** Rebuilds LevelDB from its readable tables and logs. @param lacksTable true if that is known to lose rows */
-export const repairLevel = async (directory: string, bufferBytes: number, lacksTable = false): Promise<NativeLevel> => {
+/** Rebuilds LevelDB from its readable tables and logs. @param loss set if that is known to lose rows */
+export const repairLevel = async (
+  directory: string,
+  bufferBytes: number,
+  loss?: RowLoss['cause'],
+): Promise<NativeLevel> => {
   checkRepairable(directory)
-  if (lacksTable) markLoss(directory, 'table')
+  if (loss) markLoss(directory, loss)
   writeWhole(join(directory, REPAIR_FILE), '')
   await (await loadLevel()).repair(directory)
   const level = await openLevel(directory, bufferBytes)
@@ -122,7 +126,8 @@ export const openOrRepair = async (directory: string, hasPeers: boolean): Promis
     lacksTable = isTableMissing(failure) || unfinished !== undefined
   }
   try {
-    return { level: await repairLevel(directory, bufferBytes, lacksTable), bufferBytes, isRepaired: true }
+    const level = await repairLevel(directory, bufferBytes, lacksTable ? 'table' : undefined)
+    return { level, bufferBytes, isRepaired: true }
   } catch (error) {
     throw translateError(error, `repairing ${directory}`)
   }
@@ -134,7 +139,20 @@ const preventSilentLoss = async (directory: string): Promise<void> => {
   if (hasGap) {
     markLoss(directory, 'log')
     makePrivateDirectory(join(directory, 'lost'))
-    for (const log of logs) copyFileSync(log, join(directory, 'lost', basename(log)))
+    for (const log of logs) keepLog(log, join(directory, 'lost', `${basename(log)}.damaged`))
   }
-  if (isManifestOutdated) throw new SojournError('STORE_CORRUPT', `the manifest of ${directory} is outdated`)
+  // A repair first turns the logs into tables, which the old manifest does not list.
+  const isHalfRepaired = logs.length === 0 && existsSync(join(directory, REPAIR_FILE))
+  if (isManifestOutdated || isHalfRepaired)
+    throw new SojournError('STORE_CORRUPT', `the manifest of ${directory} is outdated`)
+}
+
+/** Keeps a log that LevelDB will delete. It prefers a hard link, because a copy could take the space for the opening. */
+const keepLog = (log: string, target: string): void => {
+  rmSync(target, { force: true })
+  try {
+    linkSync(log, target)
+  } catch {
+    copyFileSync(log, target)
+  }
 }

@@ -161,7 +161,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       }
       // A background compaction found a corrupt table, which blocks all writes. Repair the database, but only once.
       this.#wasRepaired = true
-      await this.#reopen(repairLevel)
+      // Until the store closes, its index tells which rows are outdated. The next start may lack that index.
+      await this.#reopen((directory, bufferBytes) => repairLevel(directory, bufferBytes, 'block'))
       await this.#write(writes, sync)
     }
   }

@@ -5,7 +5,10 @@ import { levelEngine } from '@sojourn/store'
 import { expect, it } from 'vitest'
 import { emptyPlace } from '#support/stores/encrypted.js'
 import { rowsAt } from '#support/stores/rot.js'
+import { mountSmall } from '#support/stores/small-disk.js'
 import { STATE_KEY } from '../../src/records/row.js'
+
+const small = mountSmall(4 * 2 ** 20)
 
 /** Returns a store as a kill leaves it. Its log has two batches, the state row, and three unsynced batches. */
 const killedStore = async () => {
@@ -34,9 +37,20 @@ it.each([0, 1])('[ROT-5] a zeroed sector in synced batch %i is a loss, and the l
   const damaged = readFileSync(log).fill(0, starts[batch], starts[batch]! + 512)
   writeFileSync(log, damaged)
   expect((await lossAt(location))?.cause).toBe('log')
-  expect(readFileSync(join(rowsAt(location), 'lost', name)).equals(damaged)).toBe(true)
+  expect(readFileSync(join(rowsAt(location), 'lost', `${name}.damaged`)).equals(damaged)).toBe(true)
   ;(await lossAt(location))!.forget()
   expect(await lossAt(location)).toBeUndefined()
+})
+
+it.skipIf(small === undefined)('[ROT-5] a damaged log is kept on a disk that has no room for a copy', async () => {
+  const { location, log } = await killedStore()
+  writeFileSync(log, readFileSync(log).fill(0, 0, 512))
+  const crowded = join(small!.directory, 'eu')
+  cpSync(location, crowded, { recursive: true })
+  // The log has 103 pages, and LevelDB makes a table of it.
+  small!.fill(150)
+  expect((await lossAt(crowded))?.cause).toBe('log')
+  expect(readdirSync(join(rowsAt(crowded), 'lost'))).toHaveLength(1)
 })
 
 it.each(['deleted', 'emptied'])('[ROT-5] it is a loss if the older of two logs is %s', async (damage) => {

@@ -1,5 +1,14 @@
 /** Files of LevelDB that are missing or cut short, as after a power loss. */
-import { readdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
 import { levelEngine, loadLevel } from '@sojourn/store'
@@ -8,6 +17,7 @@ import { openRegion, type Region } from 'sojourn'
 import { afterEach, expect, it, vi } from 'vitest'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { mountSmall } from '#support/stores/small-disk.js'
+import { markLoss } from '../../src/directory/loss-marker.js'
 
 afterEach(closeOpened)
 
@@ -126,6 +136,40 @@ it.each(['a whole', 'an interrupted'])(
     const value = await storage.rows.get(Buffer.from('z'))
     await storage.close()
     expect(Buffer.from(value!).toString()).toBe('latest')
+  },
+)
+
+it('[ROT-4] a repair that is interrupted before it replaces a truncated manifest loses no table', async () => {
+  const location = await temporary()
+  const store = await closedStore(location)
+  const manifest = newestFile(location, /^MANIFEST/)
+  truncateSync(manifest, statSync(manifest).size - 1)
+  // LevelDB's repair begins by moving the logs away.
+  using _ = vi.spyOn(await loadLevel(), 'repair').mockImplementationOnce(async () => {
+    rmSync(newestFile(location, /\.log$/))
+    throw new Error('killed')
+  })
+  await expect(levelEngine.open(location)).rejects.toThrow('killed')
+  expect(await store.read()).toEqual(INTACT)
+})
+
+it.each([false, true])(
+  '[ROT-5] the next start reports the repair of a running store (during a refill: %s)',
+  async (isRefilling) => {
+    const location = await temporary()
+    const store = await closedStore(location)
+    const table = store.file(/\.ldb$/)
+    // A table with a wrong last byte opens, but fails the first compaction.
+    writeFileSync(table, readFileSync(table).fill(0, statSync(table).size - 1))
+    if (isRefilling) markLoss(join(location, 'rows'), 'log')
+    const running = await levelEngine.open(location)
+    await running.rows.compact!()
+    running.rowLoss?.forget()
+    await running.close()
+    expect(store.wasRepaired()).toBe(true)
+    const { rowLoss, close } = await levelEngine.open(location)
+    await close()
+    expect(rowLoss?.cause).toBe('block')
   },
 )
 
