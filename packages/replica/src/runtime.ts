@@ -3,7 +3,7 @@
  * outbox, the reaper and so on), routes notifications between them, and closes them in order. `Replica` is the public
  * API on top of it.
  */
-import { isSojournError, quoted, SojournError, warnOnce, yieldToLoop } from '@sojourn/core/internal'
+import { isSojournError, quoted, SojournError, warnOnce, warnOnceAbout, yieldToLoop } from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
@@ -265,6 +265,13 @@ export class Runtime implements ReplicaContext {
     const isAlone = this.settings.peers.size === 0
     const losses = describeLosses(this.store, isAlone)
     if (isAlone) this.losses = losses
+    // A command prints no faults.
+    if (this.settings.host?.visit && this.store.recovered.rowLoss)
+      warnOnceAbout(
+        this.settings.region,
+        'SOJOURN_FAULT',
+        `region ${quoted(this.settings.region)}: STORE_CORRUPT: the store has lost rows, so this command may miss sessions and logouts. If the region has peers, start it, and repeat the command once it is ready`,
+      )
     this.clock.soon(() => {
       for (const loss of losses) this.reportFault(new SojournError('STORE_CORRUPT', loss))
       for (const key of this.store.recovered.corrupt)

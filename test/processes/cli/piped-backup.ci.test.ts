@@ -53,6 +53,20 @@ describe('[BACKUP-4] a backup in a pipe', () => {
     expect(readdirSync(cwd)).toEqual(['eu'])
   })
 
+  test.runIf(process.platform === 'linux')('fails if a redirected file has no room for the last byte', async () => {
+    const { cwd, shell } = await prepare()
+    await using _ = await openRegion({ region: 'eu', location: join(cwd, 'eu') })
+    const backup = '"$NODE" "$BIN" backup - --location eu'
+    const ended = await shell(`${backup} > whole && prlimit --fsize=$(($(wc -c < whole) - 1)) ${backup} > cut`)
+    expect(ended).toMatchObject({ code: 3, stderr: expect.stringMatching(/rows of "eu".*output cannot be written/s) })
+  })
+
+  test('[ROT-5] warns if the stopped region has lost rows', async () => {
+    const { shell } = await prepare()
+    const { stderr } = await shell('rm eu/rows/*.ldb; sojourn backup - --location eu > file')
+    expect(stderr).toContain('region "eu": STORE_CORRUPT: the store has lost rows')
+  })
+
   test.skipIf(!HAS_TERMINAL).each(['backup', 'restore'])('%s refuses a terminal', async (command) => {
     const ended = await sojournOnTerminal([command, '-', '--location', await temporary()], {})
     expect(ended).toMatchObject({ code: 2, stdout: expect.stringContaining('is a terminal') })

@@ -2,6 +2,7 @@
  * The output of CLI commands. Results go to standard output, and notices and progress to standard error. Text is
  * escaped so that session data cannot control the terminal, and a closed pipe ends the command quietly.
  */
+import { fstatSync, writeFileSync } from 'node:fs'
 import { SojournError, systemClock } from '@sojourn/core/internal'
 import { isRedrawable, type Paint, paintFor } from './colour.js'
 import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
@@ -76,7 +77,9 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
   const binary = (bytes: Uint8Array) =>
     new Promise<void>((resolve, reject) => {
       ignoresWriteErrors = true
-      stdout.write(bytes, (error) => (error ? reject(error) : resolve()))
+      // Node.js's stream for a file ignores a partial write, with which a disk fills up.
+      if (fstatSync(stdout.fd).isFile()) resolve(writeFileSync(stdout.fd, bytes))
+      else stdout.write(bytes, (error) => (error ? reject(error) : resolve()))
     })
   return {
     text: (text) => print(stdout, text),
