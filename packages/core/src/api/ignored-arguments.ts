@@ -54,7 +54,11 @@ const wrap = (target: Record<string, Method>, name: string, signature: MethodSig
   for (const method of [unchecked, checked])
     Object.defineProperties(method, { name: { value: name }, length: { value: target[name]!.length } })
   // A bound method is a callback, as in `process.on('SIGTERM', close)`, so the app does not choose its arguments.
-  return Object.defineProperty(checked, 'bind', { value: unchecked.bind.bind(unchecked) })
+  // Mocks and `util.callbackify` give this `bind` to their own function, which must stay the one that is bound.
+  function bind(this: Method, ...args: [unknown, ...unknown[]]) {
+    return unchecked.bind.apply(this === checked ? unchecked : this, args)
+  }
+  return Object.defineProperty(checked, 'bind', { value: bind })
 }
 
 /** True for the arguments with which `map` and `forEach` call a function. */

@@ -1,4 +1,5 @@
 /** The bounds of the warnings about mistaken calls. */
+import { callbackify } from 'node:util'
 import type { AnyData } from '@sojourn/core'
 import { expect, it, vi } from 'vitest'
 
@@ -20,4 +21,10 @@ it('[OPT-5] ids that look like handles cause 16 lookups, whose failures do not f
   const sessions = await wrapped({ end: async () => false, isLive })
   const results = await Promise.all(Array.from({ length: 20 }, () => sessions.end('a'.repeat(32))))
   expect([new Set(results), isLive.mock.calls.length]).toEqual([new Set([false]), 16])
+})
+
+it("[OPT-5] binding an app's wrapper of a method keeps that wrapper", async () => {
+  const sessions = await wrapped({ count: async () => 1 })
+  expect(new Proxy(sessions.count, { apply: () => 2 }).bind(sessions)()).toBe(2)
+  expect(callbackify(sessions.count).bind(sessions)(() => {})).toBeUndefined()
 })
