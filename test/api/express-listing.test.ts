@@ -4,6 +4,7 @@ import { SojournStore } from '@sojourn/express'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { closeOpened, regionsOf } from '#support/adapters/express-app.js'
 import { refuses } from '#support/regions/replica.js'
+import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
@@ -59,6 +60,24 @@ describe('[EXPR-42] a position in the list', () => {
     }
     await store.destroy('2')
     expect(await store.length()).toBe(2)
+  })
+
+  it.each(['destroy', 'set', 'touch'])(
+    'causes a warning and no crash if the app ignores the result of %s',
+    async (name) => {
+      const { store, listed } = await list()
+      using warn = vi.spyOn(process, 'emitWarning')
+      Reflect.get(store, name).call(store, '0', name === 'destroy' ? undefined : listed[0])
+      await until(() => warn.mock.calls.length > 0, 'the warning')
+      expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'SOJOURN_LIST_POSITION' }]])
+    },
+  )
+
+  it('is a valid id if another instance has since stored it', async () => {
+    const { store, other } = await list()
+    await other.set('1', sessionOf({}))
+    await store.destroy('1')
+    expect(await other.get('1')).toBeNull()
   })
 
   it('only causes a warning if the saved data may be new', async () => {

@@ -84,9 +84,23 @@ export class ListedSessions {
     return !this.#hasNumericIds && isNumber(sid) && Number(sid) < this.#maxLength
   }
 
-  /** @throws INVALID_OPTION for a position */
-  checkDestroy(sid: string): void {
-    if (this.#mayBePosition(sid)) refusePosition()
+  #isPositionOf(sid: string, session: SessionData): boolean {
+    const origin = isNumber(sid) && (this.#origins.get(session) ?? this.#origins.get(session?.cookie))
+    return !!origin && origin.position === sid && origin.handle !== sessionKey(sid)
+  }
+
+  /**
+   * For a position, returns a handler of the call's failure. Loops over a list often ignore their results, and an
+   * unhandled rejection would end the process.
+   */
+  reporterFor(sid: string, session?: SessionData): (() => void) | undefined {
+    const isPosition = session ? this.#isPositionOf(sid, session) : this.#mayBePosition(sid)
+    return isPosition ? () => this.#warnings.emitOnce('SOJOURN_LIST_POSITION') : undefined
+  }
+
+  /** @throws INVALID_OPTION for a position, unless another instance has stored a session under that number */
+  checkDestroy(sid: string, mayBeStored: () => Promise<boolean>): Promise<unknown> | undefined {
+    return this.#mayBePosition(sid) ? mayBeStored().then((isId) => isId || refusePosition()) : undefined
   }
 
   /**
@@ -96,8 +110,7 @@ export class ListedSessions {
   checkSave(sid: string, session: SessionData): void {
     if (listedHandleOf(sid)) refuseOption('id', `is from store.all(), and opens no session. ${REMEDY}`)
     if (!isNumber(sid)) return
-    const origin = this.#origins.get(session) ?? this.#origins.get(session?.cookie)
-    if (origin?.position === sid && origin.handle !== sessionKey(sid)) refusePosition()
+    if (this.#isPositionOf(sid, session)) refusePosition()
     // This is a deep copy of a listed session, or the first session with a numeric id.
     if (this.#mayBePosition(sid)) this.#warnings.emitOnce('SOJOURN_LIST_POSITION')
     this.noteId(sid)

@@ -354,8 +354,8 @@ export class SojournStore extends session.Store {
 
   /** Returns the options with which the result of `set` and `touch` is delivered. */
   #saveOptions(sid: string, data: SessionData): CallbackOptions {
-    const { clock, onSaveError } = this.#settings
-    return { waits: () => corkForTick(data, clock), failed: createErrorReporter(sid, onSaveError) }
+    const failed = createErrorReporter(sid, this.#settings.onSaveError) ?? this.#listed.reporterFor(sid, data)
+    return { waits: () => corkForTick(data, this.#settings.clock), failed }
   }
 
   /**
@@ -479,16 +479,15 @@ export class SojournStore extends session.Store {
       ? Reflect.get(koaContext, 'session') !== null
       : typeof callback === 'function' && this.#generate === undefined
     const end = (id: string) =>
-      this.#end(id).catch((error: unknown) => {
-        if (!mayBeLogin || !this.#excuse(error)) throw error
-      })
-    return this.#runAndDeliver(callback, () => {
-      this.#listed.checkDestroy(sid)
+      this.#end(id).catch((error: unknown) => (mayBeLogin && this.#excuse(error) ? undefined : Promise.reject(error)))
+    const destroy = () => {
       // A logout follows a session that is in `#readLogins` to its new id.
       if (idsBeforeLogin.take(sid) && !this.#readLogins.get(sid))
         this.#settings.warnings.emitOnce('SOJOURN_ID_BEFORE_LOGIN')
-      return andThen(this.#tracker.pendingIds.storedIdOf(sid), end)
-    })
+      const checked = this.#listed.checkDestroy(sid, () => this.#mayBeStored(sid))
+      return andThen(checked, () => andThen(this.#tracker.pendingIds.storedIdOf(sid), end))
+    }
+    return this.#runAndDeliver(callback, destroy, { failed: this.#listed.reporterFor(sid) })
   }
 
   /**

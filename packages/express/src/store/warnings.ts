@@ -13,7 +13,7 @@ const MESSAGES = {
   SOJOURN_LISTED_ID: () =>
     'store.get() found nothing, because an id from store.all() only works with destroy(). The listed session already has its data',
   SOJOURN_LIST_POSITION: () =>
-    'a session was saved under a number that looks like a position in the array of store.all(). If it is one, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id)',
+    'the store got a number that looks like a position in the array of store.all(). A position ends or changes no session. If a save has stored a copy under it, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id)',
   SOJOURN_PARTLY_CLEARED: () =>
     'store.clear() does not end sessions that only the previous store has. Clear that store, too',
   SOJOURN_UNREAD_SAVE: () =>
