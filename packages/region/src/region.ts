@@ -16,6 +16,8 @@ import { RegionInternals } from './region-internals.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus, recordTotals } from './status.js'
 
+const INSPECT = Symbol.for('nodejs.util.inspect.custom')
+
 const REPLICATED_OPTIONS = optionTable({ timeout: DURATION_RULE })
 /** Twice the default of `links.maxReconnectDelay`, so that a peer has time to dial again after a partition. */
 const REPLICATED_TIMEOUT_MS = 10_000
@@ -136,6 +138,11 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     const shard = shardOf(handle, wholeRegion.shardCount)
     const inspections = await wholeRegion.onShards('inspect', [handle, [ALL_DATA]], [shard])
     return inspectedSession(handle, inspections.get(shard)!)
+  }
+
+  /** @internal Without this, Chai and other libraries would call {@link inspect} to print the region. */
+  [INSPECT](): string {
+    return `Region { region: '${this.region}' }`
   }
 
   #wholeRegion() {

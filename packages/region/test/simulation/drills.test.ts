@@ -1,6 +1,6 @@
 /** Partitions, waits for replication, reads by handle and totals, in regions of several shards and processes. */
 import type { Region, RegionOptions } from '@sojourn/region'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { chai, describe, expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
 import { LINK_PORT } from '../../../sim/src/regions/region.js'
@@ -142,6 +142,11 @@ describe('[DRILL-1] [DRILL-2] partitions and replication', () => {
     region.isolate()
     expect(notices).toContainEqual(expect.stringContaining('isolate() cuts no link'))
   })
+})
+
+it('[DRILL-3] a test library prints a region without calling its `inspect`', async () => {
+  const { region } = await start(['eu']).open('eu-1')
+  expect(chai.util.inspect(region)).toBe("Region { region: 'eu' }")
 })
 
 it('[DRILL-3] every process reads the session that an event or a list names', async () => {
