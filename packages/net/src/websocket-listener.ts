@@ -30,7 +30,7 @@ export interface WebSocketListenerOptions extends ListeningAddress {
   /** The subprotocol. Clients that offer only others get none. */
   readonly protocol: string
   /** The response body for requests that are not WebSocket upgrades. */
-  readonly notice: string
+  readonly notice: string | ((request: IncomingMessage) => string)
   /** Handles requests that are not upgrades. Those that it declines get the notice. Default: none. */
   readonly requests?: RequestHandler | undefined
   readonly maxFrameBytes: number
@@ -137,7 +137,7 @@ const createHttpServer = (
       }
       if (requests?.answer(request, response, onAuthenticated)) return
       response.writeHead(426, { 'content-type': 'text/plain', upgrade: 'websocket' })
-      response.end(notice)
+      response.end(typeof notice === 'string' ? notice : notice(request))
     },
   )
 }

@@ -133,7 +133,7 @@ describe('[MEM-3] sojourn region', () => {
     for (const [url, says] of [
       [servers.link('us').url, 'the address of "us"'],
       [ap.url('clients'), 'where clients connect. Give'],
-      [ap.url('admin').replace('http', 'ws'), 'answers HTTP 404'],
+      [ap.url('admin').replace('http', 'ws'), 'answers HTTP 302'],
     ] as const)
       expect(await region(eu, 'add', 'ap', url)).toMatchObject({ code: 2, stderr: expect.stringContaining(says) })
     expect(namesOf(eu)).toEqual(['us'])

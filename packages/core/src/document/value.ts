@@ -284,10 +284,12 @@ const fieldsFromJson = (
   return Object.freeze(data)
 }
 
+const UNKNOWN_SPECIAL_VALUE = 'it has an unknown special value. A key that begins with $ needs a second $'
+
 const unescapeKey = (key: string): string => {
   const isEscaped = key[0] === '$'
   const dataKey = isEscaped ? key.slice(1) : key
-  const fault = isEscaped && key[1] !== '$' ? 'it has an unknown special value' : segmentFault(dataKey)
+  const fault = isEscaped && key[1] !== '$' ? UNKNOWN_SPECIAL_VALUE : segmentFault(dataKey)
   if (fault) throw new MalformedError(fault)
   return dataKey
 }
@@ -296,7 +298,7 @@ const decodeSpecialValue = (kind: string, body: unknown): Value => {
   if (kind === '$date' && typeof body === 'number' && Math.abs(body) <= 8.64e15) return new Date(body)
   if (kind === '$bytes' && typeof body === 'string') return fromBase64(body)
   if (kind === '$number' && body === '-0') return -0
-  throw new MalformedError('it has an unknown special value')
+  throw new MalformedError(UNKNOWN_SPECIAL_VALUE)
 }
 
 /** Deeper than any sensible limits.maxDepth. It protects the stack from malicious input. */

@@ -80,6 +80,8 @@ describe('[EDGE-5] POST /calls/<name>', () => {
     ['create', { data: {}, context: {} }, '"context", which is unknown'],
     ['count', { call: 'endAll' }, '"call", which is unknown'],
     ['count', { options: { subject: 'ada' } }, 'count takes no arguments'],
+    ['create', { data: { $ref: 1 } }, 'a second $'],
+    ['create', { data: { $ref: 1, b: 2 } }, 'a second $'],
     ['update', { id: 'a' }, 'patch is missing'],
     ['increment', { id: 'a' }, 'path is missing'],
     ['isLive', {}, 'handle is missing'],
@@ -125,9 +127,17 @@ describe('[EDGE-5] POST /calls/<name>', () => {
     await expect(send('POST', '/calls/sessions')).rejects.toThrow(/truncated|hang up|ECONNRESET/)
   })
 
+  it('a server of 0.7.0 gets exactly the notice by which it recognizes a client port', async () => {
+    const { send } = await serve()
+    expect(await send('GET', '/')).toEqual({ status: 426, text: 'This port takes Sojourn clients (WebSocket).\n' })
+  })
+
   it('the root of the port, a GET, and an unknown call in a batch all lead to the calls', async () => {
     const { send } = await serve()
-    expect(await send('GET', '/')).toEqual({ status: 426, text: expect.stringMatching(/POST \/calls\/.*create, get/s) })
+    expect(await send('GET', '/', undefined, { 'user-agent': 'curl' })).toEqual({
+      status: 426,
+      text: expect.stringMatching(/POST \/calls\/.*create, get/s),
+    })
     expect(await send('GET', '/calls/count')).toEqual({ status: 400, text: expect.stringContaining('takes POST') })
     expect((await send('POST', '/calls', '{"calls":[{"call":"delete"}]}')).text).toContain('create, get')
   })
