@@ -170,12 +170,25 @@ export class TlsFiles {
     if (JSON.stringify(credentials) === JSON.stringify(this.#credentials)) return false
     // Refuse only a new flaw. If the current files have it too, nothing gets worse.
     const flaws = this.#flawsOf(credentials)
-    const newFlaw = flaws.find(({ option }) => !this.#flaws.some((known) => known.option === option))
+    const newFlaw =
+      flaws.find(({ option }) => !this.#flaws.some((known) => known.option === option)) ??
+      this.#lostAuthority(credentials)
     if (newFlaw) throw new SojournError('INVALID_OPTION', newFlaw.message, { option: newFlaw.option })
     this.#flaws = flaws
     this.#credentials = credentials
     for (const server of this.#servers) server.setSecureContext(credentials)
     return true
+  }
+
+  /** Finds damage further down in a bundle. It is harmless as long as all current authorities can still be read. */
+  #lostAuthority({ ca = '' }: PemContents): Flaw | undefined {
+    const readable = fingerprintsIn(ca)
+    const listedCount = ca.replace(/^\s*#.*/gm, '').split(CERTIFICATE_START).length - 1
+    if (readable.length >= listedCount) return undefined
+    if (fingerprintsIn(this.#credentials.ca ?? '').every((each) => readable.includes(each))) return undefined
+    const option = `${this.#option}.caFile`
+    const message = `${option}: only ${readable.length} of its ${listedCount} certificates can be read. Each must be complete PEM, begin on a new line, and have no indentation`
+    return { option, message }
   }
 
   #read(): PemContents {
@@ -219,6 +232,19 @@ export class TlsFiles {
       { option: `${this.#option}.certFile` },
     )
   }
+}
+
+const CERTIFICATE_START = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/
+
+/** Identifies the certificates that Node.js reads from a bundle. It stops at the first damaged one. */
+const fingerprintsIn = (bundle: string): string[] => {
+  const blocks = bundle.split(/^\uFEFF?(?=-----BEGIN)/m).filter((block) => block.search(CERTIFICATE_START) === 0)
+  const fingerprints = []
+  for (const block of blocks) {
+    if (!hasCertificate(block)) break
+    fingerprints.push(new X509Certificate(block).fingerprint256)
+  }
+  return fingerprints
 }
 
 const hasCertificate = (pem: string): boolean => {

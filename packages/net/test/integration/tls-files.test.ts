@@ -58,3 +58,21 @@ it('[TLS-2] a bundle of authorities may have comments, and a disabled certificat
   edit(paths.caFile, (pem) => `${pem.replace(/^/gm, '# ')}\nThe current one:\n${pem}`)
   expect(files.reload()).toBe(true)
 })
+
+it.each([
+  ['truncated', (first: string, second: string) => first + second.slice(0, 200)],
+  ['indented', (first: string, second: string) => first + indent(second)],
+  ['joined without a line break', (first: string, second: string) => first + first.trim() + second],
+])('[TLS-2] a bundle whose end is %s is refused only if that loses an authority', async (_, join) => {
+  await using directory = await CertificateDirectory.open()
+  const paths = await directory.issue('eu')
+  const files = load(paths)
+  const read = (path: string) => `${readFileSync(path, 'utf8').trim()}\n`
+  const [current, other] = [read(paths.caFile), read(paths.certFile)]
+  writeFileSync(paths.caFile, join(other, current))
+  expect(() => files.reload()).toThrow('tls.caFile: ')
+  for (const usable of [join(current, other), `${current.replace(/^/gm, '# ')}\n${other}`]) {
+    writeFileSync(paths.caFile, usable)
+    expect(files.reload()).toBe(true)
+  }
+})
