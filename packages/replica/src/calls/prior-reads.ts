@@ -68,7 +68,7 @@ export class PriorReads {
     return this.#waitFor(key, options, this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller))
   }
 
-  /** Commits a change in its order, after its prior read if it needs one. Overlapping changes share that read. */
+  /** Commits a change in its order, after its prior read if it needs one. Overlapping changes may share it. */
   runChange<T>(
     key: SessionKey,
     given: UpdateOptions,
@@ -90,7 +90,7 @@ export class PriorReads {
       options = this.#waitFor(key, options, read.tally)
     }
     const answer = this.#order.runInOrder(key, () => commitIfRead(options))
-    return read ? read.shareUntil(answer) : answer
+    return read ? read.shareUntil(answer, isConditional) : answer
   }
 
   #sharedRead(key: SessionKey, need: number, timeoutMs: number, isConditional: boolean): SharedRead {

@@ -5,6 +5,9 @@
  * committed. If each change made its own read, a session would take one write in each round trip, and the calls in the
  * client's queue would time out, including a logout.
  *
+ * A shared read can miss a confirmed write, so only a read that such an update has waited for is shared. Without one,
+ * nothing is held back, and the reads of all changes run side by side.
+ *
  * A read is shared only while a change that uses it is unanswered, so calls that are made one after another each get
  * their own. Under a steady stream of changes, that would be for ever, so a read also expires.
  */
@@ -22,6 +25,7 @@ export class SharedRead {
   #state: 'pending' | 'met' | 'missed' = 'pending'
   #expiresAt = Number.POSITIVE_INFINITY
   #unansweredChanges = 0
+  #hasConditionalChange = false
   /** True if the read has held up a client's update, behind which more calls may be queued. */
   #hasQueue = false
   /** Resolves when that queue has had as much time as the read has taken. */
@@ -47,6 +51,7 @@ export class SharedRead {
 
   /** Returns true if a new change may use this read. */
   serves(timeoutMs: number, isConditional: boolean): boolean {
+    if (!this.#hasQueue && !this.#hasConditionalChange) return false
     // The short timeout of one call must not fail another.
     if (this.isExpired || (this.#state !== 'met' && this.#timeoutMs < timeoutMs)) return false
     // After a miss, a change has no time left, and is answered before a client can send the next call in its queue.
@@ -61,7 +66,8 @@ export class SharedRead {
    * Shares the read until a change has its answer, and returns that. A change that stores nothing needs no second round
    * trip, so a queue would find the read closed. If there is one, the answer takes that time nevertheless.
    */
-  async shareUntil<T>(answer: MaybePromise<T>): Promise<T> {
+  async shareUntil<T>(answer: MaybePromise<T>, isConditional: boolean): Promise<T> {
+    this.#hasConditionalChange ||= isConditional
     this.#unansweredChanges++
     try {
       const result = await answer

@@ -4,6 +4,8 @@ import { describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
 const MAJORITY = { write: 'majority' } as const
+/** A client begins an update with such a read. */
+const START_OF_UPDATE = { read: 'local' } as const
 const ROUND_TRIP_MS = 40
 
 /** `ap` is far away, so a majority of the others leaves it out. */
@@ -76,6 +78,20 @@ it('[QUO-17] a patch with `read` also holds inside an object that another region
 })
 
 describe('[QUO-18] a shared read', () => {
+  it.each([
+    ['running', 0.75],
+    ['finished', 1.25],
+  ])('is not used without a client that waits, so a later patch holds (%s read)', async (_, roundTrips) => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ admin: false }, { write: 'all' })
+    const overlapping = ap.update(id, { seen: 1, gone: null }, MAJORITY)
+    await sleep(ap.runtime.clock, roundTrips * ROUND_TRIP_MS)
+    await eu.update(id, { admin: true }, MAJORITY)
+    await Promise.all([ap.update(id, { admin: false }, MAJORITY), overlapping])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false, seen: 1 })
+  })
+
   it('is renewed every second under a steady stream of writes', async () => {
     await using regions = await open()
     const { ap } = regions
@@ -83,7 +99,7 @@ describe('[QUO-18] a shared read', () => {
     const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
     const writes = []
     for (let n = 0; n < 100; n++) {
-      writes.push(ap.update(id, { n, gone: null }, MAJORITY))
+      writes.push(ap.update(id, { n, gone: null }, MAJORITY), ap.get(id, START_OF_UPDATE))
       await sleep(ap.runtime.clock, 25)
     }
     await Promise.all(writes)
@@ -96,6 +112,7 @@ describe('[QUO-18] a shared read', () => {
     const { id } = await eu.create({ a: 0 }, { write: 'all' })
     await eu.update(id, { a: 1 }, MAJORITY)
     ap.update(id, { gone: null }, { ...MAJORITY, timeout: '5ms' }).catch(() => {})
+    void ap.get(id, START_OF_UPDATE)
     await ap.update(id, { a: 0 }, MAJORITY)
     expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ a: 0 })
   })
