@@ -1,5 +1,11 @@
 /** One shard's answer to the probe of a client that chooses its server. `gateway/prober.ts` joins those of all shards. */
-import { formatWritePosition, type Level, parseWritePosition, regionsNeeded } from '@sojourn/core/internal'
+import {
+  formatWritePosition,
+  isAboveLocal,
+  type Level,
+  parseWritePosition,
+  regionsNeeded,
+} from '@sojourn/core/internal'
 import type { Probe } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
@@ -11,7 +17,7 @@ const FULL_HOLD_MS = 60_000
 
 /** @internal */
 export interface ShardReport {
-  /** False if the shard is impaired for any reason. Processes of other versions read this name. */
+  /** False if the shard is impaired, at least for this probe's client. Processes of other versions read this name. */
   readonly meetsLevels: boolean
   /** The write position of the shard's latest commit. */
   readonly position: string
@@ -35,11 +41,19 @@ const meetsLevels = ({ settings, links }: Runtime): boolean => {
 }
 
 /**
+ * True if clients should leave for lack of space. A shard that fills up during a partition keeps them, because no other
+ * region has their latest logins and logouts.
+ */
+const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boolean =>
+  store.sinceFullMs < FULL_HOLD_MS &&
+  (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
+
+/**
  * True if clients should prefer another server: this one misses its quorums, may lack any session because it has
  * started alone, or has no space for logins.
  */
 export const isImpaired = (runtime: Runtime): boolean =>
-  !meetsLevels(runtime) || runtime.links.syncTracker.hasStartedAlone || runtime.store.sinceFullMs < FULL_HOLD_MS
+  !meetsLevels(runtime) || runtime.links.syncTracker.hasStartedAlone || lacksSpace(runtime)
 
 /**
  * True if this shard is in sync with a majority of the regions, and none of them reaches the peer. A client that has
@@ -51,6 +65,19 @@ const isCutOff = ({ settings: { members }, links }: Runtime, peer: string): bool
   links.syncTracker.isOutOfReach(peer) &&
   links.relayOf(peer) === undefined &&
   1 + links.syncTracker.inSyncCount >= regionsNeeded('majority', members, 'consistency')
+
+/**
+ * True if this shard may lack all sessions of an absent peer: it has started empty, and neither it nor a linked region
+ * is known to have had them. Two new servers that link only with each other are a majority, but must take no clients
+ * from the third. With a quorum as the default, they may, because the third fails its calls.
+ */
+const lacksSessionsOf = ({ settings, links, progress }: Runtime, peer: string, position?: string): boolean => {
+  if (position === undefined || isAboveLocal(settings.read) || isAboveLocal(settings.write)) return false
+  if (!settings.peers.has(peer) || !links.syncTracker.isNewTo(peer)) return false
+  if (links.get(peer) ?? links.relayOf(peer)) return false
+  const { feed, sequence } = parseWritePosition(position)
+  return sequence > 0 && [...links].every((link) => progress.ackedBy(link.peer.feed, feed) === 0)
+}
 
 /** @param shard the number of this shard among `shardCount` */
 export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardCount: number): ShardReport => {
@@ -64,7 +91,7 @@ export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardC
   // Regions with different numbers of shards do not link until the split has reached both.
   const isStored = needsNothing || (positions.length === shardCount && hasPosition(positions[shard]!))
   return {
-    meetsLevels: !isImpaired(runtime),
+    meetsLevels: !isImpaired(runtime) && !lacksSessionsOf(runtime, region, positions[shard]),
     position: formatWritePosition({ feed: store.actor, sequence: store.committed }),
     writes: isStored ? 'stored' : (links.get(region) ?? links.relayOf(region)) ? 'arriving' : 'missing',
   }

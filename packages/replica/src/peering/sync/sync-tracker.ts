@@ -59,6 +59,8 @@ export class SyncTracker {
    * not tell links from refusals, so both count there.
    */
   #lacksFirstLink: boolean
+  /** For how long the storage had had space when the latest link was lost. */
+  sinceFullAtLinkLossMs = Infinity
   /**
    * The last moment at which the process is known to have run, on both clocks. A pause is measured by the wall clock,
    * because the monotonic one stands still while a machine is suspended.
@@ -393,6 +395,7 @@ export class SyncTracker {
     const peer = this.#peers.get(region)
     if (peer === undefined) return
     peer.link = undefined
+    this.sinceFullAtLinkLossMs = this.#context.store.sinceFullMs
     this.#changeSyncState(peer, { name: 'lost' })
   }
 
@@ -416,6 +419,11 @@ export class SyncTracker {
   /** True if the shard has stopped waiting for its peers, and has linked with none since the region's start. */
   get hasStartedAlone(): boolean {
     return this.#lacksFirstLink && this.#phase.name === 'serving'
+  }
+
+  /** True if the shard has started without sessions, and has not been in sync with this peer since. */
+  isNewTo(region: string): boolean {
+    return this.#past !== 'filled' && !this.#inSyncWith.has(region)
   }
 
   /** The number of linked peers with which the shard is in sync. */
