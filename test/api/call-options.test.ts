@@ -55,7 +55,7 @@ describe('the options of session calls', () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await messageOf(() => eu.update(id, {}, { wirte: 'all' } as WriteOptions))).toBe(
-      'INVALID_OPTION: wirte is not an option of update. It is "all". Did you mean write? There are write, timeout, touch, idleTimeout, atomic, merge',
+      'INVALID_OPTION: wirte is not an option of update. It is "all". Did you mean write? There are write, timeout, touch, idleTimeout, atomic, merge, read',
     )
     expect(await messageOf(() => eu.update(id, {}, { write: 'majorty' as never }))).toBe(
       `INVALID_OPTION: write is "majorty" (did you mean "majority"?); give 'local', 'majority', 'all', or a number of regions, 1 or more`,

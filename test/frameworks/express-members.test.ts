@@ -260,10 +260,7 @@ describe("[WEB-7] the members of express-session's store", () => {
   })
 })
 
-it.each([
-  ['/browse', { cart: ['tea'] }],
-  ['/login', {}],
-])('[WEB-43] after %s, the callback of save() gets an error for a login after the headers', async (first, left) => {
+it("[WEB-43] the callback of save() gets an error for a visitor's login after the headers", async () => {
   const saveLate =
     (fields: object): Handler =>
     async (req, res) => {
@@ -278,10 +275,10 @@ it.each([
     '/late-change': saveLate({ cart: ['tea'] }),
     '/late-login': saveLate({ user: 'bob' }),
   })
-  await get(first)
+  await get('/browse')
   expect([await get('/late-change'), await get('/late-login'), await get('/')]).toEqual([
     'saved',
     'SESSION_NOT_FOUND',
-    left,
+    { cart: ['tea'] },
   ])
 })

@@ -101,7 +101,7 @@ export class Saver {
   /** An id that no login may change, because the browser could not get the new one and would lose its session. */
   pinnedId: string | undefined
   #hasRefusedLogin = false
-  /** True once a login to a stored session has been dropped, because the headers had been sent. */
+  /** True once a visitor's login to a stored session has been dropped, because the headers had been sent. */
   #hasLateLogin = false
   #renewedAt = Number.NEGATIVE_INFINITY
 
@@ -248,7 +248,7 @@ export class Saver {
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const change = this.loginChangeTo(next.data)
     if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true
-    if (isLate && this.live && (change === 'login' || change === 'switch')) this.#hasLateLogin = true
+    if (isLate && this.live && change === 'login') this.#hasLateLogin = true
     const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
     // A session is stored only if it has data, or if the app has read its id.
     const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
