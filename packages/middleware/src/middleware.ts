@@ -7,10 +7,10 @@ import {
   andThen,
   type Data,
   headerOf,
+  isLostRecord,
   isPositionToken,
   isProduction,
   isSojournError,
-  isUnreadableRecord,
   type MaybePromise,
   printUnsafe,
   refuseOption,
@@ -231,7 +231,7 @@ export class SessionMiddleware {
     if (formerId === undefined) return found
     return andThen(
       found,
-      (session) => session ?? andThen(withFallback(this.#adopt(formerId), isUnreadableRecord), this.#boundToUser),
+      (session) => session ?? andThen(withFallback(this.#adopt(formerId), isLostRecord), this.#boundToUser),
     )
   }
 
@@ -283,7 +283,7 @@ export class SessionMiddleware {
 
   /**
    * Returns the first live session that the cookies name. A browser may send several: see `SessionCookie.readAll`.
-   * A corrupt session is skipped. Its cookie does not count as dead, so it works again after a repair.
+   * A corrupt session is skipped once no peer can repair it. Otherwise, it could return, and replace a later login.
    */
   #findFirstLive(
     [value, ...others]: readonly CookieValue[],
@@ -291,7 +291,7 @@ export class SessionMiddleware {
   ): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
     return andThen(
-      andThen(withFallback(this.#readSession(value, request), isUnreadableRecord), this.#boundToUser),
+      andThen(withFallback(this.#readSession(value, request), isLostRecord), this.#boundToUser),
       (session) => session ?? this.#findFirstLive(others, request),
     )
   }
