@@ -164,6 +164,7 @@ describe('[ARCH-2] time, randomness and I/O', () => {
         'packages/cli/src/backup/backup-source.ts',
         'packages/cli/src/backup/backup.ts',
         'packages/cli/src/terminal/counted.ts',
+        'packages/cli/src/terminal/output.ts',
         'packages/cli/src/dev/files.ts',
         'packages/cli/src/admin/directory-owner.ts',
         'packages/cli/src/backup/restore.ts',
