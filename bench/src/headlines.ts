@@ -38,18 +38,16 @@ const GROUPS: readonly HeadlineGroup[] = [
     rows: {
       'mixed requests': 'Express: mixed requests',
       'only reads': 'Express: reads',
+      'only reads that renew the session': 'Express: reads that renew the session',
       'only edits of the cart': 'Express: cart edits',
-      "peak memory, including Redis's server": 'Express: peak memory of both',
+      "peak memory, without Redis's server": 'Express: peak memory of the app',
     },
   },
   {
-    title: 'Disk writes of a mixed request, one region',
+    title: 'The store alone, one region',
     suite: 'disk',
     redis: 'Redis',
-    rows: {
-      'among 20,000 sessions': 'disk writes of a request, among 20,000 sessions',
-      'among 200,000 sessions': 'disk writes of a request, among 200,000 sessions',
-    },
+    rows: { 'disk writes of a mixed request': 'disk writes of a request, among 20,000 sessions' },
   },
 ]
 
