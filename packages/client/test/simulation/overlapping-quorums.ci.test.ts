@@ -33,7 +33,7 @@ const count = (data: AnyData) => void data.n++
 const keep = () => {}
 const refuse = () => expect.unreachable()
 
-type Calls = (sessions: SessionApi, id: string) => Promise<unknown>[]
+type Calls = (sessions: SessionApi, id: string, step: number) => Promise<unknown>[]
 
 /** For each default level, the calls that an app makes again and again. */
 const STREAMS: Record<'local' | 'majority', Record<string, Calls>> = {
@@ -47,6 +47,11 @@ const STREAMS: Record<'local' | 'majority', Record<string, Calls>> = {
   local: {
     'idle patches and local functions': (sessions, id) => [
       sessions.update(id, { gone: null }, WRITE),
+      sessions.update(id, count),
+    ],
+    'repeated patches and local functions': (sessions, id, step) => [
+      sessions.update(id, { step, gone: null }, WRITE),
+      sessions.update(id, { step }, WRITE),
       sessions.update(id, count),
     ],
     'functions with read': (sessions, id) => [sessions.update(id, count, READ)],
@@ -66,7 +71,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
         const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
         const answers = []
         for (let step = 0; step < 30; step++) {
-          answers.push(Promise.allSettled(senders.flatMap((sender) => calls(apps[sender], id))))
+          answers.push(Promise.allSettled(senders.flatMap((sender) => calls(apps[sender], id, step))))
           await cluster.after(ROUND_TRIP_MS / 4)
         }
         const lastCallAt = cluster.time.now
@@ -86,7 +91,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
       for (const other of ['us-1', 'ap-1']) cluster.network.block('eu-1', other)
       const logouts = streams.map(async ([name, calls], index) => {
         const { id } = sessions[index]!
-        for (let step = 0; step < 8; step++) void Promise.allSettled(calls(apps[sender], id))
+        for (let step = 0; step < 8; step++) void Promise.allSettled(calls(apps[sender], id, step))
         const startedAt = cluster.time.now
         await expect.soft(apps[sender].end(id, WRITE), name).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
         expect.soft(cluster.time.now - startedAt, name).toBeLessThan(4_000)

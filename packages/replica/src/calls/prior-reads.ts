@@ -36,7 +36,7 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
-import { copyOptions, withOwnValues } from './arguments.js'
+import { copyData, copyOptions, withOwnValues } from './arguments.js'
 import { type CallOrder, readIfSync } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
 import { needsFreshTarget } from './merge-patch.js'
@@ -44,6 +44,9 @@ import { SharedRead, SharedReads } from './shared-reads.js'
 
 /** Decides and commits a change, with the options that its prior read has completed. */
 export type CommitChange<T> = (options: UpdateOptions) => MaybePromise<T>
+
+/** A patch that needs a prior read whatever the session holds. */
+const ANY_DELETION = { field: null }
 
 export class PriorReads {
   readonly shared: SharedReads
@@ -77,6 +80,9 @@ export class PriorReads {
   ): MaybePromise<T> {
     let need = this.#needOf(given)
     if (need === 1 && patch) need = this.#needOfPatch(key, patch, given)
+    // While a patch waits for earlier calls, one of its values may arrive from another region.
+    const mayNeedRead = need === 1 && patch && this.#order.isPending(key)
+    if (mayNeedRead) need = this.#needOfPatch(key, ANY_DELETION, given)
     const commitIfRead = given.read === undefined ? commit : this.#requireRead(key, given, commit)
     const isConditional = contextOf(given).unlessAfter !== undefined
     let options = given
@@ -87,10 +93,16 @@ export class PriorReads {
     let read: SharedRead | undefined
     if (need > 1 && !this.#hasRead(options)) {
       read = this.#sharedRead(key, need, this.#readTimeoutMs(options), isConditional)
-      options = this.#waitFor(key, options, read.tally)
+      options = this.#waitFor(key, options, mayNeedRead ? this.#ifNeeded(key, patch, options, read) : read.tally)
     }
     const answer = this.#order.runInOrder(key, () => commitIfRead(options))
     return read ? read.shareUntil(answer, isConditional) : answer
+  }
+
+  /** Waits for a read only if the patch needs it after the earlier calls, so that a busy session keeps its speed. */
+  async #ifNeeded(key: SessionKey, patch: object, options: UpdateOptions, { tally }: SharedRead) {
+    const { data } = copyData(patch, this.#runtime.settings.limits.maxSessionBytes)
+    return this.#order.runInOrder(key, () => (this.#needOfPatch(key, data, options) > 1 ? tally : undefined))
   }
 
   #sharedRead(key: SessionKey, need: number, timeoutMs: number, isConditional: boolean): SharedRead {
@@ -115,12 +127,12 @@ export class PriorReads {
   }
 
   /** Makes the next calls on a session wait for a read. Returns options whose context will then have its outcome. */
-  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally>): O {
+  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally | undefined>): O {
     const { settings, clock } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
     const priorRead: PriorRead = { missed: undefined }
     const reading = read.then((tally) => {
-      if (verdictOf(tally) !== 'met')
+      if (tally && verdictOf(tally) !== 'met')
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
     this.#order.blockUntil(key, reading)

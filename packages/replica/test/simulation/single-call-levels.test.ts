@@ -34,6 +34,33 @@ describe('[QUO-16] a patch at a write quorum', () => {
     expect([(await eu.get(id, { read: 'all' }))?.data, took]).toEqual([expected, roundTrips])
   })
 
+  it('holds if its value arrives from another region while it waits for an earlier call', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({}, { write: 'all' })
+    const earlier = ap.update(id, { gone: null }, MAJORITY)
+    await sleep(ap.runtime.clock, 0.4 * ROUND_TRIP_MS)
+    await eu.update(id, { admin: false }, MAJORITY)
+    await sleep(ap.runtime.clock, 0.2 * ROUND_TRIP_MS)
+    await eu.update(id, { admin: true }, MAJORITY)
+    const patch = { admin: false }
+    const later = ap.update(id, patch, MAJORITY)
+    patch.admin = true
+    await Promise.all([earlier, later])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false })
+  })
+
+  it('with a new value takes one round trip after the earlier calls', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({}, { write: 'all' })
+    const startedAt = ap.now()
+    const earlier = ap.update(id, { gone: null }, MAJORITY)
+    await sleep(ap.runtime.clock, 0.8 * ROUND_TRIP_MS)
+    await Promise.all([earlier, ap.update(id, { n: 1 }, MAJORITY)])
+    expect(Math.round((ap.now() - startedAt) / ROUND_TRIP_MS)).toBe(2)
+  })
+
   it('is not affected by changes of its arguments during its read, nor is a patch behind it', async () => {
     await using regions = await open()
     const { id } = await regions.eu.create({}, { write: 'all' })
