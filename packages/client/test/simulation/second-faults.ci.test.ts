@@ -10,13 +10,13 @@ describe.each([
   ['socket', 2],
   ['fetch', 1],
 ] as const)('a %s client (shards: %i)', (transport, shards) => {
-  const start = async () => {
+  const start = async (level: 'local' | 'majority' = 'local') => {
     const cluster = new FailoverCluster(1, { transport, shards, siblingRuns: 'none', farMs: 40, linkMs: 40 })
     onTestFinished(() => {
       cluster.app.kill(true)
       return cluster.close()
     })
-    await cluster.start()
+    await cluster.start({ consistency: { read: level, write: level } })
     const logins = Array.from({ length: 8 }, () => cluster.client.create({}, { write: 'all' }))
     const { id } = (await Promise.all(logins))[0]!
     /** Returns the client's region once it has had time to move. A `fetch` client moves only while it makes calls. */
@@ -76,5 +76,23 @@ describe.each([
     await cluster.server('us-1').region.create({})
     await Promise.all([replace('eu-1'), settle()])
     expect([await settle(), (await client.get(id))?.id]).toEqual(['eu', id])
+  })
+
+  it('[NET-24] leaves a server that misses its quorums, even for two empty ones', async () => {
+    const { cluster, settle, replace } = await start('majority')
+    cluster.cutOff('eu-1')
+    await replace('us-1', 'ap-1')
+    expect(await settle()).toBe('us')
+  })
+
+  it('[NET-25] is told to wait for writes that arrive through the third region', async () => {
+    const { cluster, settle } = await start()
+    const probe = (name: string, positions: string[]) =>
+      cluster.server(name).region.probeShards({ region: 'us', positions }, new AbortController().signal)
+    cluster.partition(['us-1'])
+    await settle()
+    await cluster.server('us-1').region.create({})
+    const positions = (await probe('us-1', [])).map(({ position }) => position)
+    expect((await probe('eu-1', positions)).map(({ writes }) => writes)).toContain('arriving')
   })
 })
