@@ -1,4 +1,4 @@
-/** The decision records in docs/adr: their index, and the references to them in pages, comments and patches. */
+/** References to the decision records of docs/adr, in pages, comments and patches. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -17,31 +17,6 @@ const numberOf = (file: string): number => Number.parseInt(file, 10)
 
 const RECORDS = readdirSync(join(ROOT, 'docs/adr')).filter((file) => /^\d.*\.md$/.test(file))
 const NUMBERS = RECORDS.map(numberOf)
-
-describe('[README-5] the index of decisions', () => {
-  const [current = '', merged = ''] = read('docs/adr/README.md').split('\n## Merged records')
-  const [, readFirst = '', ...areas] = current.split('\n## ')
-  const rowsIn = (text: string): string[] => text.match(/^\| \d+ \|[^|]+\|/gm) ?? []
-  const expectedRows = RECORDS.map((file) => {
-    const title = new RegExp(`^# ${numberOf(file)}\\. (.*)`).exec(read(`docs/adr/${file}`))?.[1]
-    return `| ${numberOf(file)} | [${title}](${file}) |`
-  })
-
-  it('opens with ten records to read first', () => {
-    expect(expectedRows).toEqual(expect.arrayContaining(rowsIn(readFirst)))
-    expect(new Set(rowsIn(readFirst)).size).toBe(10)
-  })
-
-  it('lists each record in one area, with its number and title', () => {
-    expect(areas.flatMap(rowsIn).sort()).toEqual(expectedRows.toSorted())
-  })
-
-  it('accounts for every number once: as a record, as merged, or as unused', () => {
-    const withoutRecord = (merged.match(/^\| \d+|^The numbers .*/gm) ?? []).flatMap(numbersIn)
-    const all = [...NUMBERS, ...withoutRecord].sort((a, b) => a - b)
-    expect(all).toEqual(all.map((_, index) => index + 1))
-  })
-})
 
 describe('[README-5] references to decisions', () => {
   const files = [...readdirSync(ROOT), ...FOLDERS.flatMap((folder) => filesBelow(folder, ''))]

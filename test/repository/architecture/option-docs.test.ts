@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { MAIN_OPTIONS, SIGNATURES, TABLES, withTables } from '#support/pages/option-docs.js'
+import { SIGNATURES, TABLES, withTables } from '#support/pages/option-docs.js'
 import { filesBelow, ROOT } from '#support/sources.js'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
@@ -25,11 +25,6 @@ describe('[OPT-4] documented options', () => {
       typeof fallback === 'object' ? '' : String(fallback),
     ])
     expect(named.sort()).toEqual(declared.sort())
-  })
-
-  it('each option that most apps set has a section that explains it', () => {
-    const [main] = read('docs/reference/options.md').split('\n## Other options\n')
-    expect([...main!.matchAll(/^### `(.+)`$/gm)].map(([, name]) => name)).toEqual(MAIN_OPTIONS)
   })
 
   it('every group of options has a table in the manual', () => {

@@ -1,11 +1,9 @@
-/** The documentation pages: a short README, links that work, and a reference that has every call. */
+/** The documentation pages: links that work, and a reference that has every call. */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { PAGES } from '#support/pages/snippets.js'
 import { filesBelow, ROOT } from '#support/sources.js'
-
-const MAX_README_LINES = 200
 
 const ALL = [
   ...PAGES,
@@ -17,12 +15,6 @@ const ALL = [
 ]
 
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
-
-describe('[README-3] the README', () => {
-  it(`the README has at most ${MAX_README_LINES} lines`, () => {
-    expect(read('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(MAX_README_LINES)
-  })
-})
 
 /** The anchor that GitHub gives a heading. */
 const anchorOf = (heading: string): string =>

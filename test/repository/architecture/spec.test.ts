@@ -17,7 +17,7 @@ describe('[SPEC-1] rule IDs', () => {
     expect(stated.filter((rule) => !carried.has(rule))).toEqual([])
   })
 
-  it.each(SPEC_PAGES)('%s cites only rules that are stated', (page) => {
+  it.each([...SPEC_PAGES, 'docs/reference/security.md'])('%s cites only rules that are stated', (page) => {
     expect(rulesIn(readSource(page).text).filter((rule) => !stated.includes(rule))).toEqual([])
   })
 

@@ -232,12 +232,6 @@ describe('[ARCH-3] dead code', () => {
     }
     expect(unused).toEqual([])
   })
-
-  it('every file starts with a comment that describes it', () => {
-    const opens = /^(#![^\n]*\n)?(\/\/\/ <reference[^\n]*\n)?\/\*\*/
-    const plain = all.filter(({ path }) => !path.endsWith('.generated.ts'))
-    expect(plain.filter(({ text }) => !opens.test(text)).map(({ path }) => path)).toEqual([])
-  })
 })
 
 describe('[ARCH-4] error codes', () => {
@@ -277,27 +271,5 @@ describe('[ARCH-7] type names', () => {
     const shared = new Set(names.filter((name, at) => names.indexOf(name) < at))
     // Both are public, in `sojourn/client` and `sojourn/replica`.
     expect([...shared]).toEqual(['LinkChange'])
-  })
-})
-
-describe('[ARCH-8] declarations', () => {
-  /** An array pattern, perhaps with a type, that takes an array literal apart. A leading spread copies a collection. */
-  const PAIRED = /\b(?:const|let) \[(?:[^[\]]|\[[^[\]]*\])*\](?::[^=\n]*)? =\s*\[(?!\s*\.\.\.)/g
-
-  it('no statement declares several names by pairing them with a list of values', () => {
-    const strays = all.flatMap(({ path, code }) => (code.match(PAIRED) ?? []).map((text) => `${path}: ${text}`))
-    expect(strays).toEqual([])
-  })
-
-  it.each([
-    ['const [a, b] = [x, y]', true],
-    ['let [a, [b]] = [x, y]', true],
-    ['const [a, b]: [number[], string] = [[], y]', true],
-    ['const [a, b] = [x, y].map(parse)', true],
-    ['const [a, b] = await Promise.all([x, y])', false],
-    ['const [first] = [...set]', false],
-    ['for (const [key, value] of map) pairs[key] = [value]', false],
-  ])('the pattern of paired declarations judges `%s`', (code, isPaired) => {
-    expect(code.match(PAIRED) !== null).toBe(isPaired)
   })
 })

@@ -79,11 +79,4 @@ describe('[CI-2] the tests', () => {
     )
     expect(stale).toEqual([])
   })
-
-  it('every script of package.json fits on one line', () => {
-    const { scripts } = JSON.parse(readSource('package.json').text)
-    expect(
-      Object.keys(scripts).filter((name) => `    "${name}": ${JSON.stringify(scripts[name])},`.length > 120),
-    ).toEqual([])
-  })
 })

@@ -68,7 +68,7 @@ const differencesOf = (options: Options, others: Options): string => {
 }
 
 /** The options of `openRegion` that most apps need, in the order in which they come to need them. */
-export const MAIN_OPTIONS = [
+const MAIN_OPTIONS = [
   'region',
   'location',
   'secret',
