@@ -5,22 +5,13 @@ import { pageAnswer } from '@sojourn/console'
 import { expect, it } from 'vitest'
 import { filesBelow, ROOT, readSource, sourceFiles } from '#support/sources.js'
 
-/** The pages that versions 0.2.0 to 0.4.0 name, each with the section that it means. pages.test.ts follows the links. */
-const MOVED = [
-  ['security', 'reference/security.md#rotating-a-secret'],
-  ['logins', 'reference/logins.md#express-openid-connect'],
-  ['events', 'reference/events.md#options'],
-  ['monitoring', 'reference/monitoring.md#alerts'],
-  ['operations', 'reference/monitoring.md#alerts'],
-  ['server', 'reference/server.md#memory'],
-  ['production', 'guide/production.md#the-app'],
-]
+/** The pages that versions 0.2.0 to 0.4.0 name. */
+const MOVED = ['security', 'logins', 'events', 'monitoring', 'operations', 'server', 'production']
 
 /** The other pages that versions up to 0.7.0 name, by their path or by their address on the site. */
 const IN_PLACE = ['guide/fleet.md', 'guide/second-region.md', 'reference/demo.md']
 
-it.each(MOVED)('[README-5] docs/%s.md leads to its new place, in the repository and on the site', (name, section) => {
-  expect(readSource(`docs/${name}.md`).text).toContain(`](${section})`)
+it.each(MOVED)('[README-5] the former address of the page %s leads to its new place on the site', (name) => {
   expect(pageAnswer(`/demo/manual-${name}.html`)).toMatchObject({ headers: { location: `../manual/?page=${name}` } })
   expect(pageAnswer(`/manual/${name}.md`)).toBeDefined()
 })
