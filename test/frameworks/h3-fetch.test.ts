@@ -55,3 +55,14 @@ it('[WEB-11] the headers that the app has prepared let no CDN store a response w
   })
   expect([...prepared]).toEqual([['cache-control', 'no-store']])
 })
+
+it('[WEB-16] without the private symbol of `HTTPResponse`, h3 gets a redirect unchanged, and the cookie of its login', async () => {
+  const visit = await visitor()
+  const redirect = { status: 302, headers: new Headers({ location: '/' }) }
+  const answer = await visit((session) => {
+    session.user = 'ada'
+    return redirect
+  })
+  expect(answer).toBe(redirect)
+  expect(await visit((session) => session.user)).toBe('ada')
+})

@@ -39,7 +39,7 @@ const findAfterContext = async (): Promise<AfterContext | undefined> => {
 export const followAppTasks = async (): Promise<() => Promise<void>> => {
   const context = await findAfterContext()
   const queue = context?.callbackQueue
-  if (!context || !queue?.onIdle) return async () => warnNoSaveInAfter()
+  if (!context?.after || !queue?.onIdle) return async () => warnNoSaveInAfter()
   const promises: unknown[] = []
   const { after } = context
   context.after = (task, ...rest) => {

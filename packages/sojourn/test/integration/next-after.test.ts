@@ -1,8 +1,9 @@
 /** Changes inside `after` of Next.js, with a model of its tasks. */
 import type { AnyData } from '@sojourn/core'
-import { afterAll, expect, it, vi } from 'vitest'
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
+import { until } from '#support/until.js'
 
 /** The tasks of a request. As in Next.js, the functions all start when the response has left. */
 class Tasks {
@@ -26,6 +27,8 @@ class Tasks {
 }
 
 let tasks: Tasks
+/** The private store of the request in Next.js. */
+let getStore: () => unknown
 let cookies: { name: string; value: string }[] = []
 
 vi.resetModules()
@@ -37,7 +40,7 @@ const MOCKS = {
   'next/cache.js': { io: undefined },
   'next/server.js': { after: (task: unknown) => tasks.after(task) },
   'next/dist/server/app-render/work-async-storage.external.js': {
-    workAsyncStorage: { getStore: () => ({ afterContext: tasks }) },
+    workAsyncStorage: { getStore: () => getStore() },
   },
 }
 for (const [name, module] of Object.entries(MOCKS)) vi.doMock(name, () => module)
@@ -45,12 +48,14 @@ afterAll(() => {
   for (const name of Object.keys(MOCKS)) vi.doUnmock(name)
   vi.resetModules()
 })
+const lateSaves = await import('../../../middleware/src/responses/late-saves.js')
 const { session } = await import('sojourn/next')
 
 it.each(['function', 'promise'])('[WEB-16] a change in a %s that the app gives to after() is saved', async (kind) => {
   const { sessions } = await regionOfTest()
   cookies = []
   tasks = new Tasks()
+  getStore = () => ({ afterContext: tasks })
   const data = await session({ sessions, ...CONTRACT_OPTIONS }).getSession()
   data.seen = []
   await data.save()
@@ -64,3 +69,38 @@ it.each(['function', 'promise'])('[WEB-16] a change in a %s that the app gives t
   await tasks.run()
   expect((await sessions.get(id))!.data).toEqual({ seen: ['tea'] })
 })
+
+it.each<[string, () => unknown]>([
+  [
+    'storage',
+    () => {
+      throw new TypeError('workAsyncStorage is undefined')
+    },
+  ],
+  ['store', () => undefined],
+  ['context', () => ({})],
+  ['queue', () => ({ afterContext: { after() {} } })],
+  ['`onIdle`', () => ({ afterContext: { after() {}, callbackQueue: [] } })],
+  ['`after`', () => ({ afterContext: { callbackQueue: tasks.callbackQueue } })],
+])(
+  '[WEB-16] without the private %s of Next.js, a request is saved, save() works in after(), and the process warns',
+  async (_, changedStore) => {
+    const warn = vi.spyOn(lateSaves, 'warnNoSaveInAfter').mockReturnValue()
+    onTestFinished(() => warn.mockRestore())
+    const { sessions } = await regionOfTest()
+    cookies = []
+    tasks = new Tasks()
+    getStore = changedStore
+    const data = await session({ sessions, ...CONTRACT_OPTIONS }).getSession()
+    await Object.assign(data, { cart: 'tea' }).save()
+    const { id } = data
+    data.theme = 'dark'
+    tasks.after(async () => {
+      await until(async () => (await sessions.get(id))!.data.theme === 'dark', 'the save after the response')
+      await Object.assign(data, { seen: true }).save()
+    })
+    await tasks.run()
+    expect((await sessions.get(id))!.data).toEqual({ cart: 'tea', theme: 'dark', seen: true })
+    expect(warn).toHaveBeenCalled()
+  },
+)
