@@ -1,7 +1,7 @@
 /**
  * Bundles the ES modules of `lib` into shared chunks, because Node.js spends more time on finding and linking hundreds
  * of files than on running them (ADR 112). Each module is in exactly one chunk, so all entry points share its classes
- * and its state. A chunk has only modules that the same entry points need, which keeps Node's modules out of the edge.
+ * and its state. The bundler splits chunks by the entry points that need them, which keeps Node's modules out of the edge.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, isAbsolute, join, relative, sep } from 'node:path'
@@ -22,6 +22,32 @@ const RUNTIME_PATH = /(?<=(?:new URL\(|^const \w+ = )['"`])(?:\.\.\/)+[\w-]+/gm
 /** Names a chunk for stack traces. The bundler calls each chunk that ends with a workspace's index `dist`. */
 const chunkNameOf = (name, lastModule) => (name === 'dist' && lastModule.split(sep)[0]) || name
 
+/** Returns the modules that an entry file loads at once. */
+const modulesOf = (chunks, entry) => {
+  const chunkAt = (path) => chunks.find(({ fileName }) => fileName === path)
+  const loaded = new Set([chunkAt(entry)])
+  for (const chunk of loaded) for (const path of chunk?.imports ?? []) loaded.add(chunkAt(path))
+  return new Set([...loaded].flatMap((chunk) => chunk?.moduleIds ?? []))
+}
+
+/**
+ * Merges the modules that the edge client shares with other entry points into three chunks. Left to the bundler, they
+ * become over twenty, which most other chunks import, and Node.js resolves each of those imports separately. These
+ * modules run anywhere, so they do no harm to an entry point that needs only some. A module joins its first group.
+ */
+const portableGroupsOf = (chunks) => {
+  const portable = modulesOf(chunks, 'client/dist/edge.js')
+  const sharedWith = (entry) => {
+    const modules = modulesOf(chunks, entry)
+    return (id) => portable.has(id) && modules.has(id)
+  }
+  return [
+    { name: 'basics', test: sharedWith('cli/dist/index.js') },
+    { name: 'session-data', test: sharedWith('sojourn/dist/express.js') },
+    { name: 'session-calls', test: sharedWith('sojourn/dist/replica.js') },
+  ]
+}
+
 /**
  * Replaces `modules` with entry files and chunks. All paths are relative to `lib`.
  * @param {string} lib
@@ -33,28 +59,32 @@ export const bundleIntoChunks = async (lib, modules, publicEntries) => {
   const rebasePaths = (code, file) =>
     code.replace(RUNTIME_PATH, (path) => `../../${relative(lib, join(file, '..', path)).replaceAll(sep, '/')}`)
 
-  const { output } = await build({
-    cwd: lib,
-    input: Object.fromEntries([...publicEntries, ...INNER_ENTRIES].map((path) => [path, join(lib, path)])),
-    platform: 'neutral',
-    tsconfig: false,
-    external: (id) => !id.startsWith('.') && !isAbsolute(id),
-    treeshake: { moduleSideEffects: false },
-    preserveEntrySignatures: 'strict',
-    // An inlined path would show a hidden import to the app's bundler.
-    optimization: { inlineConst: false },
-    checks: { bundlerTimings: false },
-    plugins: [{ name: 'rebase-paths', transform: rebasePaths }],
-    write: false,
-    output: {
-      entryFileNames: '[name]',
-      chunkFileNames: ({ name, moduleIds }) =>
-        `sojourn/chunks/${chunkNameOf(name, relative(lib, moduleIds.at(-1) ?? lib))}.js`,
-      minify: false,
-      minifyInternalExports: false,
-      comments: { jsdoc: false },
-    },
-  })
+  const bundle = (groups) =>
+    build({
+      cwd: lib,
+      input: Object.fromEntries([...publicEntries, ...INNER_ENTRIES].map((path) => [path, join(lib, path)])),
+      platform: 'neutral',
+      tsconfig: false,
+      external: (id) => !id.startsWith('.') && !isAbsolute(id),
+      treeshake: { moduleSideEffects: false },
+      preserveEntrySignatures: 'strict',
+      // An inlined path would show a hidden import to the app's bundler.
+      optimization: { inlineConst: false },
+      checks: { bundlerTimings: false },
+      plugins: [{ name: 'rebase-paths', transform: rebasePaths }],
+      write: false,
+      output: {
+        entryFileNames: '[name]',
+        chunkFileNames: ({ name, moduleIds }) =>
+          `sojourn/chunks/${chunkNameOf(name, relative(lib, moduleIds.at(-1) ?? lib))}.js`,
+        codeSplitting: { groups },
+        minify: false,
+        minifyInternalExports: false,
+        comments: { jsdoc: false },
+      },
+    })
+  const { output: unmerged } = await bundle([])
+  const { output } = await bundle(portableGroupsOf(unmerged))
   for (const path of modules) rmSync(join(lib, path))
   for (const { fileName, code } of output) {
     mkdirSync(dirname(join(lib, fileName)), { recursive: true })

@@ -35,7 +35,7 @@ const OTHER_NODES = registry ? ['20', '22', '24'] : []
 /** The first version that lets CommonJS require ES modules. */
 const OLDEST_TYPESCRIPT = '5.8'
 /** Each file costs about half a millisecond at every start. Without chunks, there would be over 600. */
-const MAX_LOADED_FILES = 100
+const MAX_LOADED_FILES = 75
 
 const manifest = manifestOf('.')
 const entryPointsOf = ({ name, exports }: Manifest): string[] =>

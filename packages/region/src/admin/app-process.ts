@@ -1,4 +1,4 @@
-/** Gives an app or a command the status and metrics that a server has. An app loads it when first asked for them. */
+/** Gives an app or a command the status and metrics that a server has. */
 import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
