@@ -1,14 +1,9 @@
 /**
  * The entry point of `@sojourn/middleware`: the framework-independent handling of a request's session, on which all
- * adapters and `SojournStore` are built. A name after `as` is a former one, for adapters outside this repository.
+ * adapters and `SojournStore` are built.
  */
 
-export {
-  type Adopter,
-  Adoption,
-  type FormerSessions,
-  idleTimeoutOf,
-} from './adoption/adoption.js'
+export { Adoption, type FormerSessions, idleTimeoutOf } from './adoption/adoption.js'
 export { createCopy, createFromEntry, isUnstorable, keptWithEntry, overwriteCopy } from './adoption/entry-writes.js'
 export { formerSessionOf } from './adoption/former-entry.js'
 export { formerSessions } from './adoption/former-sessions.js'
@@ -38,10 +33,9 @@ export {
   readCookieFor,
   readFollowCookie,
 } from './cookies/follow-cookie.js'
-export type { IncomingRequest, IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
+export type { IncomingRequest } from './cookies/other-sites.js'
 export { type CacheControl, cookiesToSend, isPublic, makePrivate, warnCachedRoute } from './cookies/shared-caches.js'
-export { type DevicesAnswer, type DevicesRequest, devices } from './devices/devices.js'
-export type { DeviceTexts } from './devices/page.js'
+export { devices } from './devices/devices.js'
 export { signalOf, type Watchable } from './end-signals/end-signal.js'
 export {
   closeAtEvent,
@@ -55,8 +49,8 @@ export { KeyCallOrder } from './key-values/key-call-order.js'
 export type { OnMiss } from './key-values/key-value.js'
 export { KeyValues, warnOfUntimedValue } from './key-values/key-values.js'
 export { type Lockable, runLocked, sectionLockOf, sessionEnded } from './locks/lockable.js'
-export { overwritesAChange, writeUnderLock } from './locks/locked-write.js'
-export { isAborted, RequestLock, RequestLock as Turn } from './locks/request-lock.js'
+export { writeUnderLock } from './locks/locked-write.js'
+export { RequestLock } from './locks/request-lock.js'
 export { isUpgrade, SessionMiddleware } from './middleware.js'
 export type { DevicesOptions, FormerSessionsOptions, KeyValueOptions } from './options.generated.js'
 export {
@@ -78,24 +72,22 @@ export {
   type SessionOwner,
   warnOfMaxAge,
 } from './request/app-session.js'
-export type { RequestSession, RequestSession as Visit } from './request/request-session.js'
+export type { RequestSession } from './request/request-session.js'
 export { hasSentHeaders } from './responses/call-queue.js'
 export { withOutageStatus, withStatus } from './responses/error-status.js'
 export { refusal, respond, withCookies } from './responses/fetch-response.js'
 export { addCookies, answerFailure, headersOf, holdResponse } from './responses/held-response.js'
 export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './responses/late-saves.js'
-export { type DropReason, reportDrop } from './saving/drops.js'
+export { reportDrop } from './saving/drops.js'
 export { idsBeforeLogin } from './saving/new-ids.js'
-export { type SaveOrder, SaveQueue, saveInOrder } from './saving/save-queue.js'
+export { SaveQueue } from './saving/save-queue.js'
 export { Saver, type SaverContext } from './saving/saver.js'
-export { type RequestSessionState, VISITOR } from './saving/session-state.js'
-export type { LoginOptions as Logins } from './saving/subject.js'
+export { VISITOR } from './saving/session-state.js'
 export {
   type AuthOf,
   boundToUser,
   checkLogins,
   decodeUserAgent,
-  decodeUserAgent as deviceNamed,
   isReauthenticated,
   type LoginOptions,
   loginIn,
@@ -103,10 +95,7 @@ export {
   subjectIn,
   userIdOf,
 } from './saving/subject.js'
-export { ownSuccessor, successorOf } from './saving/successor.js'
-export { changeTracked, createTracked, type Tracked, writeTracked } from './saving/tracked-writes.js'
-export { plainFields, toPlain } from './snapshots/plain.js'
-export { refreshFields, refreshFields as refreshed } from './snapshots/refresh.js'
+export { toPlain } from './snapshots/plain.js'
 export {
   NO_DATA,
   type Snapshot,
@@ -120,19 +109,57 @@ export {
   openOnce,
   SESSIONS_RULE,
   type SessionsAccess,
-  type SessionsOption,
   SessionsSource,
   type ShutdownHooks,
 } from './store/opening.js'
 export { RecentIds } from './store/recent-ids.js'
-export type { OpenSessions, ResilientSessions as Sessions } from './store/store-calls.js'
+export type { OpenSessions } from './store/store-calls.js'
 export {
-  endSession as endTracked,
   getPresentedSession,
   getSession,
   type ResilientSessions,
   renewLocally,
-  replaceSession,
   withFallback,
+} from './store/store-calls.js'
+
+// Sojourn no longer imports the following. They stay for adapters that were built on version 0.4 of this package.
+
+/** @deprecated */
+export type { Adopter } from './adoption/adoption.js'
+/** @deprecated */
+export type { IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
+/** @deprecated */
+export type { DevicesAnswer, DevicesRequest } from './devices/devices.js'
+/** @deprecated */
+export type { DeviceTexts } from './devices/page.js'
+/** @deprecated */
+export { overwritesAChange } from './locks/locked-write.js'
+/** @deprecated */
+export { isAborted, RequestLock as Turn } from './locks/request-lock.js'
+/** @deprecated */
+export type { RequestSession as Visit } from './request/request-session.js'
+/** @deprecated */
+export type { DropReason } from './saving/drops.js'
+/** @deprecated */
+export { type SaveOrder, saveInOrder } from './saving/save-queue.js'
+/** @deprecated */
+export type { RequestSessionState } from './saving/session-state.js'
+/** @deprecated */
+export { decodeUserAgent as deviceNamed, type LoginOptions as Logins } from './saving/subject.js'
+/** @deprecated */
+export { ownSuccessor, successorOf } from './saving/successor.js'
+/** @deprecated */
+export { changeTracked, createTracked, type Tracked, writeTracked } from './saving/tracked-writes.js'
+/** @deprecated */
+export { plainFields } from './snapshots/plain.js'
+/** @deprecated */
+export { refreshFields, refreshFields as refreshed } from './snapshots/refresh.js'
+/** @deprecated */
+export type { SessionsOption } from './store/opening.js'
+/** @deprecated */
+export {
+  endSession as endTracked,
+  type ResilientSessions as Sessions,
+  replaceSession,
   writesAllFields,
 } from './store/store-calls.js'

@@ -15,7 +15,7 @@ export { runDirectories } from './directories/world.js'
 export { runEvents } from './events/world.js'
 export { runLinks } from './links/world.js'
 export { runLogouts } from './logins/logout-world.js'
-export { runLogins, type UnplannedRunResult } from './logins/world.js'
+export { runLogins } from './logins/world.js'
 export { Prng } from './machine/prng.js'
 export { movePlanOf } from './moves/swarm.js'
 export { type ReturnSetting, runReturns } from './peers/return-world.js'
@@ -39,13 +39,10 @@ export type {
   StateSample,
   Violation,
 } from './world/history.js'
-export {
-  type FaultKind,
-  OPERATIONS,
-  type OperationKind,
-  type OperationStep,
-  type Plan,
-  type Step,
+export type {
+  OperationKind,
+  OperationStep,
+  Plan,
 } from './world/plan.js'
 export type { RunResult } from './world/result.js'
 export { planOf } from './world/swarm.js'

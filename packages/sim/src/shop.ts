@@ -1,5 +1,4 @@
 /** The entry point `@sojourn/sim/shop`: the simulated tea shop behind the demo page, which also runs in a browser. */
-export type { Cargo } from './shop/cargo.js'
 export * from './shop/clicks.js'
 export type { DemoWorld } from './shop/demo-world.js'
 export { ExpiryWorld, LIFETIMES_MS, type LifeStage } from './shop/expiry-world.js'

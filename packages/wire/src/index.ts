@@ -18,10 +18,12 @@ export * from './admin/status.js'
 export * from './admin/verify-text.js'
 export * from './client/calls.js'
 export * from './client/data.js'
+/** @deprecated Internal. */
 export { MAX_ATOMIC, MAX_COUNTERS } from './client/field-forms.js'
 export * from './client/generation-layout.js'
 export * from './client/json-calls.js'
 export * from './client/json-requests.js'
+/** @deprecated Internal. */
 export { UNREPORTED_VERSION } from './client/json-versions.js'
 export type {
   /** @deprecated Use `CreatedAnswer`. */

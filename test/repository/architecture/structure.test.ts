@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { filesBelow, ROOT, readSource, resolveImport, type Source, testFiles } from '#support/sources.js'
+import { run } from '#support/processes/program.js'
+import { filesBelow, ROOT, readSource, resolveImport, type Source } from '#support/sources.js'
 
 /** The packages that each package may import: the arrows in ARCHITECTURE.md. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -41,25 +42,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   sim: ['core', 'wire', 'client', 'middleware', 'net', 'region', 'replica', 'server'],
 }
 
-/** Packages that are not part of the product, with several entry points. */
-const TOOLS: Record<string, readonly string[]> = {
-  sim: [
-    'index',
-    'main',
-    'bugs/main',
-    'bugs/mutant',
-    'bugs/mutation-loader',
-    'bugs/mutation-hooks',
-    'shop',
-    'shop/replay',
-  ],
-}
-
-/** The sources of the files that a package's manifest exports. */
-const entryPointsOf = (name: string): readonly string[] => {
-  const exported = readSource(`packages/${name}/package.json`).text.match(/(?<="\.\/dist\/).+(?=\.js")/g)
-  return [...new Set(TOOLS[name] ?? exported)].map((entry) => `packages/${name}/src/${entry}.ts`)
-}
+/** Packages that are not part of the product. */
+const TOOLS = ['sim']
 
 /** The only file that uses the real clock, timers and randomness. */
 const SYSTEM = 'packages/core/src/ports/system.ts'
@@ -83,14 +67,14 @@ const packages = Object.keys(MAY_IMPORT)
 const packageOf = (target: string): string => target.split('/', target.startsWith('@') ? 2 : 1).join('/')
 const sourcesOf = (name: string): Source[] => filesBelow(`packages/${name}/src`, '.ts').map(readSource)
 const all = packages.flatMap(sourcesOf)
-const product = packages.filter((name) => !(name in TOOLS)).flatMap(sourcesOf)
+const product = packages.filter((name) => !TOOLS.includes(name)).flatMap(sourcesOf)
 
 describe('[ARCH-1] dependencies between packages', () => {
   it.each(packages)('@sojourn/%s imports only its own files and its declared dependencies', (name) => {
     const manifest = JSON.parse(readFileSync(join(ROOT, `packages/${name}/package.json`), 'utf8'))
     const installed = { ...manifest.dependencies, ...manifest.peerDependencies }
     // Tools are used only here, together with their development dependencies.
-    const declared = Object.keys(name in TOOLS ? { ...installed, ...manifest.devDependencies } : installed)
+    const declared = Object.keys(TOOLS.includes(name) ? { ...installed, ...manifest.devDependencies } : installed)
     const allowed = MAY_IMPORT[name]!.map((other) => `@sojourn/${other}`)
     expect(declared.filter((dependency) => dependency.startsWith('@sojourn/')).sort()).toEqual([...allowed].sort())
     const strays: string[] = []
@@ -202,36 +186,9 @@ describe('[ARCH-2] time, randomness and I/O', () => {
   })
 })
 
-describe('[ARCH-3] dead code', () => {
-  it.each(packages)('every file of @sojourn/%s is reachable from an entry point', (name) => {
-    const byPath = new Map(sourcesOf(name).map((source) => [source.path, source]))
-    const reached = new Set<string>()
-    const visit = (path: string): void => {
-      const source = byPath.get(path)
-      if (source === undefined || reached.has(path)) return
-      reached.add(path)
-      for (const target of source.imports) if (target.startsWith('.')) visit(resolveImport(source, target))
-    }
-    for (const entry of entryPointsOf(name)) visit(entry)
-    expect([...byPath.keys()].filter((path) => !reached.has(path))).toEqual([])
-  })
-
-  it('every export is used by another file', () => {
-    const users = [...all, ...testFiles().map(readSource), ...filesBelow('demo/src', '.ts').map(readSource)]
-    const unused: string[] = []
-    for (const source of all) {
-      // Node.js calls the exports of loader hooks.
-      if (source.path.endsWith('/index.ts') || source.path.endsWith('-hooks.ts')) continue
-      for (const [, kind, name] of source.code.matchAll(/^export (const|class|interface|type|function) (\w+)/gm)) {
-        const uses = (user: Source) => user.code.match(new RegExp(`\\b${name}\\b`, 'g'))?.length ?? 0
-        // A type used only in its own file may be exported, for readers of the declarations.
-        const isType = kind === 'interface' || kind === 'type'
-        const isUsed = (isType && uses(source) > 1) || users.some((user) => user.path !== source.path && uses(user) > 0)
-        if (!isUsed) unused.push(`${source.path}: ${name}`)
-      }
-    }
-    expect(unused).toEqual([])
-  })
+it('[ARCH-3] knip finds no unused file or export', async () => {
+  const knip = join(ROOT, 'node_modules/knip/bin/knip.js')
+  expect(await run(process.execPath, [knip, '--no-config-hints'], { cwd: ROOT })).toMatchObject({ code: 0, stdout: '' })
 })
 
 describe('[ARCH-4] error codes', () => {

@@ -123,7 +123,7 @@ export interface SharedStorageOptions {
   readonly lost?: ((error: Error) => void) | undefined
 }
 
-/** Opens locations that several processes share. */
+/** Opens locations that several processes share. @public */
 export interface SharedEngine {
   /** @throws STORE_FOREIGN if the location belongs to another region; INVALID_OPTION, STORE_FORMAT, STORE_FAILED */
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>

@@ -8,7 +8,7 @@ import {
   settingsReader,
 } from '@sojourn/core/internal'
 
-export const percentDecode = (text: string): string => {
+const percentDecode = (text: string): string => {
   try {
     return decodeURIComponent(text)
   } catch {

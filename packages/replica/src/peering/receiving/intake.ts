@@ -65,7 +65,7 @@ export interface MergeWatch {
   readonly stop: () => void
 }
 
-export const recordOf = (reading: RecordRead): SessionRecord | undefined =>
+const recordOf = (reading: RecordRead): SessionRecord | undefined =>
   reading.state === 'held' ? reading.record : undefined
 
 export class Intake {
