@@ -29,9 +29,10 @@ export const shardsAt = (directory: string): number | undefined => {
   const text = existsSync(file) ? readIfExists(file) : undefined
   if (text === undefined) return hasStoreFiles(directory) ? 1 : undefined
   const shards = Number(text)
-  // A damaged digit must not start empty shards beside a single store.
+  // A damaged digit must not start empty shards beside a single store, or hide existing shards.
   const isSingleStore = existsSync(join(directory, 'rows')) && !existsSync(join(directory, 'shard-0'))
-  if (shards === 1 || (Number.isInteger(shards) && shards > 1 && !isSingleStore)) return shards
+  const fits = isSingleStore ? shards === 1 : !existsSync(join(directory, `shard-${shards}`))
+  if (Number.isInteger(shards) && shards >= 1 && fits) return shards
   throw new SojournError(
     'STORE_FORMAT',
     `${file} does not contain a number of shards that fits its directory. Write the number of the folders "shard-…" beside it into that file, or 1 if there are none`,

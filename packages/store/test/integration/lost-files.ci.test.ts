@@ -181,6 +181,16 @@ it('[ROT-3] a changed digit in the number of shards is refused with the remedy',
   expect(await run((region) => region.count())).toBe(2)
 })
 
+it('[ROT-3] a number of shards that would hide some of them is refused with the remedy', async () => {
+  const location = await temporary()
+  const open = () => openRegion({ region: 'eu', location, shards: 4 })
+  await (await open()).close()
+  for (const digit of ['2', '1']) {
+    writeFileSync(join(location, 'shards'), digit)
+    await expect(open()).rejects.toThrow('Write the number of the folders')
+  }
+})
+
 it('[ROT-4] the empty table of an interrupted compaction starts no repair', async () => {
   const store = await closedStore(await temporary())
   writeFileSync(join(store.file(/^CURRENT/), '../000099.ldb'), '')
