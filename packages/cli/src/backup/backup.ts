@@ -26,7 +26,8 @@ export interface BackupOptions {
 }
 
 const STDOUT_NAME = 'standard output'
-const INTERRUPTED_MESSAGE = 'the backup broke off, because the connection was lost or the server could not read a shard'
+const INTERRUPTED_MESSAGE =
+  'the backup broke off, because the connection was lost, the output was blocked for a minute, or the server could not read a shard'
 
 /** Returns the number of corrupt records that the region has not repaired, or 0 if it does not answer. */
 const countCorrupt = async (client: AdminClient): Promise<number> => {
