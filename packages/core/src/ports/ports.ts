@@ -135,8 +135,13 @@ export interface Storage {
 
 /** @internal A loss of rows. Every opening reports it, until it is forgotten. */
 export interface RowLoss {
-  /** The damaged part. A `block` of a table is found while the store runs. */
-  readonly cause: 'table' | 'log' | 'block'
+  /**
+   * The damaged part. A `block` of a table is found while the store runs. A `truncated` table was dropped only because
+   * peers can replace it. That becomes `index` if the saved index, which reveals outdated rows, was lost with it.
+   */
+  readonly cause: 'table' | 'log' | 'block' | 'truncated' | 'index'
+  /** Changes the cause to `index`, also for later openings. @throws STORE_FAILED */
+  markIndexLost(): RowLoss
   forget(): void
 }
 

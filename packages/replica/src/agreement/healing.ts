@@ -92,6 +92,8 @@ const requestRecords = (links: Iterable<PeerLink>, keys: Iterable<SessionKey>): 
 
 const ROW_LOSSES = {
   table: 'a file of the store is missing or truncated',
+  truncated: 'a file of the store is truncated',
+  index: 'a file of the store is truncated, and the index is lost with it',
   log: "a part of LevelDB's log is lost or corrupt",
   block: 'an earlier run has dropped a damaged part of a table',
 }

@@ -9,9 +9,16 @@ import { readIfExists, tryOrUndefined, writeWhole } from './small-files.js'
 
 const LOSS_FILE = 'incomplete'
 
+/** These decide whether a region may serve without its peers, so a later loss must not hide them. The graver is first. */
+const LASTING_CAUSES = ['index', 'truncated'] as const
+const CAUSES = [...LASTING_CAUSES, 'table', 'log', 'block'] as const
+
 /** @throws STORE_FAILED */
-export const markLoss = (directory: string, cause: RowLoss['cause']): void =>
-  writeWhole(join(directory, LOSS_FILE), cause)
+export const markLoss = (directory: string, cause: RowLoss['cause']): void => {
+  const path = join(directory, LOSS_FILE)
+  const earlier = readIfExists(path)
+  writeWhole(path, LASTING_CAUSES.find((lasting) => lasting === cause || lasting === earlier) ?? cause)
+}
 
 /** Returns the loss that this opening or an earlier one has marked. @throws STORE_FAILED */
 export const lossIn = (directory: string): RowLoss | undefined => {
@@ -21,7 +28,11 @@ export const lossIn = (directory: string): RowLoss | undefined => {
   const readInode = () => tryOrUndefined(() => statSync(path, { bigint: true }).ino)
   const inode = readInode()
   return {
-    cause: cause === 'log' || cause === 'block' ? cause : 'table',
+    cause: CAUSES.find((known) => known === cause) ?? 'table',
+    markIndexLost() {
+      markLoss(directory, 'index')
+      return lossIn(directory)!
+    },
     forget() {
       // The marker of a later loss stays. If the file cannot be removed, the next start only catches up once more.
       if (readInode() === inode) tryOrUndefined(() => rmSync(path))

@@ -104,8 +104,9 @@ export interface OpenedLevel {
  */
 export const openOrRepair = async (directory: string, hasPeers: boolean): Promise<OpenedLevel> => {
   const mayDrop = (table: TruncatedTable) => hasPeers || table.isOnly
+  const lossOf = (table: TruncatedTable) => (table.isOnly ? 'table' : 'truncated')
   let bufferBytes = MIN_BUFFER_BYTES
-  let lacksTable = true
+  let loss: RowLoss['cause'] | undefined
   warnOfLongManifest(directory)
   try {
     // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
@@ -116,6 +117,7 @@ export const openOrRepair = async (directory: string, hasPeers: boolean): Promis
     await finishRepair(directory, level)
     const truncatedTable = tryOrUndefined(() => findTruncatedTable(directory, level.getProperty('leveldb.sstables')))
     if (!truncatedTable || !mayDrop(truncatedTable)) return { level, bufferBytes, isRepaired: false, truncatedTable }
+    loss = lossOf(truncatedTable)
     await level.close()
   } catch (error) {
     const failure = translateError(error, `opening ${directory}`)
@@ -123,10 +125,11 @@ export const openOrRepair = async (directory: string, hasPeers: boolean): Promis
     if (failure.code !== 'STORE_CORRUPT' && !isManifestLost) throw failure
     const unfinished = tryOrUndefined(() => findUnfinishedTable(directory))
     if (isManifestLost && unfinished && !mayDrop(unfinished)) throw blameTable(failure, unfinished)
-    lacksTable = isTableMissing(failure) || unfinished !== undefined
+    if (isManifestLost && unfinished) loss = lossOf(unfinished)
+    else if (isTableMissing(failure) || unfinished) loss = 'table'
   }
   try {
-    const level = await repairLevel(directory, bufferBytes, lacksTable ? 'table' : undefined)
+    const level = await repairLevel(directory, bufferBytes, loss)
     return { level, bufferBytes, isRepaired: true }
   } catch (error) {
     throw translateError(error, `repairing ${directory}`)

@@ -120,6 +120,7 @@ export const recover = async (context: RecoveryContext): Promise<RecoveryResult>
   await recovery.checkState()
   await recovery.buildIndex()
   await recovery.replay()
+  recovery.checkRowLoss()
   await recovery.correctState()
   context.index.sortFeed()
   const { result } = recovery
@@ -140,6 +141,8 @@ class Recovery {
   readonly #corrupt = new Set<SessionKey>()
   #lostEntries = 0
   #isStateLost = false
+  #hasScanned = false
+  #rowLoss: RowLoss | undefined
   #replayedCommits = 0
   /** The rows of a saved index that could not be loaded. */
   readonly #staleIndexRows: Uint8Array[] = []
@@ -148,6 +151,7 @@ class Recovery {
   constructor(context: RecoveryContext) {
     const { state } = context
     this.#context = context
+    this.#rowLoss = context.storage.rowLoss
     this.#prefetcher = new ReadAhead(context.storage.rows)
     this.#incarnation = state && { actor: state.actor, lineage: state.lineage }
     this.#progress = { vector: state?.vector ?? [], expiredThrough: state?.expiredThrough ?? 0 }
@@ -155,7 +159,7 @@ class Recovery {
   }
 
   get result(): RecoveryResult {
-    const { rowLoss } = this.#context.storage
+    const rowLoss = this.#rowLoss
     const vector = this.#progress.vector.map((entry) => (rowLoss ? { ...entry, through: 0 } : entry))
     const heldThrough = rowLoss ? 0 : (this.#intactThrough ?? this.#replayedThrough)
     const lineage = (this.#incarnation?.lineage ?? []).map(({ feed, through }) => ({
@@ -196,6 +200,7 @@ class Recovery {
 
   async #scan(): Promise<void> {
     const { storage } = this.#context
+    this.#hasScanned = true
     for await (const rows of storage.rows.scan())
       for (const [rowKey, value] of rows) {
         if (isIndexRow(rowKey)) this.#staleIndexRows.push(new Uint8Array(rowKey))
@@ -264,6 +269,13 @@ class Recovery {
   #recordLostState(): void {
     this.#isStateLost = true
     this.#intactThrough ??= 0
+  }
+
+  /** Records it if a truncated table has taken the current index with it. The next opening could no longer tell. */
+  checkRowLoss(): void {
+    const isIndexLost = this.#hasScanned || this.#intactThrough !== undefined
+    if (this.#rowLoss?.cause === 'truncated' && isIndexLost && this.#context.index.size > 0)
+      this.#rowLoss = this.#rowLoss.markIndexLost()
   }
 
   /**

@@ -1,6 +1,7 @@
 /** A region that has lost rows waits for its peers like an empty one. */
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
+import { Level } from 'level'
 import { openRegion, type Region, type RegionOptions } from 'sojourn'
 import { afterEach, expect, it } from 'vitest'
 import { contents, openRegions, SECRET } from '#support/regions/region.js'
@@ -91,4 +92,75 @@ it('[ROT-5] two regions that have lost different rows fill each other', async ()
   for (const name of names) await regions.reopen(name)
   await until(() => regions.all.every((region) => region.status().isCaughtUp), 'both refills')
   for (const region of regions.all) expect((await contents(region)).sessions).toHaveLength(20)
+})
+
+/** Leaves all regions stopped. The `table` of "eu" has a logout and a part of the index. "ap" has never run. */
+const afterLogout = async () => {
+  const root = await temporary()
+  const common = { secret: SECRET, links: { digestInterval: '1h', timeout: 500, heartbeat: 100 } } as const
+  const location = join(root, 'eu')
+  const openEu = (peers: RegionOptions['peers'] = { us: null, ap: null }) =>
+    openRegion({ ...common, region: 'eu', location, listen: { port: 0 }, peers })
+  const openPeer = (region: 'us' | 'ap', eu: Region) => {
+    const peers = { eu: `ws://127.0.0.1:${eu.address!.port}`, [region === 'us' ? 'ap' : 'us']: null }
+    return openRegion({ ...common, region, location: join(root, region), peers })
+  }
+  const run = async <T>(call: (eu: Region) => Promise<T>) => {
+    await using eu = await openEu()
+    await using _ = await openPeer('us', eu)
+    await untilStanding(eu, 'us', 'level')
+    return await call(eu)
+  }
+  const quorum = { write: 'majority', timeout: '30s' } as const
+  const [ended, live] = await run((eu) => Promise.all([eu.create({}, quorum), eu.create({}, quorum)]))
+  await run((eu) => eu.end(ended.id, quorum))
+  const table = newestTable(location)
+  await run((eu) => eu.create({}, quorum))
+  return { location, table, openEu, openPeer, ended: ended.id, live: live.id }
+}
+
+const untilStanding = (region: Region, peer: string, standing: string) =>
+  until(() => region.status().shards[0]?.replica?.links[peer]?.standing === standing, `${peer} to be ${standing}`)
+
+it('[ROT-5] a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
+  const { table, openEu, openPeer, ended, live } = await afterLogout()
+  truncateSync(table, 100)
+  await (await openEu()).close()
+  await using eu = await openEu()
+  const expectRefusal = async () => {
+    for (const call of [() => eu.get(ended), () => eu.touch(ended)])
+      await expect(call()).rejects.toThrow(/UNAVAILABLE.*truncated table/)
+    expect(eu.health().isHealthy).toBe(false)
+  }
+  await untilStanding(eu, 'us', 'alone')
+  await expectRefusal()
+  await using _empty = await openPeer('ap', eu)
+  await untilStanding(eu, 'ap', 'level')
+  await expectRefusal()
+  await using _filled = await openPeer('us', eu)
+  await until(() => eu.health().isHealthy, 'the refill')
+  expect([await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, live])
+})
+
+it('[ROT-5] a start without peers accepts the loss of a dropped table', async () => {
+  const { table, openEu, live } = await afterLogout()
+  truncateSync(table, 100)
+  await (await openEu()).close()
+  await using eu = await openEu({})
+  expect(await eu.get(live)).toBeDefined()
+})
+
+it('[ROT-5] a region whose index has survived a truncated table serves while its peers are silent', async () => {
+  const { location, openEu, ended, live } = await afterLogout()
+  const level = new Level(rowsAt(location))
+  await level.del('unused')
+  await level.close()
+  // The next opening writes that deletion to a new table.
+  await level.open()
+  await level.close()
+  truncateSync(newestTable(location))
+  await using eu = await openEu()
+  await until(() => eu.health().isHealthy, 'the end of the usual wait')
+  expect(readdirSync(rowsAt(location))).toContain('incomplete')
+  expect([await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, live])
 })

@@ -144,6 +144,15 @@ export class SyncTracker {
     if (this.#context.store.index.size > 0) this.#past = 'filled'
   }
 
+  /** True if a table was dropped for the peers to replace, and only they know which sessions it had ended. */
+  get #dependsOnPeers(): boolean {
+    return this.#rowLoss?.cause === 'index'
+  }
+
+  get #hasSyncedWithAll(): boolean {
+    return this.#inSyncWith.size >= this.#peers.size
+  }
+
   add(region: string): void {
     if (this.#peers.has(region)) return
     this.#past = this.#pastUntilNow
@@ -157,6 +166,7 @@ export class SyncTracker {
     this.#peers.delete(region)
     this.#seenRunning.delete(region)
     this.#inSyncWith.delete(region)
+    if (this.#hasSyncedWithAll) this.#forgetRowLoss()
     this.#changePhase({ name: 'removed', peer: region, wasLast: this.#peers.size === 0 })
     // Without peers, the waits of the start are over, even if others are added later.
     if (this.#peers.size === 0) {
@@ -207,7 +217,7 @@ export class SyncTracker {
   /** Returns the time until which a start waits for a peer, unless that links or makes progress. */
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
-    if (this.#isAway) return Infinity
+    if (this.#isAway || this.#dependsOnPeers) return Infinity
     // An empty shard waits without limit for a peer that is known to run. That peer's users would be logged out here.
     if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
     const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.syncState) : this.#wokeAt + peerWaitMs
@@ -216,8 +226,8 @@ export class SyncTracker {
 
   /** True if the shard has started with sessions, has had those of a peer, or has seen that no peer has any. */
   get #hasBeenFilled(): boolean {
-    const { size } = this.#inSyncWith
-    return this.#past === 'filled' || (size > 0 && (this.#context.store.index.size > 0 || size >= this.#peers.size))
+    const hasSessions = this.#context.store.index.size > 0 && !this.#rowLoss
+    return this.#past === 'filled' || (this.#inSyncWith.size > 0 && (hasSessions || this.#hasSyncedWithAll))
   }
 
   /** True if the shard has been filled, and has been in sync with a peer in this run or an earlier one. */
@@ -368,7 +378,8 @@ export class SyncTracker {
         // The stored progress also says whether the shard has been filled.
         if (!this.#inSyncWith.has(region)) this.#context.store.scheduleProgressEntry()
         this.#inSyncWith.add(region)
-        this.#forgetRowLoss()
+        // An empty peer has replaced nothing.
+        if (announcement.target! > 0 || this.#hasSyncedWithAll) this.#forgetRowLoss()
         this.#changePhase({ name: 'reached', peer: region })
       }
       if (peer.syncState.name !== 'behind' || link!.inbound.position <= received!.through) continue
@@ -439,6 +450,7 @@ export class SyncTracker {
   /** True if the local state may be served at once, and copied. Every call checks it, so it must stay cheap. */
   get isSettled(): boolean {
     if (this.#peers.size === 0) return this.#phase.name !== 'restored'
+    if (this.#dependsOnPeers) return false
     this.#isSettled ||= this.laggingLinks.length === 0 && !this.#expectsFirstLink && this.#phase.name !== 'restored'
     return this.#isSettled && !this.#wasPaused
   }
@@ -464,10 +476,16 @@ export class SyncTracker {
   }
 
   /**
-   * Refuses a call to a restored store until all peers have reported their ends.
+   * Refuses a call to a restored store until all peers have reported their ends, and to a damaged one that depends on
+   * its peers while it can ask none.
    * @throws UNAVAILABLE
    */
   checkMayServe(): void {
+    if (this.#dependsOnPeers && this.laggingLinks.length === 0)
+      throw new SojournError(
+        'UNAVAILABLE',
+        'this region has dropped a truncated table, and serves no session until a peer supplies the lost logouts. Check the links. If the peers are gone for good, remove them: ended sessions may then be live again',
+      )
     if (this.#phase.name === 'restored')
       throw new SojournError(
         'UNAVAILABLE',
