@@ -36,6 +36,8 @@ export {
 export type { IncomingRequest } from './cookies/other-sites.js'
 export { type CacheControl, cookiesToSend, isPublic, makePrivate, warnCachedRoute } from './cookies/shared-caches.js'
 export { devices } from './devices/devices.js'
+/** @public Apps import it from `sojourn/devices`. */
+export type { DeviceTexts } from './devices/page.js'
 export { signalOf, type Watchable } from './end-signals/end-signal.js'
 export {
   closeAtEvent,
@@ -130,8 +132,6 @@ export type { Adopter } from './adoption/adoption.js'
 export type { IncomingRequest as VisitedRequest } from './cookies/other-sites.js'
 /** @deprecated */
 export type { DevicesAnswer, DevicesRequest } from './devices/devices.js'
-/** @deprecated */
-export type { DeviceTexts } from './devices/page.js'
 /** @deprecated */
 export { overwritesAChange } from './locks/locked-write.js'
 /** @deprecated */
