@@ -54,7 +54,7 @@ export { isMap, type LiveOp, MapNode, type Register, type Registers } from './do
 export { type ChangeDelta, mutate } from './document/mutate.js'
 export { type KeyOrder, sameKeys } from './document/order/key-order.js'
 export { orderAfterWrite, orderOfValue } from './document/order/written-order.js'
-export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer } from './document/pointer.js'
+export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, type PointerSet } from './document/pointer.js'
 export { tokenOfElement, tokensOf } from './document/token-lists.js'
 export { asScalar, type OnCopy, sameInOrder, scalarFault } from './document/value.js'
 export { deriveView, materialize, setInView, View } from './document/view.js'

@@ -1,5 +1,13 @@
 /** JSON merge patches (RFC 7396), which `update` takes instead of a function. */
-import { dataOfSlots, isPlainObject, sameValue, slotsOf } from '@sojourn/core/internal'
+import {
+  childOf,
+  dataOfSlots,
+  isAtOrBelow,
+  isPlainObject,
+  type PointerSet,
+  sameValue,
+  slotsOf,
+} from '@sojourn/core/internal'
 
 /** Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when they are written. */
 const MAX_PATCH_DEPTH = 256
@@ -24,15 +32,30 @@ export const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown 
 
 /**
  * Returns true if a part of the patch could be lost because `target` is stale. Only differences are written, so an equal
- * value writes nothing, and a deletion removes only the values that `target` has. An array that replaces another is
- * made of both: it keeps some items, and deletes the rest.
+ * value writes nothing, and a deletion removes only the values that `target` has.
  */
 export const needsFreshTarget = (target: unknown, patch: unknown, depth = 0): boolean => {
   if (patch === null || depth > MAX_PATCH_DEPTH) return true
-  if (Array.isArray(patch)) return Array.isArray(target)
   if (!isPlainObject(patch)) return sameValue(target, patch)
   const fields = isPlainObject(target) ? target : undefined
   const entries = Object.entries(patch)
   if (entries.length === 0) return depth > 0 && fields !== undefined
   return entries.some(([key, value]) => needsFreshTarget(fields?.[key], value, depth + 1))
+}
+
+/**
+ * Returns true if the patch changes an array that is declared in `merge`. The caller has built that array from the data
+ * of this region, so a comparison with fresher data would delete the items that others have added.
+ */
+export const editsMergedArray = (target: unknown, patch: unknown, merge: PointerSet): boolean => {
+  // A patch may be cyclic, and is only validated later.
+  const visited = new Set<object>()
+  const edits = (was: unknown, value: unknown, path: string, depth: number): boolean => {
+    if (Array.isArray(value)) return isAtOrBelow(merge, path) && !sameValue(was, value)
+    if (!isPlainObject(value) || visited.has(value) || depth > MAX_PATCH_DEPTH) return false
+    visited.add(value)
+    const fields = isPlainObject(was) ? was : undefined
+    return Object.entries(value).some(([key, child]) => edits(fields?.[key], child, childOf(path, key), depth + 1))
+  }
+  return edits(target, patch, '', 0)
 }

@@ -26,6 +26,7 @@ import {
   MAX_PRIOR_READ_MS,
   NO_SESSION,
   parseWritePosition,
+  pointerSet,
   quorumUnmet,
   regionsNeeded,
   startTally,
@@ -39,7 +40,7 @@ import type { Runtime } from '../runtime.js'
 import { copyData, copyOptions, withOwnValues } from './arguments.js'
 import { type CallOrder, readIfSync } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
-import { needsFreshTarget } from './merge-patch.js'
+import { editsMergedArray, needsFreshTarget } from './merge-patch.js'
 import { SharedRead, SharedReads } from './shared-reads.js'
 
 /** Decides and commits a change, with the options that its prior read has completed. */
@@ -164,7 +165,7 @@ export class PriorReads {
    * write that could succeed. So it needs no more regions than the write, and is skipped without enough direct links,
    * because only acknowledgements travel through other regions.
    */
-  #needOfPatch(key: SessionKey, patch: object, options: WriteOptions): number {
+  #needOfPatch(key: SessionKey, patch: object, options: UpdateOptions): number {
     const { settings, store, links } = this.#runtime
     const level = options.write ?? settings.write
     if (!isAboveLocal(level)) return 1
@@ -172,8 +173,11 @@ export class PriorReads {
     const linked = [...links].filter(({ peer }) => !links.syncTracker.isOutOfReach(peer.region))
     if (majority === 1 || 1 + linked.length < majority) return 1
     const reading = readIfSync(store, key)
+    const fields = reading?.state === 'held' ? store.viewOf(reading)?.fields : undefined
     // A record that is not at hand may have any value.
-    if (reading?.state === 'held' && !needsFreshTarget(store.viewOf(reading)?.fields, patch)) return 1
+    if (reading?.state === 'held' && !needsFreshTarget(fields, patch)) return 1
+    const merge = pointerSet([...settings.merge, ...(options.merge ?? [])])
+    if (merge && editsMergedArray(fields, patch, merge)) return 1
     return Math.min(majority, regionsNeeded(level, settings.members, 'write'))
   }
 

@@ -9,8 +9,8 @@ const START_OF_UPDATE = { read: 'local' } as const
 const ROUND_TRIP_MS = 40
 
 /** `ap` is far away, so a majority of the others leaves it out. */
-const open = () =>
-  openRegions(['eu', 'us', 'ap'], {}, { latencyMs: (...ends) => (ends.includes('ap') ? ROUND_TRIP_MS / 2 : 1) })
+const open = (options = {}) =>
+  openRegions(['eu', 'us', 'ap'], options, { latencyMs: (...ends) => (ends.includes('ap') ? ROUND_TRIP_MS / 2 : 1) })
 
 describe('[QUO-16] a patch at a write quorum', () => {
   it.each<[string, object, Record<string, unknown>, Record<string, unknown>, object, number]>([
@@ -20,7 +20,9 @@ describe('[QUO-16] a patch at a write quorum', () => {
     ['null', {}, { a: 1 }, { a: null }, {}, 2],
     ['a nested null', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: null } }, { a: {} }, 2],
     ['an empty object', { a: {} }, { a: null }, { a: {} }, { a: {} }, 2],
-    ['an array', { a: [0] }, { a: [0, 1] }, { a: [0, 2] }, { a: [0, 2] }, 2],
+    ['the stale array', { a: [0] }, { a: [0, 1] }, { a: [0] }, { a: [0] }, 2],
+    ['a new array and null', { a: [0] }, { b: 1 }, { a: [2], b: null }, { a: [2] }, 2],
+    ['a new array', { a: [0] }, { a: [0, 1] }, { a: [0, 2] }, { a: [0, 2] }, 1],
     ['a new value', { a: 0 }, { a: 1 }, { a: 2 }, { a: 2 }, 1],
     ['a nested new value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 2 } }, { a: { b: 2 } }, 1],
   ])('holds in a stale region with %s', async (_, data, first, second, expected, roundTrips) => {
@@ -59,6 +61,34 @@ describe('[QUO-16] a patch at a write quorum', () => {
     await sleep(ap.runtime.clock, 0.8 * ROUND_TRIP_MS)
     await Promise.all([earlier, ap.update(id, { n: 1 }, MAJORITY)])
     expect(Math.round((ap.now() - startedAt) / ROUND_TRIP_MS)).toBe(2)
+  })
+
+  it.each([
+    ['the region', { session: { merge: ['/cart/items'] } }, {}],
+    ['the call', {}, { merge: ['/cart'] }],
+  ])('keeps a concurrent item of an array that %s declares in `merge`', async (_, ofRegion, ofCall) => {
+    await using regions = await open(ofRegion)
+    const { eu, ap } = regions
+    for (const rest of [{}, { hint: null }, { step: 1 }]) {
+      const { id } = await eu.create({ cart: { items: ['jam'] }, step: 1 }, { ...ofCall, write: 'all' })
+      await Promise.all([
+        eu.update(id, { cart: { items: ['jam', 'tea'] } }, ofCall),
+        ap.update(id, { cart: { items: ['jam', 'milk'] }, ...rest }, { ...ofCall, ...MAJORITY }),
+      ])
+      expect((await eu.get(id, { read: 'all' }))?.data.cart.items.toSorted()).toEqual(['jam', 'milk', 'tea'])
+    }
+  })
+
+  it('keeps the items that overlapping requests of one region append', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({ cart: [] }, { write: 'all' })
+    const append = async (item: number) => {
+      await sleep(ap.runtime.clock, (item * ROUND_TRIP_MS) / 4)
+      await ap.update(id, { cart: [...(await ap.get(id))!.data.cart, item] }, MAJORITY)
+    }
+    await Promise.all([0, 1, 2].map(append))
+    expect((await ap.get(id))?.data.cart).toEqual([0, 1, 2])
   })
 
   it('is not affected by changes of its arguments during its read, nor is a patch behind it', async () => {
