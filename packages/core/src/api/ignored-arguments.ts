@@ -1,7 +1,7 @@
 /**
  * Warns of arguments that a method ignores, as in `count({ subject })`. Such a call has always run, so it is not refused.
  *
- * Only the object that an app gets is wrapped, and not its class, because regions use the same classes for internal
+ * A region, replica or client is wrapped, and not its class, because regions use the same classes for internal
  * calls. The middleware's `getNow` and `replaceNow` are not wrapped, and a correct call pays for a comparison.
  */
 import { isPlainObject } from '../document/value.js'
@@ -46,8 +46,10 @@ const wrap = (target: Record<string, Method>, name: string, signature: MethodSig
     const result = (ownMethod ?? prototype[name]!).apply(this, args)
     return review ? review(result as never, args) : result
   }
+  // If the target is a prototype, its instances count too, unless a subclass gives the method other parameters.
+  const isReceiver = (object: unknown): boolean => object === target || Object(object)[name] === checked
   const checked = function (this: unknown, ...args: unknown[]) {
-    if ((hasLenientParameter || args.length > parameters.length) && this === target && !isIteration(args))
+    if ((hasLenientParameter || args.length > parameters.length) && isReceiver(this) && !isIteration(args))
       warnIfIgnored(label, signature, args)
     return unchecked.apply(this, args)
   }
@@ -58,7 +60,8 @@ const wrap = (target: Record<string, Method>, name: string, signature: MethodSig
   function bind(this: Method, ...args: [unknown, ...unknown[]]) {
     return unchecked.bind.apply(this === checked ? unchecked : this, args)
   }
-  return Object.defineProperty(checked, 'bind', { value: bind })
+  // Jest's automatic mocks skip a getter, but would replace a plain property.
+  return Object.defineProperty(checked, 'bind', { get: () => bind })
 }
 
 /** True for the arguments with which `map` and `forEach` call a function. */

@@ -149,10 +149,11 @@ export class SojournStore extends session.Store {
         this.#generate = (request) => this.#generateSession(request, generate)
       },
     })
-    // A subclass may give a method other parameters.
-    const isInherited = ([name]: [string, unknown]) =>
-      Reflect.get(this, name) === Reflect.get(SojournStore.prototype, name)
-    withArgumentWarnings(this, Object.fromEntries(Object.entries(STORE_SIGNATURES).filter(isInherited)), 'store.')
+  }
+
+  // Wrappers on each instance would hide the spies that an app's tests put on the prototype.
+  static {
+    withArgumentWarnings(SojournStore.prototype, STORE_SIGNATURES, 'store.')
   }
 
   /**

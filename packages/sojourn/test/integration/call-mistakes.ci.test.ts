@@ -164,3 +164,10 @@ it("[OPT-5] SojournStore warns of a filter and a misplaced callback, but not of 
   await store.set('b', {}, 600_000, () => {})
   expect(takeWarnings()).toEqual([expect.stringContaining('covers all'), expect.stringContaining('never called')])
 })
+
+it("[OPT-5] a store shows an app's spy on its prototype", async () => {
+  const store = new SojournStore({ sessions: await replicaOf() })
+  using _spy = vi.spyOn(SojournStore.prototype, 'destroy')
+  await store.destroy('id')
+  expect(store.destroy).toHaveBeenCalledWith('id')
+})
