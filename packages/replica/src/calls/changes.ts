@@ -46,27 +46,32 @@ import {
   SojournError,
   sameInOrder,
   touchSession,
+  UNCHANGED,
 } from '@sojourn/core/internal'
-import type { Entry } from '@sojourn/store'
+import type { CommitResult, Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { copyData, copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
-import { mergePatch } from './merge-patch.js'
+import type { HashedId } from './id-cache.js'
+import { mergePatch, patchOfField } from './merge-patch.js'
+import type { CommitChange } from './prior-reads.js'
+import { type LocalWrite, QuorumPatches } from './quorum-patches.js'
 
 /** The share of `limits.maxSessionBytes` that a session's deleted counters may take (ADR 2). */
 const DELETED_COUNTERS_SHARE = 1 / 4
 
 /** A write to a session's data. The edits lead from `base` to `next`, and those two give the order of keys. */
-interface Write {
+interface Write extends LocalWrite {
   readonly edits: readonly Edit[]
-  readonly base: object
-  readonly next: object
 }
 
-const writeBetween = (base: object, next: object, options: DiffOptions): Write => ({
+type OnWritten = (committed: CommitResult, write: Write) => void
+
+const writeBetween = (base: object, next: object, options: DiffOptions, patch?: object): Write => ({
   edits: diff(base, next, options),
   base: isPlainObject(base) ? base : {},
   next,
+  patch,
 })
 
 const combinePointers = (storePointers: readonly string[], callPointers: readonly string[] | undefined) =>
@@ -78,10 +83,12 @@ const isFromApp = (options: object): boolean => contextOf(options).caller === un
 export class Changes {
   readonly #runtime: Runtime
   readonly #commits: Commits
+  readonly #patches: QuorumPatches
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
     this.#commits = commits
+    this.#patches = new QuorumPatches(runtime, commits.priorReads)
   }
 
   /** The latest format of documents that the store may write. */
@@ -142,10 +149,25 @@ export class Changes {
     id: string,
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
-    patch?: object,
+    onWritten?: OnWritten,
   ): MaybePromise<Session<T>> {
-    const { store, conflicts } = this.#runtime
     const resolved = this.#commits.ids.resolve(id)
+    const commit = this.#prepare<T>(id, resolved, options, writeFor, (committed, write) => {
+      this.#patches.noteWrite(resolved.key, write)
+      onWritten?.(committed, write)
+    })
+    return this.#commits.runChange(resolved.key, options, commit)
+  }
+
+  /** Returns the function that decides and commits a change. */
+  #prepare<T extends object>(
+    id: string,
+    resolved: HashedId,
+    options: UpdateOptions,
+    writeFor: (data: Data) => Write,
+    onWritten?: OnWritten,
+  ): CommitChange<Session<T>> {
+    const { store, conflicts } = this.#runtime
     const { key } = resolved
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
@@ -158,7 +180,7 @@ export class Changes {
       return write.edits
     }
     const reorder = (order: KeyOrder, data: Data) => orderAfterWrite(order, data, write.base, write.next)
-    return this.#commits.runChange(key, options, patch, (writeOptions) =>
+    return (writeOptions) =>
       this.#commits.write(
         resolved,
         writeOptions,
@@ -177,11 +199,38 @@ export class Changes {
           }),
         (committed) => {
           conflicts.reportLostEdits(key, committed, 'local', options)
+          // A client's retry of an applied write makes no edits.
+          if (write) onWritten?.(committed, write)
           return this.#commits.toSession<T>(id, key, committed.entry!)
         },
         notFound,
-      ),
-    )
+      )
+  }
+
+  /** Applies a patch at a write quorum, and commits again if a stale record has swallowed a part of it. */
+  async #patchAtQuorum<T extends object>(id: string, given: UpdateOptions, writeFor: (data: Data) => Write) {
+    // The second commit is not the client's write, so it has no context.
+    const { write, timeout } = given
+    const options = { write, timeout, touch: false }
+    const dataOptions = this.dataOptions(given)
+    const commitAgain = async (edit: (data: Data) => object) => {
+      const { store } = this.#runtime
+      const resolved = this.#commits.ids.resolve(id)
+      const reading = await store.read(resolved.key)
+      // A logout or a new id has come in between. The old id must not count as reused.
+      if (reading.state !== 'held' || this.#commits.decideRetry(resolved, {}, reading) !== UNCHANGED) return undefined
+      const { fields } = store.viewOf(reading)!
+      if (edit(fields) === fields) return undefined
+      return this.#prepare<T>(id, resolved, options, (data) => writeBetween(data, edit(data), dataOptions))(options)
+    }
+    let completion: Promise<Session<T> | undefined> | undefined
+    const answer: MaybePromise<Session<T>> = this.change<T>(id, given, writeFor, (committed, written) => {
+      completion = this.#patches.complete(committed, written, options, dataOptions.merge, () => answer, commitAgain)
+      // If the first commit fails, the caller gets that error.
+      completion.catch(() => {})
+    })
+    const session = await answer
+    return (await completion) ?? session
   }
 
   /** Applies a merge patch, or a function that edits a draft. */
@@ -190,11 +239,14 @@ export class Changes {
     const writeFor = (data: Data) => {
       hasRun = true
       if (typeof update !== 'function')
-        return writeBetween(data, mergePatch(data, checkTopLevel(update)) as object, this.dataOptions(options))
+        return writeBetween(data, mergePatch(data, checkTopLevel(update)) as object, this.dataOptions(options), update)
       const { next, isAssigned } = runDraft(data, update)
       return writeBetween(data, next, this.dataOptions(options, isAssigned))
     }
-    const answer = this.change<T>(id, options, writeFor, typeof update === 'function' ? undefined : update)
+    const answer =
+      typeof update !== 'function' && this.#patches.appliesTo(options)
+        ? this.#patchAtQuorum<T>(id, options, writeFor)
+        : this.change<T>(id, options, writeFor)
     if (!hasRun && isFromApp(options)) {
       update = copyData(update, this.#runtime.settings.limits.maxSessionBytes).data
       options = copyOptions(options)
@@ -232,7 +284,7 @@ export class Changes {
       edits: incrementEdits(data, path, by, this.dataOptions({})),
       // The field and the objects around it may be new, and then come last.
       base: {},
-      next: keysOf(path).reduceRight<unknown>((inner, key) => ({ [key]: inner }), by) as object,
+      next: patchOfField({ keys: keysOf(path), value: by }),
     }))
   }
 
@@ -266,7 +318,7 @@ export class Changes {
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const request = { key, renewal, author: store.actor }
-    return this.#commits.runChange(key, options, undefined, (writeOptions) =>
+    return this.#commits.runChange(key, options, (writeOptions) =>
       this.#commits.write(
         resolved,
         writeOptions,

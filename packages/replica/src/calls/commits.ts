@@ -108,17 +108,11 @@ export class Commits {
 
   /**
    * Runs a change of a session's data or idle deadline in its order, once the session is as current as it needs it.
-   * @param patch the merge patch, if the change is one
    * @throws UNAVAILABLE
    */
-  runChange<T>(
-    key: SessionKey,
-    options: UpdateOptions,
-    patch: object | undefined,
-    write: CommitChange<T>,
-  ): MaybePromise<T> {
+  runChange<T>(key: SessionKey, options: UpdateOptions, write: CommitChange<T>): MaybePromise<T> {
     this.fetchIfCatchingUp(key, options)
-    return this.priorReads.runChange(key, options, patch, write)
+    return this.priorReads.runChange(key, options, write)
   }
 
   /** True if a write must ask the peers about its id. It asks only once, and not after a missed prior read. */

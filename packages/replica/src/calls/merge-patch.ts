@@ -4,6 +4,8 @@ import {
   dataOfSlots,
   isAtOrBelow,
   isPlainObject,
+  mutableCopy,
+  type Pointer,
   type PointerSet,
   sameValue,
   slotsOf,
@@ -30,32 +32,31 @@ export const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown 
   return dataOfSlots(result)
 }
 
-/**
- * Returns true if a part of the patch could be lost because `target` is stale. Only differences are written, so an equal
- * value writes nothing, and a deletion removes only the values that `target` has.
- */
-export const needsFreshTarget = (target: unknown, patch: unknown, depth = 0): boolean => {
-  if (patch === null || depth > MAX_PATCH_DEPTH) return true
-  if (!isPlainObject(patch)) return sameValue(target, patch)
-  const fields = isPlainObject(target) ? target : undefined
-  const entries = Object.entries(patch)
-  if (entries.length === 0) return depth > 0 && fields !== undefined
-  return entries.some(([key, value]) => needsFreshTarget(fields?.[key], value, depth + 1))
+/** A part of a patch without fields of its own: a value, an empty object, or `null` for a deletion. */
+export interface PatchField {
+  readonly path: Pointer
+  readonly keys: readonly string[]
+  readonly value: unknown
 }
 
-/**
- * Returns true if the patch changes an array that is declared in `merge`. The caller has built that array from the data
- * of this region, so a comparison with fresher data would delete the items that others have added.
- */
-export const editsMergedArray = (target: unknown, patch: unknown, merge: PointerSet): boolean => {
-  // A patch may be cyclic, and is only validated later.
-  const visited = new Set<object>()
-  const edits = (was: unknown, value: unknown, path: string, depth: number): boolean => {
-    if (Array.isArray(value)) return isAtOrBelow(merge, path) && !sameValue(was, value)
-    if (!isPlainObject(value) || visited.has(value) || depth > MAX_PATCH_DEPTH) return false
-    visited.add(value)
-    const fields = isPlainObject(was) ? was : undefined
-    return Object.entries(value).some(([key, child]) => edits(fields?.[key], child, childOf(path, key), depth + 1))
-  }
-  return edits(target, patch, '', 0)
+/** Lists copies of a valid patch's fields. Arrays in `merge` are left out, because they must keep the items of others. */
+export const fieldsOfPatch = (patch: object, merge: PointerSet | undefined, parent?: PatchField): PatchField[] =>
+  Object.entries(patch).flatMap(([key, value]) => {
+    const field = { path: childOf(parent?.path ?? '', key), keys: [...(parent?.keys ?? []), key], value }
+    if (isPlainObject(value) && Object.keys(value).length > 0) return fieldsOfPatch(value, merge, field)
+    if (Array.isArray(value) && merge && isAtOrBelow(merge, field.path)) return []
+    return { ...field, value: mutableCopy(value) ?? null }
+  })
+
+export const patchOfField = ({ keys, value }: Omit<PatchField, 'path'>): object =>
+  keys.reduceRight((inner, key) => ({ [key]: inner }), value) as object
+
+export const valueAtKeys = (data: unknown, keys: readonly string[]): unknown =>
+  keys.reduce((value, key) => (isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined), data)
+
+/** True if the field would not change the data. */
+export const holds = (data: object, { keys, value }: PatchField): boolean => {
+  const current = valueAtKeys(data, keys)
+  if (value === null) return current === undefined && isPlainObject(valueAtKeys(data, keys.slice(0, -1)))
+  return isPlainObject(value) ? isPlainObject(current) : sameValue(current, value)
 }

@@ -3,8 +3,8 @@
  *
  * A write is decided on the local record. If the previous write's quorum left this region out, that record is stale: an
  * update would compute from old data, or find no session. So if both the write's level and the region's read level are
- * above `local`, the write makes a *prior read*, and later calls on its session wait for that. So does a
- * patch at a write quorum that a stale record could swallow, and an update with the option `read`.
+ * above `local`, the write makes a *prior read*, and later calls on its session wait for that. So does an
+ * update with the option `read`.
  *
  * If the prior read misses its quorum, the write is stored nevertheless. It succeeds only if the regions return within
  * its timeout, and turn out to have nothing that it has missed. Only an update with `read` fails without a write.
@@ -26,7 +26,6 @@ import {
   MAX_PRIOR_READ_MS,
   NO_SESSION,
   parseWritePosition,
-  pointerSet,
   quorumUnmet,
   regionsNeeded,
   startTally,
@@ -37,17 +36,13 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
-import { copyData, copyOptions, withOwnValues } from './arguments.js'
-import { type CallOrder, readIfSync } from './call-order.js'
+import { copyOptions, withOwnValues } from './arguments.js'
+import type { CallOrder } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
-import { editsMergedArray, needsFreshTarget } from './merge-patch.js'
 import { SharedRead, SharedReads } from './shared-reads.js'
 
 /** Decides and commits a change, with the options that its prior read has completed. */
 export type CommitChange<T> = (options: UpdateOptions) => MaybePromise<T>
-
-/** A patch that needs a prior read whatever the session holds. */
-const ANY_DELETION = { field: null }
 
 export class PriorReads {
   readonly shared: SharedReads
@@ -69,21 +64,12 @@ export class PriorReads {
   start<O extends WriteOptions>(key: SessionKey, options: O): O {
     const need = this.#needOf(options)
     if (need === 1 || this.#hasRead(options)) return options
-    return this.#waitFor(key, options, this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller))
+    return this.#waitFor(key, options, this.readFor(key, need, options))
   }
 
   /** Commits a change in its order, after its prior read if it needs one. Overlapping changes may share it. */
-  runChange<T>(
-    key: SessionKey,
-    given: UpdateOptions,
-    patch: object | undefined,
-    commit: CommitChange<T>,
-  ): MaybePromise<T> {
-    let need = this.#needOf(given)
-    if (need === 1 && patch) need = this.#needOfPatch(key, patch, given)
-    // While a patch waits for earlier calls, one of its values may arrive from another region.
-    const mayNeedRead = need === 1 && patch && this.#order.isPending(key)
-    if (mayNeedRead) need = this.#needOfPatch(key, ANY_DELETION, given)
+  runChange<T>(key: SessionKey, given: UpdateOptions, commit: CommitChange<T>): MaybePromise<T> {
+    const need = this.#needOf(given)
     const commitIfRead = given.read === undefined ? commit : this.#requireRead(key, given, commit)
     const isConditional = contextOf(given).unlessAfter !== undefined
     let options = given
@@ -94,16 +80,10 @@ export class PriorReads {
     let read: SharedRead | undefined
     if (need > 1 && !this.#hasRead(options)) {
       read = this.#sharedRead(key, need, this.#readTimeoutMs(options), isConditional)
-      options = this.#waitFor(key, options, mayNeedRead ? this.#ifNeeded(key, patch, options, read) : read.tally)
+      options = this.#waitFor(key, options, read.tally)
     }
     const answer = this.#order.runInOrder(key, () => commitIfRead(options))
     return read ? read.shareUntil(answer, isConditional) : answer
-  }
-
-  /** Waits for a read only if the patch needs it after the earlier calls, so that a busy session keeps its speed. */
-  async #ifNeeded(key: SessionKey, patch: object, options: UpdateOptions, { tally }: SharedRead) {
-    const { data } = copyData(patch, this.#runtime.settings.limits.maxSessionBytes)
-    return this.#order.runInOrder(key, () => (this.#needOfPatch(key, data, options) > 1 ? tally : undefined))
   }
 
   #sharedRead(key: SessionKey, need: number, timeoutMs: number, isConditional: boolean): SharedRead {
@@ -119,7 +99,7 @@ export class PriorReads {
   #requireRead<T>(key: SessionKey, options: UpdateOptions, commit: CommitChange<T>): CommitChange<T> {
     const need = regionsNeeded(options.read!, this.#runtime.settings.members, 'read')
     if (need === 1) return commit
-    const tally = this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller)
+    const tally = this.readFor(key, need, options)
     const { priorRead } = contextOf(this.#waitFor(key, options, tally))
     return (writeOptions) => {
       if (priorRead?.missed) throw this.#runtime.fenced ?? quorumUnmet(priorRead.missed.tally, false)
@@ -128,12 +108,12 @@ export class PriorReads {
   }
 
   /** Makes the next calls on a session wait for a read. Returns options whose context will then have its outcome. */
-  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally | undefined>): O {
+  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally>): O {
     const { settings, clock } = this.#runtime
     const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
     const priorRead: PriorRead = { missed: undefined }
     const reading = read.then((tally) => {
-      if (tally && verdictOf(tally) !== 'met')
+      if (verdictOf(tally) !== 'met')
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
     this.#order.blockUntil(key, reading)
@@ -160,25 +140,9 @@ export class PriorReads {
     return Math.min(readers, Math.max(regionsNeeded('majority', members, 'read'), members - fewestWriters + 1))
   }
 
-  /**
-   * Returns the number of regions that a patch must read although the default level is `local`. The read must not fail a
-   * write that could succeed. So it needs no more regions than the write, and is skipped without enough direct links,
-   * because only acknowledgements travel through other regions.
-   */
-  #needOfPatch(key: SessionKey, patch: object, options: UpdateOptions): number {
-    const { settings, store, links } = this.#runtime
-    const level = options.write ?? settings.write
-    if (!isAboveLocal(level)) return 1
-    const majority = regionsNeeded('majority', settings.members, 'read')
-    const linked = [...links].filter(({ peer }) => !links.syncTracker.isOutOfReach(peer.region))
-    if (majority === 1 || 1 + linked.length < majority) return 1
-    const reading = readIfSync(store, key)
-    const fields = reading?.state === 'held' ? store.viewOf(reading)?.fields : undefined
-    // A record that is not at hand may have any value.
-    if (reading?.state === 'held' && !needsFreshTarget(fields, patch)) return 1
-    const merge = pointerSet([...settings.merge, ...(options.merge ?? [])])
-    if (merge && editsMergedArray(fields, patch, merge)) return 1
-    return Math.min(majority, regionsNeeded(level, settings.members, 'write'))
+  /** Reads a session for one write. Never rejects. */
+  readFor(key: SessionKey, need: number, options: WriteOptions): Promise<QuorumTally> {
+    return this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller)
   }
 
   #readTimeoutMs({ timeout }: WriteOptions): number {

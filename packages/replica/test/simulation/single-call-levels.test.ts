@@ -1,11 +1,12 @@
 /** Calls that name their own levels, in regions whose default is `local`. */
-import { sleep } from '@sojourn/core/internal'
+import { SojournError, sleep, type Update } from '@sojourn/core/internal'
 import { describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
 const MAJORITY = { write: 'majority' } as const
 /** A client begins an update with such a read. */
 const START_OF_UPDATE = { read: 'local' } as const
+const QUORUM_READS = { consistency: { read: 'majority' } }
 const ROUND_TRIP_MS = 40
 
 /** `ap` is far away, so a majority of the others leaves it out. */
@@ -22,6 +23,15 @@ describe('[QUO-16] a patch at a write quorum', () => {
     ['an empty object', { a: {} }, { a: null }, { a: {} }, { a: {} }, 2],
     ['the stale array', { a: [0] }, { a: [0, 1] }, { a: [0] }, { a: [0] }, 2],
     ['a new array and null', { a: [0] }, { b: 1 }, { a: [2], b: null }, { a: [2] }, 2],
+    [
+      'a stale and a new value in a deleted object',
+      { a: { b: 0 } },
+      { a: null },
+      { a: { b: 0, c: 1 } },
+      { a: { b: 0, c: 1 } },
+      2,
+    ],
+    ['null and an equal value that nobody has changed', { a: 0, b: 0 }, { c: 1 }, { a: null, b: 0 }, { b: 0, c: 1 }, 1],
     ['a new array', { a: [0] }, { a: [0, 1] }, { a: [0, 2] }, { a: [0, 2] }, 1],
     ['a new value', { a: 0 }, { a: 1 }, { a: 2 }, { a: 2 }, 1],
     ['a nested new value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 2 } }, { a: { b: 2 } }, 1],
@@ -40,7 +50,7 @@ describe('[QUO-16] a patch at a write quorum', () => {
     await using regions = await open()
     const { eu, ap } = regions
     const { id } = await eu.create({}, { write: 'all' })
-    const earlier = ap.update(id, { gone: null }, MAJORITY)
+    const earlier = ap.update(id, {}, { read: 'majority' })
     await sleep(ap.runtime.clock, 0.4 * ROUND_TRIP_MS)
     await eu.update(id, { admin: false }, MAJORITY)
     await sleep(ap.runtime.clock, 0.2 * ROUND_TRIP_MS)
@@ -57,7 +67,7 @@ describe('[QUO-16] a patch at a write quorum', () => {
     const { ap } = regions
     const { id } = await ap.create({}, { write: 'all' })
     const startedAt = ap.now()
-    const earlier = ap.update(id, { gone: null }, MAJORITY)
+    const earlier = ap.update(id, {}, { read: 'majority' })
     await sleep(ap.runtime.clock, 0.8 * ROUND_TRIP_MS)
     await Promise.all([earlier, ap.update(id, { n: 1 }, MAJORITY)])
     expect(Math.round((ap.now() - startedAt) / ROUND_TRIP_MS)).toBe(2)
@@ -85,10 +95,70 @@ describe('[QUO-16] a patch at a write quorum', () => {
     const { id } = await ap.create({ cart: [] }, { write: 'all' })
     const append = async (item: number) => {
       await sleep(ap.runtime.clock, (item * ROUND_TRIP_MS) / 4)
-      await ap.update(id, { cart: [...(await ap.get(id))!.data.cart, item] }, MAJORITY)
+      await ap.update(id, { cart: [...(await ap.get(id))!.data.cart, item], hint: null }, MAJORITY)
     }
     await Promise.all([0, 1, 2].map(append))
     expect((await ap.get(id))?.data.cart).toEqual([0, 1, 2])
+  })
+
+  /** Starts `{ a: 0, b: 0 }` in `ap`, which has missed a change of both fields. */
+  const startStalePatch = async ({ eu, ap }: Awaited<ReturnType<typeof open>>) => {
+    const { id } = await eu.create({ a: 0, b: 0 }, { write: 'all' })
+    await eu.update(id, { a: 1, b: 1 }, MAJORITY)
+    return { id, patched: ap.update(id, { a: 0, b: 0 }, MAJORITY) }
+  }
+
+  it.each<[string, number, Update<{ a: number }>, number]>([
+    ['a patch', 0.25, { a: 2 }, 2],
+    ['a function', 0.25, (draft) => void Object.assign(draft, { a: 2 }), 2],
+    ['a patch with the same value', 0.25, { a: 0 }, 0],
+    ['a patch with the value that has arrived meanwhile', 0.75, { a: 1 }, 1],
+  ])('neither delays nor undoes a later write of its region: %s', async (_, roundTrips, update, a) => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id, patched } = await startStalePatch(regions)
+    await sleep(ap.runtime.clock, roundTrips * ROUND_TRIP_MS)
+    const startedAt = ap.now()
+    await ap.update(id, update)
+    expect(ap.now() - startedAt).toBeLessThan(ROUND_TRIP_MS / 8)
+    expect((await patched).data).toEqual({ a, b: 0 })
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ a, b: 0 })
+  })
+
+  it('does not restore the object of a deleted field after a later write has replaced it', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({ a: { b: 0 } }, { write: 'all' })
+    await Promise.all([ap.update(id, { a: { b: null } }, MAJORITY), ap.update(id, { a: 1 })])
+    expect((await ap.get(id))?.data).toEqual({ a: 1 })
+  })
+
+  it('succeeds if a logout follows, which holds', async () => {
+    await using regions = await open()
+    const { id, patched } = await startStalePatch(regions)
+    await Promise.all([patched, regions.ap.end(id)])
+    expect(await regions.eu.get(id, { read: 'all' })).toBeUndefined()
+  })
+
+  it('succeeds if a rotation follows, and its id does not count as reused', async () => {
+    await using regions = await open()
+    const onReuse = vi.fn()
+    regions.ap.on('reused', onReuse)
+    const { id, patched } = await startStalePatch(regions)
+    await Promise.all([patched, regions.ap.rotate(id, { grace: 0 })])
+    expect(onReuse).not.toHaveBeenCalled()
+  })
+
+  it('repeats a failed read once, and then fails as a stored write', async () => {
+    await using regions = await open()
+    const overloaded = new SojournError('OVERLOADED', 'too many reads')
+    const askRegions = vi.spyOn(regions.ap.runtime.reads, 'askRegions').mockRejectedValueOnce(overloaded)
+    const first = await startStalePatch(regions)
+    await first.patched
+    expect((await regions.eu.get(first.id, { read: 'all' }))?.data).toEqual({ a: 0, b: 0 })
+    askRegions.mockRejectedValue(overloaded)
+    const { id, patched } = await startStalePatch(regions)
+    await expect(patched).rejects.toMatchObject({ code: 'QUORUM_UNMET', mayHaveApplied: true, session: { id } })
   })
 
   it('is not affected by changes of its arguments during its read, nor is a patch behind it', async () => {
@@ -139,7 +209,7 @@ describe('[QUO-18] a shared read', () => {
     ['running', 0.75],
     ['finished', 1.25],
   ])('is not used without a client that waits, so a later patch holds (%s read)', async (_, roundTrips) => {
-    await using regions = await open()
+    await using regions = await open(QUORUM_READS)
     const { eu, ap } = regions
     const { id } = await eu.create({ admin: false }, { write: 'all' })
     const overlapping = ap.update(id, { seen: 1, gone: null }, MAJORITY)
@@ -150,7 +220,7 @@ describe('[QUO-18] a shared read', () => {
   })
 
   it('is renewed every second under a steady stream of writes', async () => {
-    await using regions = await open()
+    await using regions = await open(QUORUM_READS)
     const { ap } = regions
     const { id } = await ap.create({}, { write: 'all' })
     const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
@@ -164,7 +234,7 @@ describe('[QUO-18] a shared read', () => {
   })
 
   it('does not pass the short timeout of one write on to another', async () => {
-    await using regions = await open()
+    await using regions = await open(QUORUM_READS)
     const { eu, ap } = regions
     const { id } = await eu.create({ a: 0 }, { write: 'all' })
     await eu.update(id, { a: 1 }, MAJORITY)

@@ -1,0 +1,152 @@
+/**
+ * Makes a patch at a write quorum hold in a region that has missed the previous write (ADR 114).
+ *
+ * Only differences are written. So an equal value writes nothing, and a deletion removes only the values that this region
+ * has. A patch with such a field commits at once like any other, and reads its session from a majority meanwhile. If the
+ * read shows that a field was lost, a second commit *completes* the patch. Later calls on the session wait for neither.
+ */
+import type {
+  Data,
+  MaybePromise,
+  Pointer,
+  PointerSet,
+  SessionKey,
+  UpdateOptions,
+  WriteOptions,
+} from '@sojourn/core/internal'
+import {
+  isAboveLocal,
+  isSojournError,
+  quorumUnmet,
+  regionsNeeded,
+  sameValue,
+  startTally,
+  verdictOf,
+} from '@sojourn/core/internal'
+import type { CommitResult } from '@sojourn/store'
+import type { Runtime } from '../runtime.js'
+import { fieldsOfPatch, holds, mergePatch, type PatchField, patchOfField, valueAtKeys } from './merge-patch.js'
+import type { PriorReads } from './prior-reads.js'
+
+/** A field that may have to be written again. Overlapping patches with the same value share it. */
+interface OpenField extends PatchField {
+  patchCount: number
+  /** True once a later call in this region has changed the field. The patch must not undo that. */
+  isOverwritten: boolean
+}
+
+/** A write that this region has just committed. It has changed `base` to `next`. */
+export interface LocalWrite {
+  readonly base: object
+  readonly next: object
+  readonly patch?: object | undefined
+}
+
+/** Commits the data that `edit` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
+type CommitAgain<T> = (edit: (data: Data) => object) => Promise<T | undefined>
+
+const overwrites = ({ base, next, patch }: LocalWrite, field: PatchField): boolean => {
+  const named = valueAtKeys(patch, field.keys)
+  if (named !== undefined) return !sameValue(named, field.value)
+  // A deleted field has no value before and after a write that removes its object.
+  if (holds(base, field) && !holds(next, field)) return true
+  return !sameValue(valueAtKeys(base, field.keys), valueAtKeys(next, field.keys))
+}
+
+export class QuorumPatches {
+  readonly #runtime: Runtime
+  readonly #priorReads: PriorReads
+  /** The fields of the patches that are reading. `limits.maxPendingQuorums` bounds the number of those. */
+  readonly #open = new Map<SessionKey, Map<Pointer, OpenField>>()
+
+  constructor(runtime: Runtime, priorReads: PriorReads) {
+    this.#runtime = runtime
+    this.#priorReads = priorReads
+  }
+
+  /** True for a write quorum without a prior read. */
+  appliesTo({ write, read }: UpdateOptions): boolean {
+    const { settings } = this.#runtime
+    return isAboveLocal(write ?? settings.write) && !isAboveLocal(settings.read) && !isAboveLocal(read ?? 'local')
+  }
+
+  /** Keeps earlier patches from undoing a write. Call it for each change of a session's data. */
+  noteWrite(key: SessionKey, write: LocalWrite): void {
+    const open = this.#open.get(key)
+    if (open === undefined) return
+    for (const field of open.values()) {
+      field.isOverwritten = overwrites(write, field)
+      if (field.isOverwritten) open.delete(field.path)
+    }
+  }
+
+  /**
+   * Completes a patch that has just been committed.
+   * @param confirmation settles when that commit has reached or missed its quorum
+   * @returns the result of the second commit, if there was one
+   * @throws QUORUM_UNMET
+   */
+  async complete<T>(
+    { key, done }: CommitResult,
+    { base, patch }: LocalWrite,
+    options: WriteOptions,
+    merge: PointerSet | undefined,
+    confirmation: () => MaybePromise<T>,
+    commitAgain: CommitAgain<T>,
+  ): Promise<T | undefined> {
+    const { members, region, write } = this.#runtime.settings
+    const fields = fieldsOfPatch(patch!, merge)
+    const mayBeLost = fields.map((field) => field.value === null || holds(base, field))
+    if (!mayBeLost.includes(true) || !this.#reachesMajority) return undefined
+    const need = Math.min(this.#majority, regionsNeeded(options.write ?? write, members, 'write'))
+    const isRead = async () => verdictOf(await this.#priorReads.readFor(key, need, options)) === 'met'
+    const openFields = fields.map((field) => this.#track(key, field))
+    // A written value is restored only if it has vanished with its object. Otherwise, it has merged as usual.
+    const restore = (data: object, field: OpenField, at: number): object => {
+      const isLost = mayBeLost[at] ? !holds(data, field) : valueAtKeys(data, field.keys) === undefined
+      return isLost && !field.isOverwritten ? (mergePatch(data, patchOfField(field)) as object) : data
+    }
+    try {
+      let hasRead = await isRead()
+      if (!hasRead) {
+        await confirmation()
+        // Acknowledgements also travel through other regions, but reads do not.
+        if (!this.#reachesMajority) return undefined
+        hasRead = await isRead()
+      }
+      await done
+      if (hasRead) return await commitAgain((data) => openFields.reduce(restore, data))
+    } catch (error) {
+      // Any other code would tell the caller that nothing was stored.
+      if (!isSojournError(error) || error.code === 'QUORUM_UNMET') throw error
+    } finally {
+      for (const field of openFields) this.#release(key, field)
+    }
+    throw quorumUnmet(startTally(need, members, region), true, await confirmation())
+  }
+
+  get #majority(): number {
+    return regionsNeeded('majority', this.#runtime.settings.members, 'read')
+  }
+
+  /** True if this region has peers, and direct links to enough of them. */
+  get #reachesMajority(): boolean {
+    const { links } = this.#runtime
+    const linked = [...links].filter(({ peer }) => !links.syncTracker.isOutOfReach(peer.region))
+    return linked.length > 0 && 1 + linked.length >= this.#majority
+  }
+
+  #track(key: SessionKey, field: PatchField): OpenField {
+    const open = this.#open.get(key) ?? new Map<Pointer, OpenField>()
+    const tracked = open.get(field.path) ?? { ...field, patchCount: 0, isOverwritten: false }
+    tracked.patchCount++
+    this.#open.set(key, open.set(field.path, tracked))
+    return tracked
+  }
+
+  #release(key: SessionKey, field: OpenField): void {
+    const open = this.#open.get(key)
+    if (--field.patchCount === 0 && !field.isOverwritten) open!.delete(field.path)
+    if (open?.size === 0) this.#open.delete(key)
+  }
+}
