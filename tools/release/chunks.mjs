@@ -5,7 +5,9 @@
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, isAbsolute, join, relative, sep } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
+import { licenseBanner } from './licenses.mjs'
 
 /** The workspaces that are loaded by path: by the commands, by `imports`, or by an import that bundlers must not see. */
 const INNER_ENTRIES = [
@@ -15,6 +17,12 @@ const INNER_ENTRIES = [
   'client/dist/index.js',
   'events/dist/index.js',
 ]
+
+/** Only edge runtimes call this library. The chunks include its SHA-256, so that Node.js need not load all its files. */
+const INCLUDED = /^@noble\/hashes\//
+
+/** Resolves from this file, because `lib` may be outside the repository. */
+const resolveIncluded = (id) => (INCLUDED.test(id) ? fileURLToPath(import.meta.resolve(id)) : null)
 
 /** The start of a relative path that is resolved at run time: in a URL, or in the constant of a hidden import. */
 const RUNTIME_PATH = /(?<=(?:new URL\(|^const \w+ = )['"`])(?:\.\.\/)+[\w-]+/gm
@@ -65,13 +73,16 @@ export const bundleIntoChunks = async (lib, modules, publicEntries) => {
       input: Object.fromEntries([...publicEntries, ...INNER_ENTRIES].map((path) => [path, join(lib, path)])),
       platform: 'neutral',
       tsconfig: false,
-      external: (id) => !id.startsWith('.') && !isAbsolute(id),
+      external: (id) => !id.startsWith('.') && !isAbsolute(id) && !INCLUDED.test(id),
       treeshake: { moduleSideEffects: false },
       preserveEntrySignatures: 'strict',
       // An inlined path would show a hidden import to the app's bundler.
       optimization: { inlineConst: false },
       checks: { bundlerTimings: false },
-      plugins: [{ name: 'rebase-paths', transform: rebasePaths }],
+      plugins: [
+        { name: 'rebase-paths', transform: rebasePaths },
+        { name: 'resolve-included', resolveId: resolveIncluded },
+      ],
       write: false,
       output: {
         entryFileNames: '[name]',
@@ -81,6 +92,7 @@ export const bundleIntoChunks = async (lib, modules, publicEntries) => {
         minify: false,
         minifyInternalExports: false,
         comments: { jsdoc: false },
+        postBanner: licenseBanner,
       },
     })
   const { output: unmerged } = await bundle([])

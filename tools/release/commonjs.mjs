@@ -6,14 +6,14 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { rolldown } from 'rolldown'
+import { licenseBanner } from './licenses.mjs'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const PACKAGE = join(ROOT, 'packages/sojourn')
 const dir = join(PACKAGE, 'dist/commonjs')
 
-/** Our packages, and the one dependency that has no CommonJS. */
-const INCLUDED = /^(@sojourn\/|jose$)/
-const JOSE = `/*! Includes jose.\n${readFileSync(join(ROOT, 'node_modules/jose/LICENSE.md'), 'utf8')}*/`
+/** Our packages, and the dependencies that have no CommonJS. */
+const INCLUDED = /^(@sojourn\/|@noble\/hashes\/|jose$)/
 
 const { exports } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'))
 const bundle = await rolldown({
@@ -31,6 +31,6 @@ await bundle.write({
   dynamicImportInCjs: false,
   esModule: true,
   comments: { jsdoc: false },
-  postBanner: ({ moduleIds }) => (moduleIds.some((id) => /[\\/]jose[\\/]/.test(id)) ? JOSE : ''),
+  postBanner: licenseBanner,
 })
 await bundle.close()

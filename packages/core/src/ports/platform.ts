@@ -2,7 +2,8 @@
  * Wraps the Node.js functions that clients need, with fallbacks for edge runtimes, whose bundles cannot import `node:`
  * modules.
  */
-import { sha256 } from '../encoding/sha256.js'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex } from '@noble/hashes/utils.js'
 
 /** The `process` object, if this is Node.js. Next.js gives edge functions one too, but its functions throw. */
 export const node: NodeJS.Process | undefined =
@@ -43,8 +44,8 @@ export const utf8 = (text: string): Uint8Array => {
 
 export const utf8Length = (text: string): number => Buffer?.byteLength(text) ?? utf8(text).length
 
-/** SHA-256 of a text, as hex digits. */
-export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') ?? sha256(utf8(text))
+/** SHA-256 of a text, as hex digits. Edge runtimes need a library, because Web Crypto hashes only asynchronously. */
+export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') ?? bytesToHex(sha256(utf8(text)))
 
 export const base64 = (bytes: Uint8Array): string =>
   Buffer?.from(bytes).toString('base64') ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))

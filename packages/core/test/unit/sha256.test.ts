@@ -1,11 +1,13 @@
-/** The portable SHA-256 for runtimes without node:crypto. */
+/** The SHA-256 of runtimes without node:crypto. */
 import { createHash } from 'node:crypto'
-import { expect, it } from 'vitest'
-import { sha256 } from '../../src/encoding/sha256.js'
+import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('sha256 returns the same hash as Node.js for inputs of 0 to 200 bytes', () => {
-  for (let length = 0; length <= 200; length++) {
-    const bytes = Uint8Array.from({ length }, (_, at) => (at * 31 + length) % 256)
-    expect(sha256(bytes), `${length} bytes`).toBe(createHash('sha256').update(bytes).digest('hex'))
-  }
+it('[EDGE-4] a text has the same hash without node:crypto as on Node.js', async () => {
+  vi.resetModules()
+  onTestFinished(() => void vi.resetModules())
+  const builtins = vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined)
+  const { sha256Of, isUtf8 } = await import('../../src/ports/platform.js').finally(() => builtins.mockRestore())
+  expect(isUtf8, 'the module found no part of Node.js').toBeUndefined()
+  for (const text of ['', 'abc', 'Zoë 🍵\0', 'a lone \ud800', 'x'.repeat(56), 'x'.repeat(1_000)])
+    expect(sha256Of(text)).toBe(createHash('sha256').update(text).digest('hex'))
 })
