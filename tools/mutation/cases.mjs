@@ -47,7 +47,7 @@ export const loadCases = async (testFiles, instrumented, seed) => {
           const result = await fc.check(property, { seed, path: String(index), numRuns: 1, endOnFailure: true })
           return result.failed ? String(result.errorInstance) : undefined
         }
-        cases.push({ property: `${basename(file)} #${number + 1}`, index, run })
+        cases.push({ file, property: `${basename(file)} #${number + 1}`, index, run })
       }
   }
   return cases

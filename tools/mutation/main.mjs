@@ -15,7 +15,7 @@ import { TARGETS } from './targets.mjs'
 
 const SEED = 1
 /** The cases of these files are too slow for the few mutants that only they could catch. */
-const SLOW_FILES = /\/(change|document-automerge|quorums|simulated-clusters|real-regions)\./
+const SLOW_FILES = /\/quorums\./
 /** A mutant that takes this much more processor time than its budget hangs. */
 const HANG_MS = 15_000
 const MAX_HEAP_MB = 1_024
@@ -24,8 +24,17 @@ const CAUGHT_FILE = 'node_modules/.cache/caught-mutants.json'
 const HELP = `npm run test:mutation -- [options]
 
   --file TEXT   only the files whose path contains this text
+  --only GROUP  only the files that this group of properties judges
   --seconds N   the processor time after which a mutant has survived (1)
   --survivors   skip the mutants that the previous run has caught`
+
+/** For each mutated file, its groups, their test files, and the functions that are left out. */
+const FILES = new Map(
+  TARGETS.flatMap(({ groups, files }) => {
+    const tests = GROUPS.flatMap((group) => (groups.includes(group.name) ? group.files : []))
+    return Object.entries(files).map(([path, leftOut]) => [path, { groups, tests, leftOut }])
+  }),
+)
 
 const refuse = (message) => {
   console.error(`${message}\n\n${HELP}`)
@@ -36,11 +45,14 @@ const readArguments = () => {
   try {
     const options = {
       file: { type: 'string', default: '' },
+      only: { type: 'string' },
       seconds: { type: 'string', default: '1' },
       survivors: { type: 'boolean' },
     }
-    const { file, seconds, survivors } = parseArgs({ options }).values
-    const paths = Object.keys(TARGETS).filter((path) => path.includes(file))
+    const { file, only, seconds, survivors } = parseArgs({ options }).values
+    const judged = [...FILES.keys()].filter((path) => only === undefined || FILES.get(path).groups.includes(only))
+    if (judged.length === 0) refuse(`--only is "${only}". Give a group of tools/mutation/targets.mjs`)
+    const paths = judged.filter((path) => path.includes(file))
     if (paths.length === 0) refuse(`--file is "${file}". Give a part of a path in tools/mutation/targets.mjs`)
     if (!(seconds > 0)) refuse(`--seconds is "${seconds}". Give a number above 0`)
     return {
@@ -55,8 +67,11 @@ const readArguments = () => {
 
 const instrument = (paths) => {
   const logger = { debug() {}, info() {}, warn: console.warn, isDebugEnabled: () => false }
-  const leftOut = new Set(Object.values(TARGETS).flat())
-  const shouldIgnore = ({ node: { id, key } }) => (leftOut.has((id ?? key?.id ?? key)?.name) ? 'left out' : undefined)
+  const leftOut = new Set(paths.flatMap((path) => FILES.get(path).leftOut))
+  const shouldIgnore = ({ node: { id, key, params, init } }) => {
+    const isFunction = (params ?? init?.params) !== undefined
+    return isFunction && leftOut.has((id ?? key?.id ?? key)?.name) ? 'left out' : undefined
+  }
   const files = paths.map((name) => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
   return new Instrumenter(logger).instrument(files, {
     plugins: null,
@@ -74,12 +89,14 @@ const describe = ({ fileName, location: { start, end }, replacement }) => {
   return `${fileName}:${start.line + 1}:${start.column + 1}  ${original}  →  ${replacement.replace(/\s+/g, ' ')}`
 }
 
+const reaches = ({ file, hits }, { id, fileName }) => hits[id] > 0 && FILES.get(fileName).tests.includes(file)
+
 /** Orders the cases that reach a mutant. Each property gets equal time, and cases that have caught others come first. */
 const candidatesFor = ({ id, fileName }, measured) => {
   const spentMs = {}
   const weightOf = ({ catches }) => (catches?.has(fileName) ? 8 : catches ? 2 : 1)
   return measured
-    .filter(({ hits }) => hits[id])
+    .filter((each) => reaches(each, { id, fileName }))
     .sort((a, b) => (weightOf(b) * b.hits[id]) / b.costMs - (weightOf(a) * a.hits[id]) / a.costMs)
     .map((each) => {
       spentMs[each.property] = (spentMs[each.property] ?? 0) + each.costMs / weightOf(each)
@@ -90,7 +107,7 @@ const candidatesFor = ({ id, fileName }, measured) => {
 
 const { paths, budgetMs, caught } = readArguments()
 const { files: instrumented, mutants: all } = await instrument(paths)
-const testFiles = GROUPS.flatMap(({ files }) => files).filter((file) => !SLOW_FILES.test(file))
+const testFiles = [...new Set(paths.flatMap((path) => FILES.get(path).tests))].filter((file) => !SLOW_FILES.test(file))
 
 const startWorker = () =>
   new Worker(new URL('worker.mjs', import.meta.url), {
@@ -126,7 +143,7 @@ const isCaught = async (mutant, measured) => {
 
 const { failure, measured, atLoad } = await ask({})
 if (failure) throw new Error(failure)
-const isReached = ({ id }) => measured.some(({ hits }) => hits[id])
+const isReached = (mutant) => measured.some((each) => reaches(each, mutant))
 // No switch can change code that runs only when its module is loaded.
 const mutants = all.filter(
   (mutant) => mutant.status !== 'Ignored' && (isReached(mutant) || !atLoad.includes(mutant.id)),

@@ -34,14 +34,14 @@ const runCase = async (number, settings) => {
 const measure = async () => {
   const measured = []
   let propertyStartedAt
-  for (const [number, { property, index }] of cases.entries()) {
+  for (const [number, { file, property, index }] of cases.entries()) {
     const startedAt = cpuMs()
     if (index === 0) propertyStartedAt = startedAt
     if (index >= MIN_CASES && startedAt - propertyStartedAt > budgetMs / 2) continue
     const error = await runCase(number, { currentTestId: `case ${number}` })
     if (error) return { failure: `${property} fails without a mutant, in case ${index}: ${error}` }
     const costMs = cpuMs() - startedAt
-    measured.push({ number, property, costMs, hits: stryker.mutantCoverage.perTest[`case ${number}`] ?? {} })
+    measured.push({ number, file, property, costMs, hits: stryker.mutantCoverage.perTest[`case ${number}`] ?? {} })
   }
   return { measured, atLoad: Object.keys(stryker.mutantCoverage.static) }
 }

@@ -1,4 +1,5 @@
 /** Regions in virtual time, without sockets and disks, so that no test depends on the speed of the machine. */
+import type { Transport } from '@sojourn/core/internal'
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
 import { SimulatedProcess } from '../../../packages/sim/src/machine/host.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
@@ -18,6 +19,7 @@ const MAX_TEST_MS = 3_600_000
 interface VirtualWires<N extends string> {
   /** The one-way delay between two regions. */
   readonly latencyMs?: (from: N, to: N) => number
+  readonly wrapTransport?: ((transport: Transport, region: N) => Transport) | undefined
   /** Time stands still until the returned promise resolves. */
   readonly whenRunning?: () => Promise<void> | undefined
 }
@@ -26,7 +28,7 @@ interface VirtualWires<N extends string> {
 const createMachines = <N extends string>(
   names: readonly N[],
   seed: string,
-  latencyMs: VirtualWires<N>['latencyMs'] = () => WIRE.latencyMs,
+  { latencyMs = () => WIRE.latencyMs, wrapTransport = (transport) => transport }: VirtualWires<N>,
 ) => {
   const time = new WorldTime()
   const random = new Prng(seed)
@@ -49,10 +51,20 @@ const createMachines = <N extends string>(
       if (blocked.delete(`${from}>${to}`)) network.unblock(from, to)
   }
 
+  const hosts = new Map<N, SimulatedProcess>()
+  const kill = (name: N, { hasPower }: { hasPower: boolean }) => {
+    const host = hosts.get(name)!
+    const disk = disks.get(name)!
+    host.kill(hasPower)
+    disk.handleCrash(host)
+    if (!hasPower) disk.losePower()
+  }
+
   const wires: Wires<N> = {
     url: (_from, to) => `ws://${to}:7100`,
     place(name) {
       const host = new SimulatedProcess({ name, time, network, clock: new MachineClock(time, 0) })
+      hosts.set(name, host)
       return {
         location: name,
         listen: { host: name, port: 7_100 },
@@ -60,7 +72,7 @@ const createMachines = <N extends string>(
           clock: host.clock,
           random: random.fork(`${name} at ${time.now}`),
           storage: disks.get(name)!.engine(host),
-          transport: network.transport(host),
+          transport: wrapTransport(network.transport(host), name),
         },
       }
     },
@@ -73,7 +85,7 @@ const createMachines = <N extends string>(
     flow: unblock,
     async close() {},
   }
-  return { time, network, disks, wires }
+  return { time, network, disks, kill, wires }
 }
 
 export type Machines<N extends string> = Omit<ReturnType<typeof createMachines<N>>, 'wires'>
@@ -85,9 +97,9 @@ export type Machines<N extends string> = Omit<ReturnType<typeof createMachines<N
 export const openRegions = async <const N extends string>(
   names: readonly N[],
   options: RegionsOptions<N> = {},
-  { latencyMs, whenRunning }: VirtualWires<N> = {},
+  { whenRunning, ...wiring }: VirtualWires<N> = {},
 ): Promise<Regions<N>> => {
-  const { time, wires } = createMachines(names, 'virtual regions', latencyMs)
+  const { time, wires } = createMachines(names, 'virtual regions', wiring)
   let isOver = false
   const passing = (async () => {
     while (!isOver) await (whenRunning?.() ?? time.advance(1))
@@ -108,10 +120,14 @@ export const openRegions = async <const N extends string>(
  */
 export const withRegions = async <const N extends string>(
   names: readonly N[],
-  { seed, ...options }: RegionsOptions<N> & { readonly seed: number },
+  {
+    seed,
+    wrapTransport,
+    ...options
+  }: RegionsOptions<N> & Pick<VirtualWires<N>, 'wrapTransport'> & { readonly seed: number },
   test: (regions: Regions<N>, machines: Machines<N>) => Promise<void>,
 ): Promise<void> => {
-  const { wires, ...machines } = createMachines(names, String(seed))
+  const { wires, ...machines } = createMachines(names, String(seed), { wrapTransport })
   const { time } = machines
   const until: Wires<N>['until'] = async (condition, what) => {
     for (let pauseMs = FIRST_PAUSE_MS; pauseMs <= MAX_PAUSE_MS; pauseMs *= 3) {

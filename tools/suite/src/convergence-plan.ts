@@ -6,6 +6,7 @@ export const RUNS_PER_UNIT = 40
 
 const ofCore = (...names: string[]) => names.map((name) => `packages/core/test/property/${name}.test.ts`)
 const ofReplica = (...names: string[]) => names.map((name) => `packages/replica/test/property/${name}.test.ts`)
+const ofStore = (...names: string[]) => names.map((name) => `packages/store/test/property/${name}.ci.test.ts`)
 const ofClusters = (...names: string[]) => names.map((name) => `test/convergence/${name}.ci.test.ts`)
 
 export const GROUPS = [
@@ -15,6 +16,7 @@ export const GROUPS = [
     title: 'The outcome of concurrent writes',
     files: ofCore('later-write', 'objects', 'document-counter'),
   },
+  { name: 'arrays', title: 'Arrays', files: ofCore('lists.ci') },
   { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
   { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
   {
@@ -31,19 +33,28 @@ export const GROUPS = [
       ...ofClusters('racing-quorums', 'quorums'),
     ],
   },
+  { name: 'replication', title: 'Replication without repairs', files: ofClusters('mechanisms/feeds') },
+  { name: 'repairs', title: 'Repairs without replication', files: ofClusters('mechanisms/repairs') },
+  {
+    name: 'recovery',
+    title: 'Crashes and power cuts without peers',
+    files: [...ofStore('recovery'), ...ofClusters('mechanisms/crashes')],
+  },
   { name: 'model', title: 'Two to five regions in virtual time', files: ofClusters('virtual-regions') },
   { name: 'simulated', title: 'Simulated clusters', files: ofClusters('simulated-clusters') },
   { name: 'real', title: 'Regions with real LevelDB and WebSockets', files: ofClusters('real-regions') },
 ]
 
-/** At the default size, the histories must reach each of these. */
-export const SITUATIONS = [
-  'a conflict',
-  'a missed quorum',
-  'an idle expiry',
-  'an absolute expiry',
-  'a renewal that arrived after the expiry',
-  'a collected tombstone',
-] as const
+/** The hard situations, each with the group that must reach it at the default size. */
+export const SITUATIONS = {
+  'a conflict': 'model',
+  'a missed quorum': 'model',
+  'an idle expiry': 'model',
+  'an absolute expiry': 'model',
+  'a renewal that arrived after the expiry': 'model',
+  'a collected tombstone': 'model',
+  'an interrupted scan': 'replication',
+  'a crash during a checkpoint': 'recovery',
+}
 
-export type Situation = (typeof SITUATIONS)[number]
+export type Situation = keyof typeof SITUATIONS

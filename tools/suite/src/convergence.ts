@@ -45,7 +45,7 @@ class Report {
   passed = 0
   failed = 0
   readonly #seed: number
-  readonly #reached = new Map(SITUATIONS.map((situation) => [situation, 0]))
+  readonly #reached = new Map(Object.keys(SITUATIONS).map((situation) => [situation, 0]))
 
   constructor(seed: number) {
     this.#seed = seed
@@ -78,10 +78,13 @@ class Report {
     else this.fail(errors)
   }
 
-  showSituations(areRequired: boolean): void {
-    console.log('\nHow often the regions of the histories have reached')
-    for (const [situation, count] of this.#reached) console.log(`  ${String(count).padStart(6)}  ${situation}`)
-    const missed = SITUATIONS.filter((situation) => this.#reached.get(situation) === 0)
+  showSituations(groups: typeof GROUPS, areRequired: boolean): void {
+    const counts = Object.entries(SITUATIONS)
+      .map(([situation, group]) => ({ situation, group, count: this.#reached.get(situation)! }))
+      .filter(({ group, count }) => count > 0 || groups.some(({ name }) => name === group))
+    if (counts.length > 0) console.log('\nHow often the regions of the histories have reached')
+    for (const { situation, count } of counts) console.log(`  ${String(count).padStart(6)}  ${situation}`)
+    const missed = counts.filter(({ count }) => count === 0).map(({ situation }) => situation)
     if (areRequired && missed.length > 0)
       this.fail([{ message: `The histories are too weak. None has reached ${missed.join(', or ')}` }])
   }
@@ -127,10 +130,8 @@ const run = async ({ groups, seed, runs, only, bug }: ReturnType<typeof readArgu
 
   const report = new Report(seed)
   await runGroups(groups, report)
-  const hasRun = (group: string) => groups.some(({ name }) => name === group)
   // After a failure, the counts would include the attempts to shrink it.
-  if (report.failed === 0 && (hasRun('model') || hasRun('real')))
-    report.showSituations(hasRun('model') && runs >= DEFAULT_RUNS)
+  if (report.failed === 0) report.showSituations(groups, runs >= DEFAULT_RUNS)
   const flags = Object.entries({ seed, runs, only, bug }).flatMap(([flag, value]) =>
     value === undefined ? [] : `--${flag}=${value}`,
   )

@@ -14,6 +14,7 @@ import { describe, expect, test } from 'vitest'
 import {
   byId,
   CartModel,
+  type Change,
   changeAnything,
   type Declared,
   type Draft,
@@ -98,6 +99,30 @@ describe('arrays in `merge`', () => {
       for (const run of model.runs.slice(earlier)) expect(order.join()).toContain(run.join())
       for (const seen of meant.map(({ cart }) => ids(cart)))
         expect(order.filter((id) => seen.includes(id))).toEqual(seen.filter((id) => order.includes(id)))
+    }))
+})
+
+describe.each([
+  ['with', MERGED],
+  ['without', {}],
+])('arrays of few values', (word, declared) => {
+  test(`[LIST-9] [CONV-2] ${word} \`merge\`, equal items are stored as they were written, and all regions agree on them`, () =>
+    forSeeds(100, (random) => {
+      const { below } = random
+      const values = below(2) === 0 ? ['tea', 'pot'] : [{ sku: 'tea' }, { sku: 'pot' }]
+      const items = () => Array.from({ length: 1 + below(3) }, () => structuredClone(values[below(2)]))
+      const changes: Change[] = [
+        ({ cart }) => cart.push(...items()),
+        ({ cart }) => cart.unshift(...items()),
+        ({ cart }) => cart.splice(below(cart.length), 1),
+      ]
+      const regions = listRegions({ cart: items() })
+      play(random, regions, 16, (region, base) => {
+        const isCurrent = base === region.data
+        const meant = region.write(changes[below(changes.length)]!, declared, base)
+        if (isCurrent) expect(region.data).toEqual(meant)
+      })
+      expectAgreement(regions)
     }))
 })
 

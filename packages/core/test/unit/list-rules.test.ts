@@ -358,3 +358,10 @@ test('[LIST-8] an array of more than 2,048 elements is stored as one value, not 
   const cart = Array.from({ length: 2_048 }, () => 0)
   for (const { data } of outcomes({ cart }, push(1), push(2))) expect(data.cart).toEqual([...cart, 2])
 })
+
+test('[LIST-9] an item that is added again and again is kept each time, here and at a peer', () => {
+  const [eu, us] = listRegions({ cart: [] })
+  for (let count = 0; count < 9; count++) eu.write(push('tea'))
+  us.take(eu)
+  for (const { data } of [eu, us]) expect(data.cart).toEqual(Array(9).fill('tea'))
+})

@@ -313,8 +313,8 @@ describe('[STORE-4] recovery', () => {
   })
 })
 
-describe.each(['always', 'everysec', 'never'] as const)('[KEEP-2] a power cut with fsync: %s', (fsync) => {
-  test('takes no write that was acknowledged long enough before, in a busy, idle or restarted store', async () => {
+describe.each(['always', 'everysec', 'never'] as const)('[KEEP-2] fsync: %s', (fsync) => {
+  test(`with fsync: ${fsync}, a power cut takes no write that was acknowledged long enough before, in a busy, idle or restarted store`, async () => {
     const round = fc.record({
       calls: fc.array(call, { maxLength: 3 }),
       // Short pauses show that later writes do not postpone the sync of earlier ones.
@@ -361,7 +361,8 @@ describe('[CRYPT-4] recovery with key rotation', () => {
         rekeys.begun += world.rekeys.begun
         rekeys.done += world.rekeys.done
       }),
-      { numRuns: runs(100) },
+      // Fewer cases may have no completed rekey, or no interrupted one.
+      { numRuns: Math.max(20, runs(100)) },
     )
     expect(rekeys.done).toBeGreaterThan(0)
     expect(rekeys.done).toBeLessThan(rekeys.begun)

@@ -1,0 +1,79 @@
+/** The three sources from which a region sends its writes: memory, the journal, and a scan of its records. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { test } from 'vitest'
+import { runs } from '#support/runs.js'
+import { reached } from '../situations.js'
+import type { Traffic } from './link-filter.js'
+import { type Scenario, scenarios } from './scenarios.js'
+import { withStage } from './stage.js'
+
+/** Only with a third region can a delta arrive before its base, which the receiver then requests. */
+const deltasOf = ({ names }: Scenario): Traffic[] => (names.length > 2 ? ['deltas', 'records'] : ['deltas'])
+
+test('[CONV-6] [CONV-3] live deltas alone bring every write to every region, also through a relay', () =>
+  fc.assert(
+    fc.asyncProperty(scenarios({ healing: { 'reset a link': 2 } }), (scenario) =>
+      withStage(scenario, {}, async (stage) => {
+        await stage.partition(...deltasOf(scenario))
+        await stage.heal()
+        await stage.check()
+        for (const region of stage.regions.all) assert.equal(region.status().totals.catchUps, 0)
+      }),
+    ),
+    { numRuns: runs(60) },
+  ))
+
+const JOURNAL_FAULTS = {
+  partitioned: { checkpoint: 2, restart: 1, crash: 1 },
+  healing: { checkpoint: 2, restart: 1, 'reset a link': 2 },
+}
+
+test('[CONV-6] [CATCH-2] the journal alone brings every write to every region, also after checkpoints, restarts and crashes', () =>
+  fc.assert(
+    // Memory holds no commit, or only the last few.
+    fc.asyncProperty(scenarios(JOURNAL_FAULTS), fc.constantFrom(1, 500), (scenario, maxRecentBytes) =>
+      withStage(scenario, { limits: { maxRecentBytes } }, async (stage) => {
+        await stage.partition(...deltasOf(scenario))
+        await stage.heal()
+        await stage.check()
+      }),
+    ),
+    { numRuns: runs(60) },
+  ))
+
+/** Neither memory nor a checkpoint keeps a commit for the peers, and a scan takes many round trips. */
+const SCAN_LIMITS = { maxRecentBytes: 1, maxBacklogBytes: 1, targetFrameBytes: 100, maxUnackedBytes: 4_096 }
+const SCAN_FAULTS = { healing: { checkpoint: 1, restart: 1, crash: 1 } }
+
+/** For each segment of the scans in turn, true if the link is reset after it. */
+const resets = fc.noShrink(fc.noBias(fc.array(fc.boolean(), { minLength: 12, maxLength: 12 })))
+
+test('[CONV-6] [CATCH-1] [CATCH-9] scans alone bring the writes of a partition, and fill an empty region, even if they are interrupted', () =>
+  fc.assert(
+    fc.asyncProperty(scenarios(SCAN_FAULTS), resets, (scenario, resets) =>
+      withStage(scenario, { limits: SCAN_LIMITS }, async (stage) => {
+        const { regions, machines, filter } = stage
+        let segmentCount = 0
+        filter.onMessage = (message, from, to) => {
+          if (message.type !== 'segment' || message.mode !== 'catchup' || !resets[segmentCount++]) return
+          machines.network.reset(from, to)
+          reached('an interrupted scan')
+        }
+        // Only the writes after the checkpoint can follow as deltas.
+        await stage.partition('scans', ...deltasOf(scenario))
+        await stage.checkpoint()
+        await stage.heal()
+        await stage.check()
+
+        await regions.shut('eu')
+        machines.disks.get('eu')!.wipe()
+        segmentCount = 0
+        filter.allowed = ['scans']
+        await regions.reopen('eu')
+        await stage.settle()
+        await stage.check()
+      }),
+    ),
+    { numRuns: runs(60) },
+  ))
