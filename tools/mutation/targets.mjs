@@ -23,15 +23,15 @@ export const TARGETS = [
   {
     groups: ['replication'],
     files: {
-      'packages/replica/src/peering/sending/outbound.ts': ['unackedBytes'],
+      'packages/replica/src/peering/sending/outbound.ts': ['unacked', 'unackedBytes', 'peerHasThrough'],
       'packages/replica/src/peering/receiving/inbound.ts': ['checkMissingRecords', 'afterCacheInvalidation'],
       'packages/store/src/journal/feed-log.ts': ['bytesAfter', 'keptBytes'],
     },
   },
+  { groups: ['repairs', 'quorums'], files: { 'packages/replica/src/agreement/read-repair.ts': [] } },
   {
     groups: ['repairs'],
     files: {
-      'packages/replica/src/agreement/read-repair.ts': [],
       'packages/replica/src/agreement/digests.ts': [
         'versions',
         'digestOf',

@@ -11,7 +11,7 @@ import { withStage } from './stage.js'
 /** Only with a third region can a delta arrive before its base, which the receiver then requests. */
 const deltasOf = ({ names }: Scenario): Traffic[] => (names.length > 2 ? ['deltas', 'records'] : ['deltas'])
 
-test('[CONV-6] [CONV-3] live deltas alone bring every write to every region, also through a relay', () =>
+test('[CONV-6] [CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
   fc.assert(
     fc.asyncProperty(scenarios({ healing: { 'reset a link': 2 } }), (scenario) =>
       withStage(scenario, {}, async (stage) => {
@@ -55,11 +55,11 @@ test('[CONV-6] [CATCH-1] [CATCH-9] scans alone bring the writes of a partition, 
       withStage(scenario, { limits: SCAN_LIMITS }, async (stage) => {
         const { regions, machines, filter } = stage
         let segmentCount = 0
-        filter.onMessage = (message, from, to) => {
+        filter.listeners.push((message, from, to) => {
           if (message.type !== 'segment' || message.mode !== 'catchup' || !resets[segmentCount++]) return
           machines.network.reset(from, to)
           reached('an interrupted scan')
-        }
+        })
         // Only the writes after the checkpoint can follow as deltas.
         await stage.partition('scans', ...deltasOf(scenario))
         await stage.checkpoint()
@@ -76,4 +76,17 @@ test('[CONV-6] [CATCH-1] [CATCH-9] scans alone bring the writes of a partition, 
       }),
     ),
     { numRuns: runs(60) },
+  ))
+
+test('[CONV-6] a scan takes over from a journal that has a corrupt entry', () =>
+  fc.assert(
+    fc.asyncProperty(scenarios({}, [['eu', 'us']]), (scenario) =>
+      withStage(scenario, { limits: { maxRecentBytes: 1 } }, async (stage) => {
+        await stage.partition('deltas', 'scans')
+        for (const disk of stage.machines.disks.values()) disk.corruptEntry()
+        await stage.heal()
+        await stage.check()
+      }),
+    ),
+    { numRuns: runs(20) },
   ))

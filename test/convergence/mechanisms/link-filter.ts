@@ -14,7 +14,7 @@ const { maxFrameBytes } = DEFAULT_LIMITS
 export class LinkFilter {
   allowed: readonly Traffic[] = ['deltas', 'scans']
   /** Called with each message that a region has received. */
-  onMessage: (message: Message, from: string, to: string) => void = () => {}
+  readonly listeners: ((message: Message, from: string, to: string) => void)[] = []
 
   wrap(transport: Transport, region: string): Transport {
     return {
@@ -34,7 +34,7 @@ export class LinkFilter {
       if (!message || message.type === 'part') return
       if (message.type === 'greet' || message.type === 'prove') peer = message.region
       handler.received(message === sent ? frame! : encodeMessage(message))
-      this.onMessage(message, peer, region)
+      for (const listener of this.listeners) listener(message, peer, region)
     }
     return {
       received,

@@ -24,6 +24,16 @@ test('[CONV-6] [QUO-4] read repair alone brings every write and every logout to 
             assert.deepEqual(await session.storedIn(reader), stored)
           }
         }
+
+        // Regions that agree send no record. That includes a session that none of them has.
+        let recordCount = 0
+        stage.filter.listeners.push((message) => {
+          if (message.type === 'records' || (message.type === 'tell' && message.record)) recordCount++
+        })
+        const ids = [...stage.sessions.map(({ id }) => id), 'A'.repeat(stage.sessions[0]!.id.length)]
+        await Promise.all(ids.map((id) => us.get(id, { read: 'all' })))
+        await stage.machines.time.sleep(100)
+        assert.equal(recordCount, 0)
         await stage.check()
       }),
     ),
@@ -34,9 +44,9 @@ test('[CONV-6] [QUO-4] read repair alone brings every write and every logout to 
 const runAntiEntropy = async ({ filter, regions }: Stage): Promise<Set<string>> => {
   const sent = new Set<string>()
   filter.allowed = ['digests', 'records']
-  filter.onMessage = (message) => {
+  filter.listeners.push((message) => {
     if (message.type === 'records') for (const { key } of message.records) sent.add(key)
-  }
+  })
   const digests = () => new Set(regions.all.map(({ runtime }) => runtime.digests.rootDigest))
   await regions.until(() => digests().size === 1, 'anti-entropy to repair every record')
   return sent

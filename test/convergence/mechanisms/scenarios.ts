@@ -40,6 +40,7 @@ export interface Scenario {
   /** The duration of reading a row. Above 0, the regions cache hardly anything. */
   readonly readMs: number
   readonly targetFrameBytes: number
+  readonly maxPendingFrames: number
   readonly partitioned: readonly Step[]
   readonly healing: readonly Step[]
 }
@@ -87,6 +88,7 @@ export const scenarios = (
           isChain: oneOf(false, names.length > 2),
           readMs: oneOf(0, 1),
           targetFrameBytes: oneOf(100, 500, 65_536),
+          maxPendingFrames: oneOf(8, 1_024),
           partitioned: stepsIn(names, faults.partitioned),
           healing: stepsIn(names, faults.healing),
         }),

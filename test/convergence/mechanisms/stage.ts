@@ -5,6 +5,7 @@ import { allPairs, type Regions, type RegionsOptions, unsettled } from '#support
 import { type Machines, withRegions } from '#support/simulation/virtual-regions.js'
 import type { Name } from '../histories.js'
 import { reached } from '../situations.js'
+import { Acknowledgements } from './acknowledgements.js'
 import { LinkFilter, type Traffic } from './link-filter.js'
 import type { Scenario, Step } from './scenarios.js'
 import { ShopSession } from './shop-session.js'
@@ -18,12 +19,18 @@ export class Stage {
   readonly machines: Machines<Name>
   readonly filter: LinkFilter
   readonly #scenario: Scenario
+  readonly #acknowledgements = new Acknowledgements()
 
   constructor(scenario: Scenario, regions: Regions<Name>, machines: Machines<Name>, filter: LinkFilter) {
     this.#scenario = scenario
     this.regions = regions
     this.machines = machines
     this.filter = filter
+    filter.listeners.push(() => {
+      // Without deltas, the regions acknowledge emptied messages.
+      if (filter.allowed.includes('deltas'))
+        for (const region of regions.all) void this.#acknowledgements.review(region)
+    })
   }
 
   /** Cuts all links, and plays the steps of the partition. From now on, the links carry only this traffic. */
@@ -62,6 +69,7 @@ export class Stage {
       for (const other of others) assert.deepEqual(other, first)
       await session.checkIn(eu, this.#scenario.merges)
     }
+    this.#acknowledgements.check()
     assert.deepEqual(faults, [])
   }
 
@@ -85,10 +93,12 @@ export class Stage {
     const region = this.regions[step.at]
     const live = this.sessions.filter(({ handle }) => region.runtime.store.index.get(handle)?.isEnded === false)
     const session = live[step.session % live.length]
-    await session?.write(region, step).catch(async (error) => {
+    if (!session) return
+    await session.write(region, step).catch(async (error) => {
       // A peer's logout may arrive during the call.
       if (!isSojournError(error, 'SESSION_NOT_FOUND') || (await session.storedIn(region)).state !== 'ended') throw error
     })
+    await this.#acknowledgements.add(region, session.handle)
   }
 
   async #crash({ action, at, ms }: Step): Promise<void> {
@@ -109,7 +119,7 @@ export const withStage = (
   { limits, ...given }: RegionsOptions<Name>,
   test: (stage: Stage) => Promise<void>,
 ): Promise<void> => {
-  const { names, seed, merges, readMs, targetFrameBytes } = scenario
+  const { names, seed, merges, readMs, targetFrameBytes, maxPendingFrames } = scenario
   const filter = new LinkFilter()
   const caches = readMs > 0 && { maxCacheEntries: 1, maxRowCacheBytes: 1 }
   const options = {
@@ -117,7 +127,7 @@ export const withStage = (
     wrapTransport: filter.wrap.bind(filter),
     session: { touchGranularity: 0, merge: merges ? ['/cart'] : [] },
     links: { heartbeat: 1_000, digestInterval: 1_000 },
-    limits: { targetFrameBytes, checkpointRows: 1, ...caches, ...limits },
+    limits: { targetFrameBytes, maxPendingFrames, checkpointRows: 1, ...caches, ...limits },
     ...given,
   }
   return withRegions(names, options, async (regions, machines) => {
