@@ -24,7 +24,8 @@ const CAUGHT_FILE = 'node_modules/.cache/caught-mutants.json'
 const HELP = `npm run test:mutation -- [options]
 
   --file TEXT   only the files whose path contains this text
-  --only GROUP  only the files that this group of properties judges
+  --only GROUP  only the files whose first group of properties is this one
+  --every N     only every Nth mutant, for an estimate (1)
   --seconds N   the processor time after which a mutant has survived (1)
   --survivors   skip the mutants that the previous run has caught`
 
@@ -46,17 +47,21 @@ const readArguments = () => {
     const options = {
       file: { type: 'string', default: '' },
       only: { type: 'string' },
+      every: { type: 'string', default: '1' },
       seconds: { type: 'string', default: '1' },
       survivors: { type: 'boolean' },
     }
-    const { file, only, seconds, survivors } = parseArgs({ options }).values
-    const judged = [...FILES.keys()].filter((path) => only === undefined || FILES.get(path).groups.includes(only))
-    if (judged.length === 0) refuse(`--only is "${only}". Give a group of tools/mutation/targets.mjs`)
+    const { file, only, every, seconds, survivors } = parseArgs({ options }).values
+    const judged = [...FILES.keys()].filter((path) => only === undefined || FILES.get(path).groups[0] === only)
+    if (judged.length === 0)
+      refuse(`--only is "${only}". Give the first group of an entry in tools/mutation/targets.mjs`)
     const paths = judged.filter((path) => path.includes(file))
     if (paths.length === 0) refuse(`--file is "${file}". Give a part of a path in tools/mutation/targets.mjs`)
+    if (!/^[1-9]\d*$/.test(every)) refuse(`--every is "${every}". Give a whole number above 0`)
     if (!(seconds > 0)) refuse(`--seconds is "${seconds}". Give a number above 0`)
     return {
       paths,
+      every: Number(every),
       budgetMs: seconds * 1_000,
       caught: new Set(survivors ? JSON.parse(readFileSync(CAUGHT_FILE, 'utf8')) : []),
     }
@@ -105,7 +110,7 @@ const candidatesFor = ({ id, fileName }, measured) => {
     .sort((a, b) => a.turn - b.turn)
 }
 
-const { paths, budgetMs, caught } = readArguments()
+const { paths, every, budgetMs, caught } = readArguments()
 const { files: instrumented, mutants: all } = await instrument(paths)
 const testFiles = [...new Set(paths.flatMap((path) => FILES.get(path).tests))].filter((file) => !SLOW_FILES.test(file))
 
@@ -145,9 +150,9 @@ const { failure, measured, atLoad } = await ask({})
 if (failure) throw new Error(failure)
 const isReached = (mutant) => measured.some((each) => reaches(each, mutant))
 // No switch can change code that runs only when its module is loaded.
-const mutants = all.filter(
-  (mutant) => mutant.status !== 'Ignored' && (isReached(mutant) || !atLoad.includes(mutant.id)),
-)
+const mutants = all
+  .filter((mutant) => mutant.status !== 'Ignored' && (isReached(mutant) || !atLoad.includes(mutant.id)))
+  .filter((_, index) => index % every === 0)
 console.log(
   `Trying ${mutants.length} of Stryker's ${all.length} mutants with ${measured.length} cases of seed ${SEED}\n`,
 )

@@ -1,6 +1,6 @@
 /**
  * The files that are mutated, by the groups of properties that must catch their mutants. Each file lists the functions
- * that are left out. Those validate untrusted input, limit sizes, or serve sinks, clients and operators.
+ * that are left out. Those validate untrusted input, limit sizes, prefetch, or serve sinks, clients and operators.
  */
 export const TARGETS = [
   {
@@ -42,7 +42,7 @@ export const TARGETS = [
     },
   },
   {
-    groups: ['recovery'],
+    groups: ['recovery', 'replication'],
     files: {
       'packages/store/src/journal/checkpoint.ts': [
         'admit',
@@ -51,7 +51,7 @@ export const TARGETS = [
         'wakeBlockedWriters',
         'rowsPerBatch',
       ],
-      'packages/store/src/opening/recovery.ts': [],
+      'packages/store/src/opening/recovery.ts': ['readAhead'],
     },
   },
 ]

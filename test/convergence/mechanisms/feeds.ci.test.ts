@@ -90,3 +90,21 @@ test('[CONV-6] a scan takes over from a journal that has a corrupt entry', () =>
     ),
     { numRuns: runs(20) },
   ))
+
+test('[CATCH-2] [CATCH-15] each write crosses an unbroken link once, from memory or from the journal', () =>
+  fc.assert(
+    fc.asyncProperty(scenarios({}, [['eu', 'us']]), fc.constantFrom(1, 500, 1e6), (scenario, maxRecentBytes) =>
+      // Only eu dials, so that no second connection replaces the first.
+      withStage(scenario, { limits: { maxRecentBytes }, each: { us: { peers: { eu: null } } } }, async (stage) => {
+        await stage.partition('deltas')
+        const items: string[] = []
+        stage.filter.listeners.push((message) => {
+          if (message.type === 'segment') items.push(...message.items.map((item) => item.join()))
+        })
+        await stage.heal()
+        await stage.check()
+        assert.equal(items.length, new Set(items).size)
+      }),
+    ),
+    { numRuns: runs(20) },
+  ))

@@ -9,7 +9,7 @@ import { type Stage, withStage } from './stage.js'
 test('[CONV-6] [QUO-4] read repair alone brings every write and every logout to the regions that a read asks', () =>
   fc.assert(
     fc.asyncProperty(scenarios(), (scenario) =>
-      withStage({ ...scenario, isChain: true }, {}, async (stage) => {
+      withStage({ ...scenario, thirdLink: 'stays down' }, {}, async (stage) => {
         await stage.partition()
         await stage.heal()
         stage.filter.allowed = ['answers', 'records']

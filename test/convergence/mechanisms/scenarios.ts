@@ -35,8 +35,8 @@ export interface Scenario {
   readonly seed: number
   /** True if the option `merge` names the cart. */
   readonly merges: boolean
-  /** True if eu and ap get no link back, so that us must relay their writes. */
-  readonly isChain: boolean
+  /** The link between eu and ap after the partition. Without it, us must relay their writes. */
+  readonly thirdLink: 'returns' | 'stays down' | 'fails again'
   /** The duration of reading a row. Above 0, the regions cache hardly anything. */
   readonly readMs: number
   readonly targetFrameBytes: number
@@ -85,7 +85,7 @@ export const scenarios = (
           names: fc.constant(names),
           seed: fc.noShrink(fc.nat()),
           merges: oneOf(false, true),
-          isChain: oneOf(false, names.length > 2),
+          thirdLink: oneOf('returns', 'stays down', 'fails again'),
           readMs: oneOf(0, 1),
           targetFrameBytes: oneOf(100, 500, 65_536),
           maxPendingFrames: oneOf(8, 1_024),

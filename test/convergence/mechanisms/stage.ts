@@ -20,6 +20,7 @@ export class Stage {
   readonly filter: LinkFilter
   readonly #scenario: Scenario
   readonly #acknowledgements = new Acknowledgements()
+  #hasThirdLink = true
 
   constructor(scenario: Scenario, regions: Regions<Name>, machines: Machines<Name>, filter: LinkFilter) {
     this.#scenario = scenario
@@ -42,10 +43,20 @@ export class Stage {
     await this.#play(this.#scenario.partitioned)
   }
 
-  /** Plays the remaining steps while the links return, and waits until all commits are acknowledged. */
+  /** Plays half of the remaining steps while the links return, and half after that. Then waits for all acknowledgements. */
   async heal(): Promise<void> {
-    for (const link of allPairs(this.regions.names)) if (this.#isLinked(...link)) this.regions.heal(...link)
-    await this.#play(this.#scenario.healing)
+    const { names, healing, thirdLink } = this.#scenario
+    const half = Math.floor(healing.length / 2)
+    this.#hasThirdLink = thirdLink !== 'stays down'
+    for (const link of allPairs(names)) if (this.#isLinked(...link)) this.regions.heal(...link)
+    await this.#play(healing.slice(0, half))
+    await this.settle()
+    // The link first hangs, so that us leaves out writes which never arrive on it.
+    const fails = thirdLink === 'fails again' && names.includes('ap')
+    if (fails) this.regions.stall('eu', 'ap')
+    await this.#play(healing.slice(half))
+    if (fails) await this.regions.cut('eu', 'ap')
+    this.#hasThirdLink &&= !fails
     await this.settle()
   }
 
@@ -73,7 +84,7 @@ export class Stage {
     assert.deepEqual(faults, [])
   }
 
-  readonly #isLinked = (a: string, b: string): boolean => !this.#scenario.isChain || a === 'us' || b === 'us'
+  readonly #isLinked = (a: string, b: string): boolean => this.#hasThirdLink || a === 'us' || b === 'us'
 
   async #play(steps: readonly Step[]): Promise<void> {
     const { regions, machines } = this

@@ -109,6 +109,7 @@ const damage = fc.oneof(
   { weight: 2, arbitrary: fc.constant('corruptRow' as const) },
   { weight: 2, arbitrary: fc.constant('revertRow' as const) },
   { weight: 1, arbitrary: fc.constant('corruptState' as const) },
+  { weight: 2, arbitrary: fc.constant('corruptIndex' as const) },
 )
 
 describe('[STORE-4] recovery', () => {
@@ -186,6 +187,33 @@ describe('[STORE-4] recovery', () => {
         },
       ),
       { numRuns: runs(200) },
+    )
+  })
+
+  test('checkpoints start by themselves, also after a full disk, and leave nothing to replay', async () => {
+    const calls = fc.array(call, { maxLength: 20, size: 'max' })
+    await fc.assert(
+      fc.asyncProperty(options, calls, fc.boolean(), async (given, calls, isFull) => {
+        const world = new StoreWorld({ ...given, limits: { ...given.limits, checkpointBytes: 1 } })
+        await world.open()
+        if (isFull) world.disk.fullParts.add('rows')
+        for (const each of calls) {
+          await perform(world, each)
+          await world.time.advance(3)
+        }
+        await world.time.advance(1_000)
+        // This commit starts a checkpoint that covers all earlier ones.
+        await world.create(keyOf(6), 1)
+        await world.time.advance(1_000)
+        expect(world.failures.length > 0).toBe(isFull)
+        world.disk.fullParts.clear()
+        await world.time.advance(15_000)
+        const { count, bytes } = world.store.parts.checkpoint
+        expect({ count, bytes }).toEqual({ count: 0, bytes: 0 })
+        await restart(world, 'kill')
+        expect(world.store.recovered.replayed).toBe(0)
+      }),
+      { numRuns: runs(40) },
     )
   })
 
