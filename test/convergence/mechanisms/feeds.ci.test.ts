@@ -108,3 +108,26 @@ test('[CATCH-2] [CATCH-15] each write crosses an unbroken link once, from memory
     ),
     { numRuns: runs(20) },
   ))
+
+test('[QUO-5] a region whose disk hangs acknowledges no catch-up until it has stored it', () =>
+  fc.assert(
+    fc.asyncProperty(
+      scenarios({}, [['eu', 'us']]),
+      fc.constantFrom({}, { maxRecentBytes: 1 }, SCAN_LIMITS),
+      (scenario, limits) =>
+        withStage({ ...scenario, maxPendingFrames: 1_024 }, { limits }, async (stage) => {
+          const { regions, machines } = stage
+          await stage.partition('deltas', 'scans')
+          await regions.eu.create({})
+          const { replica, head } = regions.eu.status()
+          await stage.checkpoint()
+          machines.disks.get('us')!.stalledUntil = machines.time.now + 3_000
+          regions.healAll()
+          await machines.time.sleep(2_500)
+          assert(regions.us.status().vector[replica]! < head)
+          await stage.heal()
+          await stage.check()
+        }),
+    ),
+    { numRuns: runs(20) },
+  ))

@@ -124,6 +124,23 @@ describe.each([
       })
       expectAgreement(regions)
     }))
+
+  test(`[LIST-1] ${word} \`merge\`, equal items that are added concurrently ${declared === MERGED ? 'all stay' : 'count once'}`, () =>
+    forSeeds(50, ({ below }) => {
+      const items = (length: number) => Array.from({ length }, () => ['tea', 'pot'][below(2)]!)
+      const cart = items(below(4))
+      const regions = listRegions({ cart })
+      const reads = regions.map(({ data }) => data)
+      const added = items(2 + below(3))
+      for (const item of added) {
+        const at = below(3)
+        regions[at]!.write((draft) => draft.cart.push(item), declared, reads[at])
+      }
+      expectAgreement(regions)
+      expect(regions[0].data.cart.toSorted()).toEqual(
+        [...cart, ...(declared === MERGED ? added : new Set(added))].sort(),
+      )
+    }))
 })
 
 const DECLARATIONS: readonly Declared[] = [
