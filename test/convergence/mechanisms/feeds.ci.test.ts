@@ -13,13 +13,17 @@ const deltasOf = ({ names }: Scenario): Traffic[] => (names.length > 2 ? ['delta
 
 test('[CONV-6] [CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
   fc.assert(
-    fc.asyncProperty(scenarios({ healing: { 'reset a link': 2 } }), (scenario) =>
-      withStage(scenario, {}, async (stage) => {
-        await stage.partition(...deltasOf(scenario))
-        await stage.heal()
-        await stage.check()
-        for (const region of stage.regions.all) assert.equal(region.status().totals.catchUps, 0)
-      }),
+    // With one segment in flight, the next one combines many commits.
+    fc.asyncProperty(
+      scenarios({ healing: { 'reset a link': 1 } }),
+      fc.constantFrom(1, 1, 1e6),
+      (scenario, maxUnackedBytes) =>
+        withStage(scenario, { limits: { maxUnackedBytes } }, async (stage) => {
+          await stage.partition(...deltasOf(scenario))
+          await stage.heal()
+          await stage.check()
+          for (const region of stage.regions.all) assert.equal(region.status().totals.catchUps, 0)
+        }),
     ),
     { numRuns: runs(60) },
   ))

@@ -51,13 +51,20 @@ export class Stage {
     for (const link of allPairs(names)) if (this.#isLinked(...link)) this.regions.heal(...link)
     await this.#play(healing.slice(0, half))
     await this.settle()
-    // The link first hangs, so that us leaves out writes which never arrive on it.
-    const fails = thirdLink === 'fails again' && names.includes('ap')
-    if (fails) this.regions.stall('eu', 'ap')
-    await this.#play(healing.slice(half))
-    if (fails) await this.regions.cut('eu', 'ap')
-    this.#hasThirdLink &&= !fails
+    if (thirdLink === 'fails again' && names.includes('ap')) await this.#loseThirdLink(healing.slice(half))
+    else await this.#play(healing.slice(half))
     await this.settle()
+  }
+
+  /** Both links of ap hang during these steps. Then us sends its backlog without eu's writes, which never arrive directly. */
+  async #loseThirdLink(steps: readonly Step[]): Promise<void> {
+    const { regions, machines } = this
+    for (const name of ['eu', 'us'] as const) regions.stall(name, 'ap')
+    await this.#play(steps)
+    regions.flow('us', 'ap')
+    await machines.time.sleep(100)
+    await regions.cut('eu', 'ap')
+    this.#hasThirdLink = false
   }
 
   async settle(): Promise<void> {

@@ -38,7 +38,7 @@ export const GROUPS = [
   {
     name: 'recovery',
     title: 'Crashes and power cuts without peers',
-    files: [...ofStore('recovery'), ...ofClusters('mechanisms/crashes')],
+    files: [...ofStore('recovery', 'saved-index'), ...ofClusters('mechanisms/crashes')],
   },
   { name: 'model', title: 'Two to five regions in virtual time', files: ofClusters('virtual-regions') },
   { name: 'simulated', title: 'Simulated clusters', files: ofClusters('simulated-clusters') },
