@@ -14,4 +14,5 @@ type WidenedValue<V, Text> = string extends V ? V : V extends string ? V | Given
 
 type WidenedGroup<V, Text> = V extends object ? { [K in keyof V]: WidenedValue<V[K], Text> } : WidenedValue<V, Text>
 
+/** The parameter of `openRegion`. It is public so that the compiler can name it in an app's declaration files. */
 export type WidenedOptions<Options, Text> = { [K in keyof Options]: WidenedGroup<Options[K], Text> }

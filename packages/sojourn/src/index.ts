@@ -26,6 +26,7 @@ export {
   type RegionPorts,
   type RegionStatus,
   type ShardStatus,
+  type WidenedOptions,
 } from '@sojourn/region'
 export {
   type LinkReason,

@@ -79,6 +79,7 @@ interface Shop { user?: string; cart: string[]; prefs: Prefs; counts?: Record<st
 const options = { region: 'eu', location: ':memory:' }
 const id = ''
 
+export const openShop = openRegion<Shop>
 export const sessions = await openRegion<Shop>(options)
 const shop: Shop = (await sessions.create({ cart: [], prefs: { theme: 'dark' } }, { subject: 42 })).data
 await sessions.update(id, { user: null, prefs: { font: 'serif' }, counts: { tea: null }, seen: new Date() })
