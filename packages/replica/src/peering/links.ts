@@ -299,6 +299,7 @@ export class Links implements LinkHost<Link> {
       createLink: (peer, helloAgeMs) => {
         this.format.checkAgreement(peer.agreement)
         this.#admission.admit(peer, this.#links.get(peer.region))
+        this.syncTracker.checkMayLink(peer.region, peer.hello)
         succession.recordHello(peer.region, peer.hello)
         const counted = this.#withTrafficCount(connection, peer.region)
         return this.#register(new Link(this.#context, this, counted, peer, helloAgeMs))

@@ -115,12 +115,16 @@ const afterLogout = async () => {
   const [ended, live] = await run((eu) => Promise.all([eu.create({}, quorum), eu.create({}, quorum)]))
   await run((eu) => eu.end(ended.id, quorum))
   const table = newestTable(location)
+  const tableOfUs = newestTable(join(root, 'us'))
   await run((eu) => eu.create({}, quorum))
-  return { location, table, openEu, openPeer, ended: ended.id, live: live.id }
+  return { location, table, tableOfUs, openEu, openPeer, ended: ended.id, live: live.id }
 }
 
+const linkOf = (region: Region, peer: string) => region.status().shards[0]?.replica?.links[peer]
+const refusalAt = (region: Region) => linkOf(region, 'eu')?.lastError?.why.match(/^LINK_REGION.*/)?.[0]
+
 const untilStanding = (region: Region, peer: string, standing: string) =>
-  until(() => region.status().shards[0]?.replica?.links[peer]?.standing === standing, `${peer} to be ${standing}`)
+  until(() => linkOf(region, peer)?.standing === standing, `${peer} to be ${standing}`)
 
 it('[ROT-5] a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
   const { table, openEu, openPeer, ended, live } = await afterLogout()
@@ -134,12 +138,40 @@ it('[ROT-5] a region that has dropped its index with a truncated table serves no
   }
   await untilStanding(eu, 'us', 'alone')
   await expectRefusal()
-  await using _empty = await openPeer('ap', eu)
-  await untilStanding(eu, 'ap', 'level')
+  await using ap = await openPeer('ap', eu)
+  await ap.create({})
+  await until(() => refusalAt(ap) ?? linkOf(ap, 'eu')?.standing === 'level', 'the answer of eu')
+  expect(await ap.get(ended)).toBeUndefined()
+  expect(refusalAt(ap)).toMatch(/truncated table.*remove lost regions$/)
   await expectRefusal()
   await using _filled = await openPeer('us', eu)
   await until(() => eu.health().isHealthy, 'the refill')
-  expect([await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, live])
+  await untilStanding(ap, 'eu', 'level')
+  for (const region of [eu, ap])
+    expect([await region.get(ended), (await region.get(live))?.id]).toEqual([undefined, live])
+})
+
+it('[ROT-5] a region that has dropped its index stops waiting if all its peers are empty', async () => {
+  const { location, table, openEu, openPeer, live } = await afterLogout()
+  truncateSync(table, 100)
+  rmSync(join(location, '../us'), { recursive: true })
+  await using eu = await openEu()
+  await using us = await openPeer('us', eu)
+  await using ap = await openPeer('ap', eu)
+  await until(() => [eu, us, ap].every((region) => region.health().isHealthy), 'all regions')
+  expect(await ap.get(live)).toBeDefined()
+})
+
+it('[ROT-5] two regions that have dropped their indexes wait for the third, until it is removed', async () => {
+  const { table, tableOfUs, openEu, openPeer, live } = await afterLogout()
+  for (const each of [table, tableOfUs]) truncateSync(each, 100)
+  await using eu = await openEu()
+  await using us = await openPeer('us', eu)
+  await until(() => linkOf(eu, 'us')?.failures.LINK_REGION || eu.health().isHealthy, 'the first contact')
+  for (const region of [eu, us]) await expect(region.get(live)).rejects.toThrow(/gone for good, remove them/)
+  for (const region of [eu, us]) await region.removePeer('ap')
+  await until(() => eu.health().isHealthy && us.health().isHealthy, 'both regions')
+  expect(await us.get(live)).toBeDefined()
 })
 
 it('[ROT-5] a start without peers accepts the loss of a dropped table', async () => {

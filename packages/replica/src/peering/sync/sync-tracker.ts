@@ -9,9 +9,10 @@
  * - The *phase* (`phase.ts`) says whether the shard should get users. Only its own absence takes that back.
  */
 import type { FeedId, RowLoss } from '@sojourn/core/internal'
-import { SojournError, Task } from '@sojourn/core/internal'
-import type { LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
+import { quoted, SojournError, Task } from '@sojourn/core/internal'
+import type { Hello, LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
+import { feedsOf } from '../connecting/known-stores.js'
 import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
 import type { HandoffState } from './handoff-state.js'
@@ -41,6 +42,8 @@ interface PeerState extends AwaitedPeer {
   received: { readonly feed: FeedId; through: number } | undefined
   /** The number of our commits when the first link opened. Those before a loss of rows do not count. */
   ownHeadAtFirstLink: number | undefined
+  /** True if the peer's latest hello has shown that it cannot replace our lost rows. */
+  cannotRefill: boolean
 }
 
 export class SyncTracker {
@@ -115,6 +118,7 @@ export class SyncTracker {
       announcement: undefined,
       received: undefined,
       ownHeadAtFirstLink: undefined,
+      cannotRefill: false,
     }
     this.#peers.set(region, peer)
     return peer
@@ -326,6 +330,30 @@ export class SyncTracker {
   onHandshakeFailed(region: string): void {
     const { lastError } = this.#links.historyOf(region)
     if (isRefusal(lastError) || isWrongAnswer(lastError)) this.#seenRunning.add(region)
+  }
+
+  /**
+   * While the shard depends on its peers, refuses one that is empty or has lost rows, too. That peer would serve our
+   * outdated rows, and send them back as the refill. If all peers are like that, there is nothing to wait for.
+   * @throws LINK_REGION
+   */
+  checkMayLink(region: string, hello: Hello): void {
+    const peer = this.#peers.get(region)
+    if (!this.#dependsOnPeers || peer === undefined) return
+    peer.cannotRefill = !this.#sharesHistory(hello)
+    if (!peer.cannotRefill || [...this.#peers.values()].every(({ cannotRefill }) => cannotRefill)) return
+    throw new SojournError(
+      'LINK_REGION',
+      `${quoted(this.#context.settings.region)} has a truncated table, and needs an intact peer first. Start one, or remove lost regions`,
+    )
+  }
+
+  /** True if a peer has commits of other regions, and has or continues a feed that this store knew before its start. */
+  #sharesHistory(hello: Hello): boolean {
+    const { lineage, recovered } = this.#context.store
+    const known = new Set([...lineage, ...recovered.progress.vector].map(({ feed }) => feed))
+    const held = hello.vector.flatMap(({ feed, through }) => (through > 0 ? feed : []))
+    return held.length > 0 && [...held, ...feedsOf(hello)].some((feed) => known.has(feed))
   }
 
   onLinked(link: Link): void {
