@@ -2,9 +2,9 @@
  * Tells clients what they need to choose their server (`client/server-choice.ts`). A server that is impaired says so
  * with each pong and each HTTP response. That is only a hint: before a client moves, it sends probes to both servers.
  */
-import { type Clock, isSojournError, Task } from '@sojourn/core/internal'
+import { type Clock, isSojournError, Task, UNKNOWN_WRITE } from '@sojourn/core/internal'
 import type { ShardReport } from '@sojourn/replica'
-import type { Probe, ProbeReport } from '@sojourn/wire'
+import { isOnlyFull, markOnlyFull, type Probe, type ProbeReport } from '@sojourn/wire'
 
 export interface ProbedSessions {
   /** @internal True if the process is unready, or knows of an impaired shard (`replica/shard-probe.ts`). */
@@ -23,6 +23,8 @@ const POLL_MS = 25
  * present server, and ask again later.
  */
 const MAX_OPEN_PROBES = 64
+/** How long a server still counts as only full while its shards do not answer. */
+const ONLY_FULL_MS = 10_000
 
 export class Prober {
   readonly #sessions: ProbedSessions
@@ -30,6 +32,7 @@ export class Prober {
   readonly #onError: (error: unknown) => void
   #hint = { isImpaired: false, until: Number.NEGATIVE_INFINITY }
   #openCount = 0
+  #onlyFullUntil = Number.NEGATIVE_INFINITY
 
   constructor(sessions: ProbedSessions, clock: Clock, onError: (error: unknown) => void) {
     this.#sessions = sessions
@@ -49,11 +52,25 @@ export class Prober {
   /** Never rejects. */
   async answer(probe: Probe): Promise<ProbeReport> {
     const shards = this.#openCount < MAX_OPEN_PROBES ? await this.#reportsInTime(probe) : undefined
-    if (shards === undefined) return { isImpaired: this.seemsImpaired, isLagging: true, positions: undefined }
+    if (shards === undefined) return this.#answerWithoutShards(probe)
+    const positions = shards.map(({ position }) => position)
+    this.#onlyFullUntil = isOnlyFull(positions) ? this.#clock.monotonic() + ONLY_FULL_MS : Number.NEGATIVE_INFINITY
     return {
       isImpaired: this.#checkImpaired() || shards.some(({ meetsLevels }) => !meetsLevels),
       isLagging: shards.some(({ writes }) => writes !== 'stored'),
-      positions: shards.map(({ position }) => position),
+      positions,
+    }
+  }
+
+  /**
+   * A client leaves a full server for one that is "lagging". So that a slow shard on either side does not cause that, the
+   * full server names a write that nobody has, and the other one answers "impaired".
+   */
+  #answerWithoutShards(probe: Probe): ProbeReport {
+    return {
+      isImpaired: this.seemsImpaired || isOnlyFull(probe.positions),
+      isLagging: true,
+      positions: this.#clock.monotonic() < this.#onlyFullUntil ? [markOnlyFull(UNKNOWN_WRITE)] : undefined,
     }
   }
 

@@ -6,7 +6,7 @@ import {
   parseWritePosition,
   regionsNeeded,
 } from '@sojourn/core/internal'
-import type { Probe } from '@sojourn/wire'
+import { isOnlyFull, markOnlyFull, type Probe } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
 /**
@@ -56,6 +56,16 @@ export const isImpaired = (runtime: Runtime): boolean =>
   !meetsLevels(runtime) || runtime.links.syncTracker.hasStartedAlone || lacksSpace(runtime)
 
 /**
+ * True if the shard lacks space, but still reads and ends its clients' sessions. The exception is a shard that has lost
+ * its only peer while it was full: its clients have moved there, so new ones must follow.
+ */
+const lacksOnlySpace = (runtime: Runtime): boolean => {
+  const { status, hasStartedAlone, isAlone } = runtime.links.syncTracker
+  if (isAlone && runtime.settings.peers.size === 1) return false
+  return lacksSpace(runtime) && meetsLevels(runtime) && status.phase === 'serving' && !hasStartedAlone
+}
+
+/**
  * True if this shard is in sync with a majority of the regions, and none of them reaches the peer. A client that has
  * failed over to that peer should return without its writes, because it misses those of all other regions there.
  *
@@ -90,9 +100,13 @@ export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardC
   const needsNothing = positions.length === 0 || !settings.peers.has(region) || isCutOff(runtime, region)
   // Regions with different numbers of shards do not link until the split has reached both.
   const isStored = needsNothing || (positions.length === shardCount && hasPosition(positions[shard]!))
+  const isInTouch = (links.get(region) ?? links.relayOf(region)) !== undefined
+  // Failed logins at a full server are better than undone logouts here.
+  const isWorseThanFull = isOnlyFull(positions) && !needsNothing && !(isStored && isInTouch)
+  const position = formatWritePosition({ feed: store.actor, sequence: store.committed })
   return {
-    meetsLevels: !isImpaired(runtime) && !lacksSessionsOf(runtime, region, positions[shard]),
-    position: formatWritePosition({ feed: store.actor, sequence: store.committed }),
-    writes: isStored ? 'stored' : (links.get(region) ?? links.relayOf(region)) ? 'arriving' : 'missing',
+    meetsLevels: !isImpaired(runtime) && !isWorseThanFull && !lacksSessionsOf(runtime, region, positions[shard]),
+    position: lacksOnlySpace(runtime) ? markOnlyFull(position) : position,
+    writes: isStored ? 'stored' : isInTouch ? 'arriving' : 'missing',
   }
 }

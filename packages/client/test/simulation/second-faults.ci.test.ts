@@ -42,6 +42,29 @@ describe.each([
     expect([await settle(), await client.get(id)]).toEqual(['us', undefined])
   })
 
+  it.each([
+    ['long', SETTLE_MS],
+    ['just', 0],
+  ])('[NET-24] does not leave a full server for one that has %s been partitioned', async (_, partitionMs) => {
+    const { cluster, client, id, settle } = await start()
+    const heal = cluster.cutOff('us-1')
+    await cluster.after(partitionMs)
+    await client.end(id)
+    for (const name of ['ap-1', 'eu-1']) cluster.fillDisk(name)
+    expect([await settle(), await client.get(id)]).toEqual(['eu', undefined])
+    heal()
+    expect([await settle(), await client.get(id)]).toEqual(['us', undefined])
+  })
+
+  it('[NET-24] does not leave a full server for a partitioned one that has all its writes so far', async () => {
+    const { cluster, settle } = await start()
+    await settle()
+    cluster.cutOff('us-1')
+    await settle()
+    for (const name of ['ap-1', 'eu-1']) cluster.fillDisk(name)
+    expect(await settle()).toBe('eu')
+  })
+
   it('[NET-24] avoids a server that was already full when it was partitioned', async () => {
     const { cluster, settle } = await start()
     cluster.fillDisk('eu-1')

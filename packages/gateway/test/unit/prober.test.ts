@@ -1,5 +1,6 @@
 /** The answers to probes when shards are late, too old, or asked too often. */
 import { SojournError } from '@sojourn/core/internal'
+import { markOnlyFull } from '@sojourn/wire'
 import { expect, it, vi } from 'vitest'
 import { manualClock } from '#support/manual-clock.js'
 import { Prober } from '../../src/prober.js'
@@ -26,4 +27,19 @@ it.each([
 ] as const)('[NET-25] %s', async (_, code, report) => {
   const probeShards = () => Promise.reject(new SojournError(code, 'no report'))
   expect(await new Prober({ probeShards }, manualClock(), () => {}).answer(PROBE)).toEqual(report)
+})
+
+it('[NET-24] a shard that misses a probe moves no client from a full server, unless it stays away', async () => {
+  const clock = manualClock()
+  const probeShards = vi.fn().mockRejectedValue(new SojournError('UNAVAILABLE', 'no report'))
+  const position = markOnlyFull(`${'a'.repeat(32)}.0`)
+  probeShards.mockResolvedValueOnce([{ meetsLevels: false, position, writes: 'stored' }])
+  const full = new Prober({ probeShards }, clock, () => {})
+  const other = new Prober({ probeShards }, clock, () => {})
+  await full.answer(PROBE)
+  clock.pass(9_999)
+  const { positions = [] } = await full.answer(PROBE)
+  expect((await other.answer({ region: 'eu', positions })).isImpaired).toBe(true)
+  clock.pass(1)
+  expect(await full.answer(PROBE)).toEqual(UNDECIDED)
 })

@@ -21,7 +21,16 @@ export interface ProbeReport {
   readonly isLagging: boolean
   /**
    * The write position of each shard's latest commit. Empty if a process of the region is too old to report it, and
-   * undefined if a shard has not answered this time.
+   * undefined if a shard has not answered this time, unless the server is only full (`gateway/prober.ts`).
    */
   readonly positions: readonly string[] | undefined
 }
+
+/**
+ * Marks the position of a shard whose only fault is a lack of space. The mark is a leading zero in the sequence, because
+ * clients of every version pass positions on unchanged, and would drop a new field.
+ */
+export const markOnlyFull = (position: string): string => position.replace('.', '.0')
+
+/** True if one of a server's positions has the mark of {@link markOnlyFull}. */
+export const isOnlyFull = (positions: readonly string[]): boolean => positions.some((position) => /\.0./.test(position))
