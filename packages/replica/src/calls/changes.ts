@@ -65,7 +65,7 @@ interface Write extends LocalWrite {
   readonly edits: readonly Edit[]
 }
 
-type OnWritten = (committed: CommitResult, write: Write) => void
+type OnWritten = (committed: CommitResult, write: Write, before: Data) => void
 
 const writeBetween = (base: object, next: object, options: DiffOptions, patch?: object): Write => ({
   edits: diff(base, next, options),
@@ -152,9 +152,9 @@ export class Changes {
     onWritten?: OnWritten,
   ): MaybePromise<Session<T>> {
     const resolved = this.#commits.ids.resolve(id)
-    const commit = this.#prepare<T>(id, resolved, options, writeFor, (committed, write) => {
-      this.#patches.noteWrite(resolved.key, write)
-      onWritten?.(committed, write)
+    const commit = this.#prepare<T>(id, resolved, options, writeFor, (committed, write, before) => {
+      this.#patches.noteWrite(committed, write, before)
+      onWritten?.(committed, write, before)
     })
     return this.#commits.runChange(resolved.key, options, commit)
   }
@@ -175,7 +175,9 @@ export class Changes {
     const { unlessAfter } = contextOf(options)
     const writer = this.#writerFor(key)
     let write: Write
+    let before: Data
     const edit = (data: Data) => {
+      before = data
       write = writeFor(data)
       return write.edits
     }
@@ -200,7 +202,7 @@ export class Changes {
         (committed) => {
           conflicts.reportLostEdits(key, committed, 'local', options)
           // A client's retry of an applied write makes no edits.
-          if (write) onWritten?.(committed, write)
+          if (write) onWritten?.(committed, write, before)
           return this.#commits.toSession<T>(id, key, committed.entry!)
         },
         notFound,

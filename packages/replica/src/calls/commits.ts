@@ -24,6 +24,7 @@ import type {
 import {
   andThen,
   contextOf,
+  deferred,
   documentOf,
   documentWithOrder,
   endSession,
@@ -172,6 +173,8 @@ export class Commits {
       const hasFailed = decided === NO_SESSION || 'refusal' in decided
       return hasFailed && onDenied && this.#mustAskPeers(id, reading, options) ? UNKNOWN_ID : decided
     }
+    // Later calls also wait for `toResult` of a late commit, so that it sees a session's writes in their order.
+    let reported: ReturnType<typeof deferred<void>> | undefined
     const commit = (mayHeal = true): MaybePromise<CommitResult> => {
       const transactOptions = { checkSize: this.#checkSize, writeId, bookmark: id }
       let committed: MaybePromise<CommitResult>
@@ -190,11 +193,19 @@ export class Commits {
           await this.unknownIds.opensWithin(id, timeout, 'write')
           return store.transact(id.key, decideIfOpened, transactOptions)
         })
-        this.order.blockUntilCommitted(id.key, committed)
+        reported = deferred()
+        const { promise } = reported
+        this.order.blockUntilCommitted(
+          id.key,
+          committed.then(() => promise),
+        )
       }
       return mayHeal ? this.#retryAfterHealing(committed, id.key, () => commit(false)) : committed
     }
-    return this.commitAndWait(options, commit, toResult)
+    return this.commitAndWait(options, commit, (committed) => {
+      reported?.resolve()
+      return toResult(committed)
+    })
   }
 
   /** Returns true if the call retries a write that was already applied. @throws CONNECTION_LOST if that is unknown */

@@ -37,15 +37,17 @@ export interface PatchField {
   readonly path: Pointer
   readonly keys: readonly string[]
   readonly value: unknown
+  /** True for an array in `merge`, which must keep the items of others. */
+  readonly isMerged?: boolean
 }
 
-/** Lists copies of a valid patch's fields. Arrays in `merge` are left out, because they must keep the items of others. */
+/** Lists copies of a valid patch's fields. */
 export const fieldsOfPatch = (patch: object, merge: PointerSet | undefined, parent?: PatchField): PatchField[] =>
   Object.entries(patch).flatMap(([key, value]) => {
     const field = { path: childOf(parent?.path ?? '', key), keys: [...(parent?.keys ?? []), key], value }
     if (isPlainObject(value) && Object.keys(value).length > 0) return fieldsOfPatch(value, merge, field)
-    if (Array.isArray(value) && merge && isAtOrBelow(merge, field.path)) return []
-    return { ...field, value: mutableCopy(value) ?? null }
+    const isMerged = Array.isArray(value) && merge !== undefined && isAtOrBelow(merge, field.path)
+    return { ...field, value: mutableCopy(value), isMerged }
   })
 
 export const patchOfField = ({ keys, value }: Omit<PatchField, 'path'>): object =>
@@ -54,9 +56,16 @@ export const patchOfField = ({ keys, value }: Omit<PatchField, 'path'>): object 
 export const valueAtKeys = (data: unknown, keys: readonly string[]): unknown =>
   keys.reduce((value, key) => (isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined), data)
 
+/** Like {@link valueAtKeys}, but returns a value that stands in the place of one of the objects on the way. */
+export const valueOnPath = (data: unknown, keys: readonly string[]): unknown =>
+  keys.reduce((value, key) => (isPlainObject(value) ? valueAtKeys(value, [key]) : value), data)
+
+export const hasParent = (data: object, keys: readonly string[]): boolean =>
+  isPlainObject(valueAtKeys(data, keys.slice(0, -1)))
+
 /** True if the field would not change the data. */
 export const holds = (data: object, { keys, value }: PatchField): boolean => {
   const current = valueAtKeys(data, keys)
-  if (value === null) return current === undefined && isPlainObject(valueAtKeys(data, keys.slice(0, -1)))
+  if (value === null) return current === undefined && hasParent(data, keys)
   return isPlainObject(value) ? isPlainObject(current) : sameValue(current, value)
 }

@@ -25,17 +25,28 @@ import {
 } from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
-import { fieldsOfPatch, holds, mergePatch, type PatchField, patchOfField, valueAtKeys } from './merge-patch.js'
+import {
+  fieldsOfPatch,
+  hasParent,
+  holds,
+  mergePatch,
+  type PatchField,
+  patchOfField,
+  valueAtKeys,
+  valueOnPath,
+} from './merge-patch.js'
 import type { PriorReads } from './prior-reads.js'
 
 /** A field that may have to be written again. Overlapping patches with the same value share it. */
 interface OpenField extends PatchField {
   patchCount: number
+  /** Grows whenever a patch finds the field lost. The others must then wait for its second commit, too. */
+  lossCount: number
   /** True once a later call in this region has changed the field. The patch must not undo that. */
   isOverwritten: boolean
 }
 
-/** A write that this region has just committed. It has changed `base` to `next`. */
+/** A write that this region has just committed. Its caller has changed `base` to `next`. */
 export interface LocalWrite {
   readonly base: object
   readonly next: object
@@ -45,13 +56,20 @@ export interface LocalWrite {
 /** Commits the data that `edit` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
 type CommitAgain<T> = (edit: (data: Data) => object) => Promise<T | undefined>
 
-const overwrites = ({ base, next, patch }: LocalWrite, field: PatchField): boolean => {
-  const named = valueAtKeys(patch, field.keys)
-  if (named !== undefined) return !sameValue(named, field.value)
-  // A deleted field has no value before and after a write that removes its object.
-  if (holds(base, field) && !holds(next, field)) return true
-  return !sameValue(valueAtKeys(base, field.keys), valueAtKeys(next, field.keys))
-}
+const differsAt = (keys: readonly string[], before: object, after: object): boolean =>
+  (hasParent(before, keys) && !hasParent(after, keys)) ||
+  [valueAtKeys, valueOnPath].some((valueIn) => !sameValue(valueIn(before, keys), valueIn(after, keys)))
+
+/** `before` and `after` are the stored data. A write with an old `base` can change more of that than its caller saw. */
+const overwrites = (
+  { base, next, patch }: LocalWrite,
+  before: Data,
+  after: Data,
+  { keys, value }: PatchField,
+): boolean =>
+  valueOnPath(patch, keys) === undefined
+    ? differsAt(keys, base, next) || differsAt(keys, before, after)
+    : !sameValue(valueAtKeys(patch, keys), value)
 
 export class QuorumPatches {
   readonly #runtime: Runtime
@@ -71,11 +89,12 @@ export class QuorumPatches {
   }
 
   /** Keeps earlier patches from undoing a write. Call it for each change of a session's data. */
-  noteWrite(key: SessionKey, write: LocalWrite): void {
+  noteWrite({ key, entry }: CommitResult, write: LocalWrite, before: Data): void {
     const open = this.#open.get(key)
     if (open === undefined) return
+    const after = this.#runtime.store.viewOf(entry!)!.fields
     for (const field of open.values()) {
-      field.isOverwritten = overwrites(write, field)
+      field.isOverwritten = overwrites(write, before, after, field)
       if (field.isOverwritten) open.delete(field.path)
     }
   }
@@ -96,15 +115,23 @@ export class QuorumPatches {
   ): Promise<T | undefined> {
     const { members, region, write } = this.#runtime.settings
     const fields = fieldsOfPatch(patch!, merge)
-    const mayBeLost = fields.map((field) => field.value === null || holds(base, field))
+    const mayBeLost = fields.map((field) => !field.isMerged && (field.value === null || holds(base, field)))
     if (!mayBeLost.includes(true) || !this.#reachesMajority) return undefined
     const need = Math.min(this.#majority, regionsNeeded(options.write ?? write, members, 'write'))
     const isRead = async () => verdictOf(await this.#priorReads.readFor(key, need, options)) === 'met'
     const openFields = fields.map((field) => this.#track(key, field))
-    // A written value is restored only if it has vanished with its object. Otherwise, it has merged as usual.
-    const restore = (data: object, field: OpenField, at: number): object => {
-      const isLost = mayBeLost[at] ? !holds(data, field) : valueAtKeys(data, field.keys) === undefined
-      return isLost && !field.isOverwritten ? (mergePatch(data, patchOfField(field)) as object) : data
+    const lossCounts = openFields.map(({ lossCount }) => lossCount)
+    const restore = (data: Data): object => {
+      for (const [at, field] of fields.entries()) {
+        // A written value is lost only if it has vanished. Otherwise, it has merged as usual.
+        const isLost = mayBeLost[at] ? !holds(data, field) : valueAtKeys(data, field.keys) === undefined
+        if (isLost && !field.isMerged) openFields[at]!.lossCount++
+      }
+      if (openFields.every((field, at) => field.isOverwritten || field.lossCount === lossCounts[at])) return data
+      // The other fields are applied again, too, because they may belong together, as in an atomic object.
+      return fields
+        .filter(({ keys, isMerged }, at) => !openFields[at]!.isOverwritten && !(isMerged && hasParent(data, keys)))
+        .reduce<object>((next, field) => mergePatch(next, patchOfField(field)) as object, data)
     }
     try {
       let hasRead = await isRead()
@@ -115,7 +142,7 @@ export class QuorumPatches {
         hasRead = await isRead()
       }
       await done
-      if (hasRead) return await commitAgain((data) => openFields.reduce(restore, data))
+      if (hasRead) return await commitAgain(restore)
     } catch (error) {
       // Any other code would tell the caller that nothing was stored.
       if (!isSojournError(error) || error.code === 'QUORUM_UNMET') throw error
@@ -138,7 +165,7 @@ export class QuorumPatches {
 
   #track(key: SessionKey, field: PatchField): OpenField {
     const open = this.#open.get(key) ?? new Map<Pointer, OpenField>()
-    const tracked = open.get(field.path) ?? { ...field, patchCount: 0, isOverwritten: false }
+    const tracked = open.get(field.path) ?? { ...field, patchCount: 0, lossCount: 0, isOverwritten: false }
     tracked.patchCount++
     this.#open.set(key, open.set(field.path, tracked))
     return tracked

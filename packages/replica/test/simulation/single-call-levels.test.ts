@@ -32,6 +32,7 @@ describe('[QUO-16] a patch at a write quorum', () => {
       2,
     ],
     ['null and an equal value that nobody has changed', { a: 0, b: 0 }, { c: 1 }, { a: null, b: 0 }, { b: 0, c: 1 }, 1],
+    ['null and a new value in a deleted object', { a: {} }, { a: null }, { a: { c: 1 }, b: null }, { a: { c: 1 } }, 2],
     ['a new array', { a: [0] }, { a: [0, 1] }, { a: [0, 2] }, { a: [0, 2] }, 1],
     ['a new value', { a: 0 }, { a: 1 }, { a: 2 }, { a: 2 }, 1],
     ['a nested new value', { a: { b: 0 } }, { a: { b: 1 } }, { a: { b: 2 } }, { a: { b: 2 } }, 1],
@@ -89,6 +90,14 @@ describe('[QUO-16] a patch at a write quorum', () => {
     }
   })
 
+  it('keeps a concurrent item of an array in `merge` in its second commit', async () => {
+    await using regions = await open({ session: { merge: ['/cart'] } })
+    const { eu, ap } = regions
+    const { id } = await eu.create({ cart: ['jam'] }, { write: 'all' })
+    await eu.update(id, { cart: ['jam', 'tea'], hint: 1 }, MAJORITY)
+    expect((await ap.update(id, { cart: ['jam'], hint: null }, MAJORITY)).data).toEqual({ cart: ['jam', 'tea'] })
+  })
+
   it('keeps the items that overlapping requests of one region append', async () => {
     await using regions = await open()
     const { ap } = regions
@@ -131,6 +140,81 @@ describe('[QUO-16] a patch at a write quorum', () => {
     const { id } = await ap.create({ a: { b: 0 } }, { write: 'all' })
     await Promise.all([ap.update(id, { a: { b: null } }, MAJORITY), ap.update(id, { a: 1 })])
     expect((await ap.get(id))?.data).toEqual({ a: 1 })
+  })
+
+  it.each<[string, Update<Record<string, unknown>>, object]>([
+    ['a deletion', { a: null }, {}],
+    ['a patch', { a: 1 }, { a: 1 }],
+    ['a function', () => ({ a: 1 }), { a: 1 }],
+  ])('does not undo a later write in the place of its deleted object: %s', async (_, update, expected) => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ a: { b: 0 } }, { write: 'all' })
+    await eu.update(id, { a: null }, MAJORITY)
+    const patched = ap.update(id, { a: { b: 0 } }, MAJORITY)
+    await sleep(ap.runtime.clock, 0.75 * ROUND_TRIP_MS)
+    await Promise.all([patched, ap.update(id, update)])
+    expect((await ap.get(id))?.data).toEqual(expected)
+  })
+
+  it('does not undo a later `replace` whose value has arrived meanwhile', async () => {
+    await using regions = await open()
+    const { id, patched } = await startStalePatch(regions)
+    await sleep(regions.ap.runtime.clock, 0.75 * ROUND_TRIP_MS)
+    await regions.ap.replace(id, { a: 1, b: 0 }, { base: { a: 0, b: 0 } })
+    expect((await patched).data).toEqual({ a: 1, b: 0 })
+  })
+
+  it('does not undo the next call if its record had to be loaded', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { store, clock } = ap.runtime
+    const { id } = await ap.create({}, { write: 'all' })
+    vi.spyOn(store, 'transact').mockImplementationOnce((...call) => sleep(clock, 1).then(() => store.transact(...call)))
+    await Promise.all([ap.update(id, { a: null }, MAJORITY), ap.update(id, { a: 1 })])
+    expect((await ap.get(id))?.data).toEqual({ a: 1 })
+  })
+
+  it('restores a deleted object together with its array in `merge`', async () => {
+    await using regions = await open({ session: { merge: ['/cart'] } })
+    const { eu, ap } = regions
+    const { id } = await eu.create({ cart: { items: ['jam'], currency: 'EUR' } }, { write: 'all' })
+    await eu.update(id, { cart: null }, MAJORITY)
+    const cart = { items: ['tea'], currency: 'EUR' }
+    await ap.update(id, { cart }, MAJORITY)
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ cart })
+  })
+
+  it('does not mix its atomic object with a concurrent one', async () => {
+    await using regions = await open({ session: { atomic: ['/price'] } })
+    const { eu, ap } = regions
+    const { id } = await eu.create({ price: { amount: 1, currency: 'EUR' } }, { write: 'all' })
+    const price = { amount: 2, currency: 'EUR' }
+    const patched = ap.update(id, { price }, MAJORITY)
+    await sleep(ap.runtime.clock, ROUND_TRIP_MS / 4)
+    await Promise.all([patched, eu.update(id, { price: { amount: 300, currency: 'JPY' } }, MAJORITY)])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ price })
+  })
+
+  it('waits for the second commit of an overlapping patch with the same value', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id, patched } = await startStalePatch(regions)
+    await sleep(ap.runtime.clock, ROUND_TRIP_MS / 8)
+    await ap.update(id, { a: 0 }, MAJORITY)
+    const seen = await eu.get(id, { read: 'majority' })
+    await patched
+    expect(seen?.data.a).toBe(0)
+  })
+
+  it.each([0, 0.5])('fails as a stored write if its region closes after %d round trips', async (roundTrips) => {
+    await using regions = await open()
+    const { patched } = await startStalePatch(regions)
+    const failure = patched.catch((error: unknown) => error)
+    await sleep(regions.ap.runtime.clock, roundTrips * ROUND_TRIP_MS)
+    await regions.shut('ap')
+    expect(await failure).toMatchObject({ code: 'QUORUM_UNMET', mayHaveApplied: true })
+    expect(regions.faults).toEqual([])
   })
 
   it('succeeds if a logout follows, which holds', async () => {
