@@ -17,6 +17,7 @@ import {
   DEFAULT_LIMITS,
   decodeItem,
   encodeItem,
+  encodeRecord,
   endSession,
   frontierOf,
   isSojournError,
@@ -206,6 +207,11 @@ export class StoreWorld extends StoreMachine {
     const origin = this.#peer.next()
     const made = await this.#take(key, item, origin)
     if (made?.decision.isMissing) await this.#take(key, this.#peer.whole(key), origin)
+  }
+
+  /** The peer passes on a record of another region. */
+  async peerRelays(key: SessionKey, record: SessionRecord): Promise<void> {
+    await this.#take(key, { type: 'record', key, record: encodeRecord(record) }, this.#peer.next())
   }
 
   /** The peer merges the store's state, unless another owner has taken the store. */

@@ -100,6 +100,9 @@ const batchesOf = function* (entries: readonly JournalEntry[]): Iterable<readonl
   }
 }
 
+/** True for a tombstone that only ends a session. Cutoffs and other parts may be incomplete without their base. */
+const isSessionEnd = (record: SessionRecord): boolean => record.kind === 'ended' && !record.cutoff && !record.others
+
 interface RecoveryContext extends StoreContext {
   /** The storage with its move marker hidden. */
   readonly storage: Storage
@@ -334,11 +337,11 @@ class Recovery {
     try {
       const item = decodeItem(bytes)
       const current = base === index.sequenceOf(key) ? await this.#readRecord(key) : undefined
-      // The end of a session needs no base. Any other delta would produce a state that never existed.
-      if (base !== 0 && current === undefined && item.type !== 'end') return undefined
       const { next, encoded, isMissing } = applyItem(current, item, { limits: NO_RECORD_LIMITS, now: TRUSTED_NOW })
       const record = next ?? current
       if (isMissing || record === undefined) return undefined
+      // The end of a session needs no base. Any other item could produce a state that never existed.
+      if (base !== 0 && current === undefined && !isSessionEnd(record)) return undefined
       const recordBytes = encoded ? new Uint8Array(encoded) : encodeRecord(record, documentOf(record))
       return rowOf(key, record, recordBytes, sequence, origin)
     } catch (error) {
