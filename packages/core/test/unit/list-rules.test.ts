@@ -334,6 +334,35 @@ describe('edits of a replaced array', () => {
   )
 })
 
+describe('a removal of an item in `merge` that another write changes', () => {
+  const remove: Change = ({ cart }) => cart.pop()
+  /** The carts after both orders of the writes, in one region and in two. */
+  const carts = (cart: unknown[], change: Change, declared: Declared) =>
+    [...outcomes({ cart }, change, remove, declared), ...outcomes({ cart }, remove, change, declared)].map(
+      ({ data }) => data.cart,
+    )
+
+  test.each<[string, before: unknown[], Change, after: unknown[], Declared]>([
+    [
+      '[LIST-12] keeps a string that has taken its place',
+      ['reader', 'trial'],
+      set({ cart: ['reader', 'paid'] }),
+      ['reader', 'paid'],
+      MERGED,
+    ],
+    ['[LIST-2] removes an edited object', [TEA, POT], ({ cart }) => cart[1].quantity++, [TEA], MERGED],
+    [
+      '[LIST-2] removes an incremented counter',
+      [1, 5],
+      ({ cart }) => cart[1]++,
+      [1],
+      { ...MERGED, counters: ['/cart/*'] },
+    ],
+  ])('%s', (_, before, change, after, declared) => {
+    expect(carts(before, change, declared)).toEqual(Array(4).fill(after))
+  })
+})
+
 test('[CONFLICT-1] creating an object from stale data reports a conflict if it overwrites an existing object', () => {
   const [region] = listRegions({})
   const base = region.data
