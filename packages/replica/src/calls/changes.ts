@@ -55,7 +55,7 @@ import type { Commits } from './commits.js'
 import type { HashedId } from './id-cache.js'
 import { mergePatch, patchOfField } from './merge-patch.js'
 import type { CommitChange } from './prior-reads.js'
-import { type LocalWrite, QuorumPatches } from './quorum-patches.js'
+import { type LocalWrite, QuorumPatches, type Rewrite } from './quorum-patches.js'
 
 /** The share of `limits.maxSessionBytes` that a session's deleted counters may take (ADR 2). */
 const DELETED_COUNTERS_SHARE = 1 / 4
@@ -215,15 +215,18 @@ export class Changes {
     const { write, timeout } = given
     const options = { write, timeout, touch: false }
     const dataOptions = this.dataOptions(given)
-    const commitAgain = async (edit: (data: Data) => object) => {
+    const commitAgain = async (rewrite: Rewrite) => {
       const { store } = this.#runtime
       const resolved = this.#commits.ids.resolve(id)
       const reading = await store.read(resolved.key)
       // A logout or a new id has come in between. The old id must not count as reused.
       if (reading.state !== 'held' || this.#commits.decideRetry(resolved, {}, reading) !== UNCHANGED) return undefined
-      const { fields } = store.viewOf(reading)!
-      if (edit(fields) === fields) return undefined
-      return this.#prepare<T>(id, resolved, options, (data) => writeBetween(data, edit(data), dataOptions))(options)
+      if (!rewrite(store.viewOf(reading)!.fields)) return undefined
+      const commit = this.#prepare<T>(id, resolved, options, (data) => {
+        const { base = data, next = data } = rewrite(data) ?? {}
+        return writeBetween(base, next, dataOptions)
+      })
+      return commit(options)
     }
     let completion: Promise<Session<T> | undefined> | undefined
     const answer: MaybePromise<Session<T>> = this.change<T>(id, given, writeFor, (committed, written) => {

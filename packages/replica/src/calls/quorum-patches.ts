@@ -16,6 +16,7 @@ import type {
 } from '@sojourn/core/internal'
 import {
   isAboveLocal,
+  isPlainObject,
   isSojournError,
   quorumUnmet,
   regionsNeeded,
@@ -53,8 +54,11 @@ export interface LocalWrite {
   readonly patch?: object | undefined
 }
 
-/** Commits the data that `edit` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
-type CommitAgain<T> = (edit: (data: Data) => object) => Promise<T | undefined>
+/** Returns a patch's second write for the current data, if it needs one. */
+export type Rewrite = (data: Data) => LocalWrite | undefined
+
+/** Commits the write that `rewrite` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
+type CommitAgain<T> = (rewrite: Rewrite) => Promise<T | undefined>
 
 const differsAt = (keys: readonly string[], before: object, after: object): boolean =>
   (hasParent(before, keys) && !hasParent(after, keys)) ||
@@ -70,6 +74,20 @@ const overwrites = (
   valueOnPath(patch, keys) === undefined
     ? differsAt(keys, base, next) || differsAt(keys, before, after)
     : !sameValue(valueAtKeys(patch, keys), value)
+
+const withFields = (data: object, fields: readonly PatchField[]): object =>
+  fields.reduce((next, field) => mergePatch(next, patchOfField(field)) as object, data)
+
+/**
+ * Returns a write of all the fields. Its base has another value for each one that already holds, so that it is written,
+ * too. Otherwise, crossing patches of two regions would each undo the other's change, and both would be lost.
+ */
+const forcedWrite = (data: Data, fields: readonly PatchField[]): LocalWrite => {
+  const standIns = fields
+    .filter((field) => field.value !== null && !isPlainObject(field.value) && holds(data, field))
+    .map((field) => ({ ...field, value: field.value !== true }))
+  return { base: withFields(data, standIns), next: withFields(data, fields) }
+}
 
 export class QuorumPatches {
   readonly #runtime: Runtime
@@ -121,17 +139,17 @@ export class QuorumPatches {
     const isRead = async () => verdictOf(await this.#priorReads.readFor(key, need, options)) === 'met'
     const openFields = fields.map((field) => this.#track(key, field))
     const lossCounts = openFields.map(({ lossCount }) => lossCount)
-    const restore = (data: Data): object => {
+    const restore: Rewrite = (data) => {
       for (const [at, field] of fields.entries()) {
         // A written value is lost only if it has vanished. Otherwise, it has merged as usual.
         const isLost = mayBeLost[at] ? !holds(data, field) : valueAtKeys(data, field.keys) === undefined
         if (isLost && !field.isMerged) openFields[at]!.lossCount++
       }
-      if (openFields.every((field, at) => field.isOverwritten || field.lossCount === lossCounts[at])) return data
+      if (openFields.every((field, at) => field.isOverwritten || field.lossCount === lossCounts[at])) return undefined
       // The other fields are applied again, too, because they may belong together, as in an atomic object.
-      return fields
-        .filter(({ keys, isMerged }, at) => !openFields[at]!.isOverwritten && !(isMerged && hasParent(data, keys)))
-        .reduce<object>((next, field) => mergePatch(next, patchOfField(field)) as object, data)
+      const isWanted = ({ keys, isMerged }: PatchField, at: number) =>
+        !openFields[at]!.isOverwritten && !(isMerged && hasParent(data, keys))
+      return forcedWrite(data, fields.filter(isWanted))
     }
     try {
       let hasRead = await isRead()

@@ -217,6 +217,29 @@ describe('[QUO-16] a patch at a write quorum', () => {
     expect(regions.faults).toEqual([])
   })
 
+  it.each<[object, Record<string, unknown>, Record<string, unknown>, object[]]>([
+    [
+      { x: 0, y: 0 },
+      { x: 1, y: 0 },
+      { x: 0, y: 1 },
+      [
+        { x: 1, y: 0 },
+        { x: 0, y: 1 },
+      ],
+    ],
+    [{}, { x: false, y: null }, { x: null, y: [1] }, [{ x: false }, { y: [1] }, { x: false, y: [1] }]],
+  ])('and a crossing patch of another region do not undo each other: %j', async (data, first, second, allowed) => {
+    await using regions = await openRegions(['eu', 'us', 'ap'], {}, { latencyMs: () => ROUND_TRIP_MS / 2 })
+    const { eu, ap } = regions
+    for (const roundTrips of [0, 0.25, 0.45, 0.75]) {
+      const { id } = await eu.create(data, { write: 'all' })
+      const earlier = eu.update(id, first, MAJORITY)
+      await sleep(ap.runtime.clock, roundTrips * ROUND_TRIP_MS)
+      await Promise.all([earlier, ap.update(id, second, MAJORITY)])
+      expect(allowed).toContainEqual((await eu.get(id, { read: 'all' }))?.data)
+    }
+  })
+
   it('succeeds if a logout follows, which holds', async () => {
     await using regions = await open()
     const { id, patched } = await startStalePatch(regions)
