@@ -13,6 +13,12 @@ type Build = 'earlier' | 'current'
 
 const NAMES: readonly Name[] = ['ap', 'eu', 'us']
 
+/** Earlier builds list a session's handle only as `key`. */
+const contentsOf = async (region: Replica) => {
+  const { sessions, ...rest } = await contents(region)
+  return { ...rest, sessions: sessions.map((session) => ({ handle: session.key, ...session })) }
+}
+
 describe.each([
   ['b1812629', 3],
   ['9c5e5e72', 4],
@@ -76,7 +82,7 @@ describe.each([
       await until(isInSync, 'all regions to hold all commits')
       for (const region of all) {
         for (const [id, value] of ledger) expect((await region.get(id))?.data.value).toBe(value)
-        expect(await contents(region)).toEqual(await contents(all[0]!))
+        expect(await contentsOf(region)).toEqual(await contentsOf(all[0]!))
       }
     }
     /** Lets a region miss the work of another, which restarts as `build` before it returns. */
