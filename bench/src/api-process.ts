@@ -1,11 +1,12 @@
 /** A process that calls the API of a store, without HTTP. */
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Region, RegionOptions } from '@sojourn/region'
 import { openKeys, openPgSimple, openRedis, openSojourn, type Store } from './api-stores.js'
 import { regionModuleOf } from './arguments.js'
 import { answerCalls } from './child.js'
 import { skipFirstErasure } from './first-erasure.js'
-import { CALLERS, MIX } from './plan.js'
+import { CALLERS, MIX, VISITS } from './plan.js'
+import { retrying } from './retrying.js'
 import { lastPath, numberedId, sessionData, shopperData } from './session-data.js'
 import type { Round } from './turns.js'
 
@@ -25,6 +26,8 @@ let store: Store
 let region: Region | undefined
 /** The ids of the sessions. A large store has numbers instead, because their list would count as its memory. */
 let ids: { readonly length: number; at(index: number): string | undefined } = []
+/** The ids of the sessions of 4.5 kB, the oldest first. */
+const shoppers: string[] = []
 let writes = 0
 let events = 0
 
@@ -44,32 +47,28 @@ const read = async (id: string): Promise<void> => {
   if (!(await store.read(id))) throw new Error('a session is missing')
 }
 
-const RETRY_MS = 100
-const MAX_RETRIES = 600
-
-/** Repeats a call while Sojourn refuses it, as it does when the disk is behind. */
-const retrying = async <T>(call: () => Promise<T>): Promise<T> => {
-  for (let retries = 0; ; retries++) {
-    try {
-      return await call()
-    } catch (error) {
-      if ((error as Error).name !== 'SojournError' || retries === MAX_RETRIES) throw error
-      await pause(RETRY_MS)
-    }
-  }
-}
-
 /** Makes the calls of one of an app's mixed requests. An edit of the cart becomes a write of a field. */
-const mixedRequest = async (): Promise<void> => {
-  const id = randomId()
+const mixedRequest = async (id: string): Promise<void> => {
   const dice = Math.random()
   await read(id)
   if (dice < MIX.renewals) await store.renew!(id)
   else if (dice < MIX.renewals + MIX.writes + MIX.edits) await store.update(id, lastPath(writes++))
 }
 
+/** Makes a request of a site whose users arrive, click for a while, and leave. */
+const visitRequest = async (): Promise<void> => {
+  if (Math.random() >= VISITS.logins) {
+    const id = shoppers.at(-1 - Math.floor(Math.random() * VISITS.activeSessions * shoppers.length))!
+    return retrying(() => mixedRequest(id))
+  }
+  shoppers.push(await retrying(() => store.create(shopperData(writes++))))
+  const oldest = shoppers.shift()!
+  if (!(await retrying(() => store.end!(oldest)))) throw new Error('a session is missing')
+}
+
 const OPERATIONS = {
-  mix: () => retrying(mixedRequest),
+  mix: () => retrying(() => mixedRequest(randomId())),
+  visit: visitRequest,
   read: () => read(randomId()),
   update: () => store.update(randomId(), lastPath(writes++)),
   create: () => store.create(sessionData(writes++)),
@@ -130,11 +129,9 @@ const methods = {
   },
   /** Like `seed`, with sessions of 4.5 kB. */
   async seedShoppers(count: number): Promise<void> {
-    const created: string[] = []
-    await drive(async (index) => created.push(await retrying(() => store.create(shopperData(index)))), CALLERS, {
-      count,
-    })
-    ids = created
+    const logIn = async (index: number) => shoppers.push(await retrying(() => store.create(shopperData(index))))
+    await drive(logIn, CALLERS, { count })
+    ids = shoppers
   },
   async seedNumbered(count: number): Promise<void> {
     await drive((index) => store.create(sessionData(index), numberedId(index)), SEED_CALLERS, { count })

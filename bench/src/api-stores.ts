@@ -11,8 +11,10 @@ export interface Store {
   create(data: SessionData, id?: string): Promise<string>
   read(id: string): Promise<unknown>
   update(id: string, lastPath: string): Promise<unknown>
-  /** Writes a later expiry. Only the stores of the suite `disk` have it. */
+  /** Writes a later expiry. Only the stores of the suite `disk` have it, and `end`. */
   renew?(id: string): Promise<unknown>
+  /** Returns true if the session existed. */
+  end?(id: string): Promise<boolean>
 }
 
 /** The system may set its clock back a little during a run. */
@@ -33,6 +35,7 @@ export const openSojourn = async (module: string, options: RegionOptions): Promi
       region.update<SessionData>(id, (draft) => {
         draft.lastPath = lastPath
       }),
+    end: (id) => region.end(id),
     async renew(id) {
       const earliest = region.now() - CLOCK_TOLERANCE_MS
       if ((await region.touch(id))!.lastUsedAt < earliest) throw new Error('a renewal was not written')
@@ -63,6 +66,7 @@ export const openRedis = async (port: number): Promise<Store> => {
     create: (data, id = newId()) => write(id, data).then(() => id),
     read,
     update: async (id, lastPath) => write(id, { ...(await read(id)), lastPath }),
+    end: async (id) => (await redis.del(`sess:${id}`)) === 1,
     renew: (id) => redis.pexpire(`sess:${id}`, IDLE_TIMEOUT_MS),
   }
 }

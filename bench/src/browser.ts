@@ -192,6 +192,12 @@ export interface Traffic {
 /** Keeps a user whose requests fail at once from using a whole core. */
 const RETRY_MS = 100
 
+/**
+ * Steps of the golden ratio spread a user's pauses evenly over their range. A read is stale after a short pause, so with
+ * random pauses, the share of stale reads would differ from run to run.
+ */
+const PAUSE_STEP = (Math.sqrt(5) - 1) / 2
+
 /** @param dice from 0 to 1 */
 const requestOf = ({ writes, edits = 0, renewals = 0 }: Load, dice: number) => {
   if (dice < writes) return 'write'
@@ -207,8 +213,10 @@ export const browse = async (load: Load, ms: number): Promise<Traffic> => {
   const failures: string[] = []
   let stale = 0
   const visit = async (browser: Browser) => {
+    let pauseShare = Math.random()
     do {
-      if (maxPauseMs) await pause(Math.random() * maxPauseMs)
+      pauseShare = (pauseShare + PAUSE_STEP) % 1
+      if (maxPauseMs) await pause(pauseShare * maxPauseMs)
       const port = browser.nextOf(ports)
       const request = requestOf(load, Math.random())
       if (request === 'renew') await browser.pickPausedUser(users / browsers.length)

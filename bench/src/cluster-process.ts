@@ -3,6 +3,7 @@ import { setImmediate as nextTick, setTimeout as pause } from 'node:timers/promi
 import { answerCalls } from './child.js'
 import { type ClusterStore, type ClusterStoreOptions, openClusterStore } from './cluster-stores.js'
 import { CALLERS } from './plan.js'
+import { retrying } from './retrying.js'
 import { lastPath } from './session-data.js'
 
 export interface ClusterLoad {
@@ -37,9 +38,12 @@ const methods = {
     let begun = 0
     await callWhile(
       () => begun < count,
-      async () => ids.push(await store.create(begun++)),
+      async () => {
+        const number = begun++
+        ids.push(await retrying(() => store.create(number)))
+      },
     )
-    return store.create(count)
+    return retrying(() => store.create(count))
   },
   /** Returns the latency of each call. */
   async run({ kind, regions }: ClusterLoad, ms: number): Promise<number[]> {
@@ -48,7 +52,7 @@ const methods = {
     const call = async () => {
       const id = ids[Math.floor(Math.random() * ids.length)]!
       const start = performance.now()
-      if (kind === 'writes') await store.write(id, lastPath(writes++), regions)
+      if (kind === 'writes') await retrying(() => store.write(id, lastPath(writes++), regions))
       else if ((await store.read(id, regions)) === undefined) throw new Error('a session is lost')
       latencies.push(performance.now() - start)
     }
@@ -57,7 +61,7 @@ const methods = {
   },
   /** Returns the time at which the write was confirmed. */
   write: (id: string, value: string, regions: number): Promise<number> =>
-    store.write(id, value, regions).then(machineMs),
+    retrying(() => store.write(id, value, regions)).then(machineMs),
   /** Returns the time at which a local read first showed the value. */
   async awaitValue(id: string, value: string): Promise<number> {
     for (const end = machineMs() + MAX_LAG_MS; machineMs() < end; await pause(1))

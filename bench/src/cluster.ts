@@ -6,7 +6,7 @@ import type { ClusterLoad, ClusterMethods } from './cluster-process.js'
 import { type ClusterStoreOptions, QUORUM_TIMEOUT_MS } from './cluster-stores.js'
 import type { Run } from './plan.js'
 import { freePorts, RedisServer } from './servers.js'
-import { cpuMsOf } from './turns.js'
+import { type Contender, cpuMsOf } from './turns.js'
 
 interface Member {
   readonly calls: Child<ClusterMethods>
@@ -60,7 +60,6 @@ export class Cluster {
     const members: Member[] = []
     while (members.length < size) {
       const server = await RedisServer.start(run, randomUUID(), members[0]?.server?.port)
-      await server.stopRewrites()
       members.push(await startMember(run, { kind: 'redis', port: server.port }, server))
     }
     return Cluster.#filled(run, members)
@@ -71,9 +70,13 @@ export class Cluster {
     return Cluster.#filled(run, [await startMember(run, { kind: 'automerge', location })])
   }
 
-  /** The Node.js processes of all regions. */
-  get children(): Child<ClusterMethods>[] {
-    return [this.#origin, ...this.#peers].map(({ calls }) => calls)
+  /** The processes of all regions, with their Redis servers. */
+  get processes(): Contender['processes'] {
+    return [this.#origin, ...this.#peers].flatMap(({ calls, server }) => (server ? [calls, server] : [calls]))
+  }
+
+  get hasPeers(): boolean {
+    return this.#peers.length > 0
   }
 
   /** Returns the latency of each call. */
@@ -102,7 +105,6 @@ export class Cluster {
   }
 
   async close(): Promise<void> {
-    const all = [this.#origin, ...this.#peers].flatMap(({ calls, server }) => (server ? [calls, server] : [calls]))
-    await Promise.all(all.map(({ process }) => end(process)))
+    await Promise.all(this.processes.map(({ process }) => end(process)))
   }
 }

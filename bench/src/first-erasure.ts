@@ -1,6 +1,6 @@
 /**
  * A new store rewrites all its files after a minute, and then only twice a day. That first erasure would fall into
- * some row's three seconds, and count as the cost of its requests.
+ * some row's rounds, and count as the cost of its requests.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

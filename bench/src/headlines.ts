@@ -38,16 +38,18 @@ const GROUPS: readonly HeadlineGroup[] = [
     rows: {
       'mixed requests': 'Express: mixed requests',
       'only reads': 'Express: reads',
-      'only reads that renew the session': 'Express: reads that renew the session',
       'only edits of the cart': 'Express: cart edits',
-      "peak memory, without Redis's server": 'Express: peak memory of the app',
+      "peak memory, including Redis's server": 'Express: peak memory of both',
     },
   },
   {
-    title: 'The store alone, one region',
+    title: 'Disk writes of a mixed request, one region',
     suite: 'disk',
     redis: 'Redis',
-    rows: { 'disk writes of a mixed request': 'disk writes of a request, among 20,000 sessions' },
+    rows: {
+      'among 20,000 sessions': 'disk writes of a request, among 20,000 sessions',
+      'among 200,000 sessions': 'disk writes of a request, among 200,000 sessions',
+    },
   },
 ]
 

@@ -8,6 +8,9 @@ export interface Plan {
   /** A round of calls to an API, and one of requests to an app. */
   readonly apiRoundMs: number
   readonly appRoundMs: number
+  /** The long rounds, in which writes span several of LevelDB's compactions, and Redis's rewrites of its file. */
+  readonly longRounds: number
+  readonly longRoundMs: number
   /** The unit of warming up. */
   readonly warmUpMs: number
   /** The requests of each kind that a new process of an app gets first. The compiler needs as many on any machine. */
@@ -40,6 +43,8 @@ export const FULL: Plan = {
   maxRounds: 60,
   apiRoundMs: 150,
   appRoundMs: 200,
+  longRounds: 3,
+  longRoundMs: 6_000,
   warmUpMs: 2_000,
   warmUpRequests: 5_000,
   sessions: 20_000,
@@ -61,6 +66,8 @@ export const QUICK: Plan = {
   maxRounds: 1,
   apiRoundMs: 50,
   appRoundMs: 80,
+  longRounds: 2,
+  longRoundMs: 80,
   warmUpMs: 100,
   warmUpRequests: 20,
   sessions: 500,
@@ -80,6 +87,9 @@ export const CALLERS = 64
 
 /** The shares of mixed requests. The other half only reads. */
 export const MIX = { renewals: 0.3, writes: 0.15, edits: 0.05 }
+
+/** The share of requests that replace the oldest session, and the newest share of the sessions, which gets the others. */
+export const VISITS = { logins: 0.1, activeSessions: 0.1 }
 
 /**
  * The parts of the suite `links`, in the order in which they run. The copies on loopback come first, while no write

@@ -75,7 +75,10 @@ export const quantile = (values: readonly number[], share: number): number | und
 
 export interface Ratio {
   readonly value: number
-  /** The middle half of the rounds. Undefined for a figure without rounds. */
+  /**
+   * The same ratio in the lowest and the highest round. A narrower range would leave out the rounds with a compaction,
+   * which the value includes. Undefined for a figure without rounds.
+   */
   readonly range?: readonly [number, number]
 }
 
@@ -88,7 +91,7 @@ export const ratioOf = (row: Row, column: string, to: string): Ratio | undefined
   if (!values[column] || !values[to]) return undefined
   const value = values[column] / values[to]
   const ratios = ratiosOfRounds(row, column, to)
-  return ratios ? { value, range: [quantile(ratios, 0.25)!, quantile(ratios, 0.75)!] } : { value }
+  return ratios ? { value, range: [Math.min(...ratios), Math.max(...ratios)] } : { value }
 }
 
 const MAX_CONTROL_ERROR = 0.1

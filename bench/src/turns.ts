@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Child } from './child.js'
 import { awaitDeferredWork } from './deferred-work.js'
 import type { Run } from './plan.js'
-import { noisyRows, type Row, type Values } from './results.js'
+import { CONTROL, noisyRows, type Row, type Values } from './results.js'
 
 export interface Round {
   readonly count: number
@@ -15,6 +15,8 @@ export interface Round {
 /** A store under one kind of load. */
 export interface Contender {
   play(ms: number): Promise<Round>
+  /** Called when a round and its deferred work are over. */
+  afterRound?(): Promise<void>
   /** The processes that do the work, the store's server included. */
   readonly processes: readonly { readonly process: ChildProcess; cpuMs(): Promise<number> }[]
 }
@@ -44,11 +46,18 @@ export const cpuMsOf = async ({ processes }: Pick<Contender, 'processes'>): Prom
   (await Promise.all(processes.map((each) => each.cpuMs()))).reduce((sum, ms) => sum + ms, 0)
 
 const PROFILED_ROUNDS = 12
+const MAX_PROFILE_MS = 6_000
 
-const profile = async (run: Run, name: string, { play, processes }: Contender, roundMs: number): Promise<void> => {
+const profile = async (
+  run: Run,
+  name: string,
+  { play, afterRound, processes }: Contender,
+  roundMs: number,
+): Promise<void> => {
   mkdirSync(run.profiles!, { recursive: true })
   const stops = await Promise.all(processes.filter((each) => each instanceof Child).map((child) => child.profile()))
-  await play(PROFILED_ROUNDS * roundMs)
+  await play(Math.min(MAX_PROFILE_MS, PROFILED_ROUNDS * roundMs))
+  await afterRound?.()
   const paths = stops.map((_, index) => join(run.profiles!, `${name}-${index + 1}`.replace(/\W+/g, '-')))
   const summaries = await Promise.all(stops.map((stop, index) => stop(`${paths[index]}.cpuprofile`)))
   for (const [index, summary] of summaries.entries()) run.say(`${paths[index]}.cpuprofile\n${summary}`)
@@ -69,13 +78,18 @@ type PlayedRound = Round & { readonly cpuMs: number }
 const MAX_DEFERRED_ROUNDS = 10
 
 /** Plays a round, whose time includes the work that the contender has left for later. */
-const playToEnd = async ({ play, processes }: Contender, roundMs: number): Promise<Round> => {
+const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: number): Promise<Round> => {
   const { count, ms } = await play(roundMs)
-  return { count, ms: ms + (await awaitDeferredWork(processes, MAX_DEFERRED_ROUNDS * roundMs)) }
+  const deferredMs = await awaitDeferredWork(processes, MAX_DEFERRED_ROUNDS * roundMs)
+  await afterRound?.()
+  return { count, ms: ms + deferredMs }
 }
 
+/** Longer rounds are announced one by one. */
+const MAX_SILENT_ROUND_MS = 1_000
+
 /**
- * Gives each contender a short round to warm up, and then the plan's rounds, in alternating order. While the control
+ * Gives each contender a short round to warm up, and then its rounds, in alternating order. While the control
  * shows noise, it adds as many rounds again.
  */
 export const takeTurns = async (
@@ -83,6 +97,7 @@ export const takeTurns = async (
   name: string,
   contenders: ByColumn<Contender>,
   roundMs: number,
+  rounds = run.plan.rounds,
 ): Promise<Measured> => {
   run.say(name)
   await eachColumn(contenders, (contender) => playToEnd(contender, run.plan.warmUpMs / 4))
@@ -93,12 +108,13 @@ export const takeTurns = async (
   }))
   const order = Object.values(played)
   for (let round = 1; ; round++, order.reverse()) {
+    if (roundMs > MAX_SILENT_ROUND_MS) run.say(`${name}, round ${round} of ${rounds}`)
     for (const each of order) {
       const [result, cpuBefore] = [await playToEnd(each.contender, roundMs), each.cpuMs]
       each.cpuMs = await cpuMsOf(each.contender)
       each.rounds.push({ ...result, cpuMs: each.cpuMs - cpuBefore })
     }
-    if (round % run.plan.rounds !== 0) continue
+    if (round % rounds !== 0) continue
     const measured = summarize(name, played)
     const table = { columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }
     if (round < run.plan.maxRounds && noisyRows(table).length > 0) continue
@@ -106,6 +122,10 @@ export const takeTurns = async (
     return measured
   }
 }
+
+/** Like {@link takeTurns}, in the plan's long rounds. The control takes no part, because that would take too long. */
+export const takeLongTurns = (run: Run, name: string, contenders: ByColumn<Contender>): Promise<Measured> =>
+  takeTurns(run, name, { ...contenders, [CONTROL]: undefined }, run.plan.longRoundMs, run.plan.longRounds)
 
 const summarize = (name: string, played: ByColumn<{ readonly rounds: readonly PlayedRound[] }>): Measured => {
   const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))

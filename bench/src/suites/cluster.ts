@@ -1,25 +1,21 @@
-/** The throughput of one, three and five linked regions at each consistency level, beside Redis with replicas. */
+/** The throughput of one, three and five linked regions by consistency level, beside Redis with replicas. */
 import { Cluster } from '../cluster.js'
 import type { ClusterLoad } from '../cluster-process.js'
 import { ROOT } from '../machine.js'
 import type { Run } from '../plan.js'
 import { BESIDE, quantile, type Row, type Table } from '../results.js'
-import { type ByColumn, type Contender, eachColumn, mapColumns, takeTurns } from '../turns.js'
+import { type ByColumn, type Contender, eachColumn, mapColumns, takeLongTurns, takeTurns } from '../turns.js'
 
 const LIBRARY = 'Automerge library'
 const MEASURES = ['median', '99th percentile', 'replication lag', 'CPU at the origin', 'CPU at each peer'] as const
 type Figures = Record<(typeof MEASURES)[number], number | undefined>
 
-/** Returns the loads by their names. */
-const loadsOf = (size: number): [string, ClusterLoad][] => {
-  const levels = size === 1 ? { local: 1 } : { local: 1, majority: (size + 1) / 2, all: size }
-  return (['reads', 'writes'] as const).flatMap((kind) =>
-    Object.entries(levels).map(([level, regions]): [string, ClusterLoad] => [
-      level === 'all' ? `all-region ${kind}` : `${level} ${kind}`,
-      { kind, regions },
-    ]),
-  )
-}
+/** The sizes of quorums, by the names of their levels. */
+type Levels = Readonly<Record<string, number>>
+
+/** The measured levels, by the number of regions. */
+const LEVELS = { 1: { local: 1 }, 3: { local: 1, majority: 2, 'all-region': 3 }, 5: { majority: 3 } }
+const HEADLINE_LEVELS = { 3: { local: 1, majority: 2 } }
 
 /** The median lag under a load. It has its own round, because the peers poll for it. */
 const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promise<number | undefined> => {
@@ -33,15 +29,22 @@ const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promis
 
 /** Warms a cluster up. Returns it as a contender, and a function for the other figures of its rounds. */
 const prepare = async ({ plan }: Run, cluster: Cluster, load: ClusterLoad) => {
-  const isReplicated = load.kind === 'writes' && cluster.children.length > 1
-  // The local load comes first, and has warmed up most of a quorum's code.
-  await cluster.run(load, load.regions === 1 ? plan.warmUpMs : plan.warmUpMs / 2)
+  const isReplicated = load.kind === 'writes' && cluster.hasPeers
+  await cluster.run(load, plan.warmUpMs)
   const lagMs = isReplicated ? await lagUnder(cluster, load, plan.sampleMs / 4) : undefined
-  const cpuBefore = await cluster.cpuMs()
+  // The CPU time is summed by round, because other loads use the cluster in between.
+  const cpuMs = { origin: 0, peer: 0 }
+  let cpuBefore = cpuMs
   const rounds: number[][] = []
   const contender: Contender = {
-    processes: cluster.children,
+    processes: cluster.processes,
+    async afterRound() {
+      const { origin, peer } = await cluster.cpuMs()
+      cpuMs.origin += origin - cpuBefore.origin
+      cpuMs.peer += peer - cpuBefore.peer
+    },
     async play(ms) {
+      cpuBefore = await cluster.cpuMs()
       const start = performance.now()
       rounds.push(await cluster.run(load, ms))
       // A round lasts until every peer has its writes, so that no store gains by leaving work for later.
@@ -49,34 +52,58 @@ const prepare = async ({ plan }: Run, cluster: Cluster, load: ClusterLoad) => {
       return { count: rounds.at(-1)!.length, ms: performance.now() - start }
     },
   }
-  const figures = async (): Promise<Figures> => {
+  const figures = (): Figures => {
     const latencies = rounds.flat()
-    const { origin, peer } = await cluster.cpuMs()
     return {
       median: quantile(latencies, 0.5),
       '99th percentile': quantile(latencies, 0.99),
       'replication lag': lagMs,
-      'CPU at the origin': (origin - cpuBefore.origin) / latencies.length,
-      'CPU at each peer': isReplicated || load.regions > 1 ? (peer - cpuBefore.peer) / latencies.length : undefined,
+      'CPU at the origin': cpuMs.origin / latencies.length,
+      'CPU at each peer': isReplicated || load.regions > 1 ? cpuMs.peer / latencies.length : undefined,
     }
   }
   return { contender, figures }
 }
 
-const measure = async (run: Run, name: string, clusters: ByColumn<Cluster>, load: ClusterLoad): Promise<Row[]> => {
-  const prepared = await eachColumn(clusters, (each) => prepare(run, each, load))
-  const contenders = mapColumns(prepared, ({ contender }) => contender)
-  const { row } = await takeTurns(run, name, contenders, run.plan.appRoundMs)
-  const figures = await eachColumn(prepared, (each) => each.figures())
-  const rowOf = (of: keyof Figures): Row => ({
-    name: `${name}: ${of}`,
-    unit: 'ms',
-    values: mapColumns(figures, (each) => each[of]),
+/** All levels and stores take turns together, so that the levels can be compared with each other, too. */
+const measure = async (
+  run: Run,
+  title: string,
+  clusters: ByColumn<Cluster>,
+  kind: ClusterLoad['kind'],
+  levels: Levels,
+): Promise<Row[]> => {
+  const name = `${title}, ${kind}`
+  run.say(`${name}: warming up`)
+  const prepared = await eachColumn(levels, (regions, level) => {
+    // Redis has no quorum reads.
+    const stores = kind === 'reads' && regions > 1 ? { ...clusters, Redis: undefined } : clusters
+    return eachColumn(stores, async (each, store) => ({
+      key: `${level} ${store}`,
+      ...(await prepare(run, each, { kind, regions })),
+    }))
   })
-  return [{ ...row, name: `${name}: rate` }, ...MEASURES.map(rowOf)]
+  const all = Object.values(prepared).flatMap((stores) => Object.values(stores))
+  const contenders = Object.fromEntries(all.map(({ key, contender }) => [key, contender]))
+  const { row } =
+    kind === 'writes'
+      ? await takeLongTurns(run, name, contenders)
+      : await takeTurns(run, name, contenders, run.plan.appRoundMs)
+  return Object.entries(prepared).flatMap(([level, stores]): Row[] => {
+    const load = `${title}, ${level} ${kind}`
+    const values = mapColumns(stores, ({ key }) => row.values[key])
+    const rounds = mapColumns(stores, ({ key }) => row.rounds![key]!)
+    const figures = mapColumns(stores, (each) => each.figures())
+    return [
+      { name: `${load}: rate`, unit: '/s', values, rounds },
+      ...MEASURES.map(
+        (of): Row => ({ name: `${load}: ${of}`, unit: 'ms', values: mapColumns(figures, (each) => each[of]) }),
+      ),
+    ]
+  })
 }
 
-const rowsOfSize = async (run: Run, size: number): Promise<Row[]> => {
+const rowsOfSize = async (run: Run, size: number, levels: Levels): Promise<Row[]> => {
   const title = size === 1 ? '1 region' : `${size} regions`
   run.say(`${title}: creating sessions`)
   const clusters = {
@@ -85,19 +112,15 @@ const rowsOfSize = async (run: Run, size: number): Promise<Row[]> => {
     [BESIDE]: run.beside && size === 3 ? await Cluster.ofSojourn(run, size, run.beside) : undefined,
     [LIBRARY]: size === 1 ? await Cluster.ofAutomerge(run) : undefined,
   }
-  const rows: Row[] = []
-  for (const [name, load] of loadsOf(size)) {
-    if (run.isHeadlines && name !== 'local writes' && name !== 'majority writes') continue
-    // Redis has no quorum reads.
-    const Redis = load.kind === 'reads' && load.regions > 1 ? undefined : clusters.Redis
-    rows.push(...(await measure(run, `${title}, ${name}`, { ...clusters, Redis }, load)))
-  }
+  const reads = run.isHeadlines ? [] : await measure(run, title, clusters, 'reads', levels)
+  const writes = await measure(run, title, clusters, 'writes', levels)
   await eachColumn(clusters, (each) => each.close())
-  return rows
+  return [...reads, ...writes]
 }
 
 export const cluster = async (run: Run): Promise<Table> => {
   const rows: Row[] = []
-  for (const size of run.isHeadlines ? [3] : [1, 3, 5]) rows.push(...(await rowsOfSize(run, size)))
+  for (const [size, levels] of Object.entries<Levels>(run.isHeadlines ? HEADLINE_LEVELS : LEVELS))
+    rows.push(...(await rowsOfSize(run, Number(size), levels)))
   return { columns: ['Redis', 'Sojourn', LIBRARY], rows, isByLoad: true }
 }

@@ -2,34 +2,43 @@
 import { join } from 'node:path'
 import { type Caller, compareCalls, openApi, sojournIn } from '../api.js'
 import type { ApiStore } from '../api-process.js'
-import { App, compareApps, memoryRows, redisApps } from '../app.js'
+import { App, compareApps, type LoadName, memoryRows, redisApps } from '../app.js'
 import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
 import { RedisServer } from '../servers.js'
-import { cpuRow } from '../turns.js'
+import { cpuRow, mapColumns, takeLongTurns } from '../turns.js'
 
 const ENCRYPTION = { keys: { bench: 'be'.repeat(32) }, active: 'bench' }
+
+const READ_LOADS: readonly LoadName[] = ['reads', 'reads of 64 users']
+const WRITE_LOADS: readonly LoadName[] = [
+  'mixed requests',
+  'mixed requests of 2,000 users',
+  'reads that renew the session',
+  'writes',
+  'cart edits',
+]
+const HEADLINE_LOADS: readonly LoadName[] = ['reads', 'mixed requests', 'cart edits']
 
 const appRows = async (run: Run): Promise<Row[]> => {
   const apps = {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  const loads = run.isHeadlines
-    ? (['mixed requests', 'reads', 'reads that renew the session', 'cart edits'] as const)
-    : ([
-        'mixed requests',
-        'mixed requests of 2,000 users',
-        'reads',
-        'reads that renew the session',
-        'writes',
-        'cart edits',
-        'reads of 64 users',
-      ] as const)
-  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads })
+  const isWanted = (load: LoadName) => !run.isHeadlines || HEADLINE_LOADS.includes(load)
+  // The reads come first, because their control would cool down during the long rounds.
+  const [reads, writes] = [READ_LOADS.filter(isWanted), WRITE_LOADS.filter(isWanted)]
+  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads: reads })
+  for (const load of writes) {
+    const contenders = mapColumns(apps, (app) => app.contender(load))
+    measured.push(await takeLongTurns(run, `Express: ${load}`, contenders))
+  }
+  const loads = [...reads, ...writes]
+  const totalBytes = mapColumns(apps, ({ peakBytes }) => peakBytes.workers + peakBytes.servers)
+  const total: Row = { name: 'Express: peak memory of both', unit: 'B', values: totalBytes }
   const cpuRows = measured.map((each, index) => cpuRow(`Express, CPU per request: ${loads[index]}`, each))
-  return [...measured.map(({ row }) => row), ...cpuRows, ...memoryRows('Express', apps)]
+  return [...measured.map(({ row }) => row), ...cpuRows, ...memoryRows('Express', apps), total]
 }
 
 /** Opens a store, fills it, and warms it up. */

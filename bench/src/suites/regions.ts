@@ -112,7 +112,7 @@ const measure = async (run: Run, setup: Setup) => {
 
   const bytes = await bytesOfWrite(network, near, sampleMs / 8)
   // The users who stay are measured later, when the processes have adapted to this slower pace.
-  const [ofMoving] = await Promise.all([moving, near, far].map((load) => sample(load, sampleMs / 2).then(answered)))
+  const [ofMoving] = await Promise.all([moving, near, far].map((load) => sample(load, 2 * sampleMs).then(answered)))
   const linked = await Promise.all([near, far].map((load) => sample(load, sampleMs).then(answered)))
   const lags = await Promise.all(near.browsers.map((browser) => lagOf(browser, first, second)))
   network.cutOff = 'second'

@@ -60,10 +60,22 @@ describe('[BENCH-1] the benchmark pages', () => {
     expect(judge(target, { ...resultOf('links'), rows })).toMatchObject({ measured: '> 30 ms', outcome: 'missed' })
   })
 
-  it('the benchmark pages show the ratio of two mean rates, and the middle half of the ratios of their rounds', () => {
+  it('the benchmark pages show the ratio of two mean rates, and the lowest and highest ratio of a round', () => {
     const rounds = { theirs: [100, 200, 400, 100, 100], ours: [200, 380, 840, 900, 50] }
     const rows = [{ name: 'reads', unit: '/s', values: { theirs: 180, ours: 474 }, rounds }] as const
-    expect(showTable({ columns: ['theirs', 'ours'], rows })).toContain('470/s (2.6×, 1.9–2.1)')
+    expect(showTable({ columns: ['theirs', 'ours'], rows })).toContain('470/s (2.6×, 0.5–9)')
+  })
+
+  it('each ratio on the benchmark pages lies within its range', () => {
+    const ratios = [
+      ...results
+        .map(showTable)
+        .join()
+        .matchAll(/\(([\d.]+)×, ([\d.]+)–([\d.]+)\)/g),
+    ]
+    const outside = ratios.filter(([, value, low, high]) => Number(value) < Number(low) || Number(value) > Number(high))
+    expect(outside.map(([text]) => text)).toEqual([])
+    expect(ratios.length).toBeGreaterThan(50)
   })
 
   it('a row is too noisy to be saved if its first column differs from its own copy by more than a tenth', () => {
