@@ -151,6 +151,16 @@ it('[ROT-5] a region that has dropped its index with a truncated table serves no
     expect([await region.get(ended), (await region.get(live))?.id]).toEqual([undefined, live])
 })
 
+it('[ROT-5] a region that has lost its state row with its index takes the refill of one peer', async () => {
+  const { location, openEu, openPeer, ended, live } = await afterLogout()
+  for (const name of readdirSync(rowsAt(location)))
+    if (name.endsWith('.ldb')) truncateSync(join(rowsAt(location), name), 100)
+  await using eu = await openEu()
+  await using us = await openPeer('us', eu)
+  await until(() => refusalAt(us) ?? eu.health().isHealthy, 'the refill')
+  expect([refusalAt(us), await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, undefined, live])
+})
+
 it('[ROT-5] a region that has dropped its index stops waiting if all its peers are empty', async () => {
   const { location, table, openEu, openPeer, live } = await afterLogout()
   truncateSync(table, 100)

@@ -348,12 +348,15 @@ export class SyncTracker {
     )
   }
 
-  /** True if a peer has commits of other regions, and has or continues a feed that this store knew before its start. */
+  /**
+   * True if a peer has commits of other regions, and has or continues a feed that this store knew before its start. A
+   * store that has lost its state row knows no feed, so it checks only the first condition.
+   */
   #sharesHistory(hello: Hello): boolean {
     const { lineage, recovered } = this.#context.store
     const known = new Set([...lineage, ...recovered.progress.vector].map(({ feed }) => feed))
     const held = hello.vector.flatMap(({ feed, through }) => (through > 0 ? feed : []))
-    return held.length > 0 && [...held, ...feedsOf(hello)].some((feed) => known.has(feed))
+    return held.length > 0 && (known.size === 0 || [...held, ...feedsOf(hello)].some((feed) => known.has(feed)))
   }
 
   onLinked(link: Link): void {
