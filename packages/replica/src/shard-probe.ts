@@ -49,20 +49,30 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
 /**
+ * True if the shard may lack any session, because it has started without a link. The exception is a shard that has
+ * restarted during a partition, with writes that no peer has acknowledged: leaving it would undo those logouts.
+ */
+const mayBeStale = ({ store, links }: Runtime): boolean => {
+  if (!links.syncTracker.hasStartedAlone) return false
+  const acknowledged = Math.max(0, ...store.feedLog.acksAtOpening.values())
+  return acknowledged === 0 || acknowledged >= store.recovered.head
+}
+
+/**
  * True if clients should prefer another server: this one misses its quorums, may lack any session because it has
  * started alone, or has no space for logins.
  */
 export const isImpaired = (runtime: Runtime): boolean =>
-  !meetsLevels(runtime) || runtime.links.syncTracker.hasStartedAlone || lacksSpace(runtime)
+  !meetsLevels(runtime) || mayBeStale(runtime) || lacksSpace(runtime)
 
 /**
  * True if the shard lacks space, but still reads and ends its clients' sessions. The exception is a shard that has lost
  * its only peer while it was full: its clients have moved there, so new ones must follow.
  */
 const lacksOnlySpace = (runtime: Runtime): boolean => {
-  const { status, hasStartedAlone, isAlone } = runtime.links.syncTracker
+  const { status, isAlone } = runtime.links.syncTracker
   if (isAlone && runtime.settings.peers.size === 1) return false
-  return lacksSpace(runtime) && meetsLevels(runtime) && status.phase === 'serving' && !hasStartedAlone
+  return lacksSpace(runtime) && meetsLevels(runtime) && status.phase === 'serving' && !mayBeStale(runtime)
 }
 
 /**

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 /** Longer than servers take to notice a partition, and clients to move. */
 const SETTLE_MS = 20_000
 
-const startPartitioned = async (setting?: Partial<FailoverCluster['setting']>) => {
+const start = async (setting?: Partial<FailoverCluster['setting']>) => {
   const usual = { transport: 'socket', shards: 1, siblingRuns: 'none', farMs: 40, linkMs: 40 } as const
   const cluster = new FailoverCluster(1, { ...usual, ...setting })
   onTestFinished(() => {
@@ -13,6 +13,11 @@ const startPartitioned = async (setting?: Partial<FailoverCluster['setting']>) =
     return cluster.close()
   })
   await cluster.start()
+  return cluster
+}
+
+const startPartitioned = async (setting?: Partial<FailoverCluster['setting']>) => {
+  const cluster = await start(setting)
   cluster.partition()
   await cluster.after(SETTLE_MS)
   return cluster
@@ -32,6 +37,26 @@ it('[NET-24] a client leaves a replaced server without links, also after that ha
   await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('us')
   expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
+})
+
+it('[NET-24] a new client stays at a server that has restarted in a partition, with a logout that no peer has', async () => {
+  const cluster = await start()
+  const { id } = await cluster.client.create({}, { write: 'all' })
+  cluster.partition()
+  await cluster.client.end(id)
+  for (const _ of ['the first restart', 'the second']) {
+    await cluster.restartServer('eu-1')
+    expect(await regionOfNewClient(cluster)).toBe('eu')
+  }
+})
+
+it('[NET-24] a new client leaves a server that has restarted without links, if a peer has all its writes', async () => {
+  const cluster = await start()
+  await cluster.client.create({}, { write: 'all' })
+  await cluster.after(SETTLE_MS)
+  cluster.partition()
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('us')
 })
 
 it('[NET-24] a client uses a server that has started alone if no other answers', async () => {
