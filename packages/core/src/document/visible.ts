@@ -16,6 +16,7 @@ import {
   isCounter,
   isList,
   isMap,
+  latestTimeIn,
   liveValue,
   sumOfIncrements,
   winnerOf,
@@ -48,6 +49,19 @@ export const visibleAt = (objects: readonly Registers[], key: string): VisibleCo
   // An array that has been converted shows the list that its conversion created (arrays/conversion.ts).
   const list = isConverted(winner.value) ? listOf(winner, allOps) : undefined
   return { live, winner, maps: list && [list] }
+}
+
+/** Returns the time of the latest operation in the visible value at a path. Undefined if there is no such value. */
+export const latestTimeAt = (root: Registers, keys: readonly string[]): number | undefined => {
+  let objects: readonly Registers[] = [root]
+  let time = 0
+  for (const key of keys) {
+    const content = visibleAt(objects, key)
+    if (content === undefined) return undefined
+    time = Math.max(time, content.winner.time)
+    objects = content.maps?.map(({ value }) => value.registers) ?? []
+  }
+  return Math.max(time, ...objects.map(latestTimeIn))
 }
 
 const liveAt = (objects: readonly Registers[], key: string): Register => {

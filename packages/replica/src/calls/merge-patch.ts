@@ -63,6 +63,11 @@ export const valueOnPath = (data: unknown, keys: readonly string[]): unknown =>
 export const hasParent = (data: object, keys: readonly string[]): boolean =>
   isPlainObject(valueAtKeys(data, keys.slice(0, -1)))
 
+/** True if two states differ in a field, or in the objects on the way to it. */
+export const differsAt = (keys: readonly string[], before: object, after: object): boolean =>
+  (hasParent(before, keys) && !hasParent(after, keys)) ||
+  [valueAtKeys, valueOnPath].some((valueIn) => !sameValue(valueIn(before, keys), valueIn(after, keys)))
+
 /** True if the field would not change the data. */
 export const holds = (data: object, { keys, value }: PatchField): boolean => {
   const current = valueAtKeys(data, keys)

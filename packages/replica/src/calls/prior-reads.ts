@@ -64,7 +64,7 @@ export class PriorReads {
   start<O extends WriteOptions>(key: SessionKey, options: O): O {
     const need = this.#needOf(options)
     if (need === 1 || this.#hasRead(options)) return options
-    return this.#waitFor(key, options, this.readFor(key, need, options))
+    return this.#waitFor(key, options, this.#readFor(key, need, options))
   }
 
   /** Commits a change in its order, after its prior read if it needs one. Overlapping changes may share it. */
@@ -99,7 +99,7 @@ export class PriorReads {
   #requireRead<T>(key: SessionKey, options: UpdateOptions, commit: CommitChange<T>): CommitChange<T> {
     const need = regionsNeeded(options.read!, this.#runtime.settings.members, 'read')
     if (need === 1) return commit
-    const tally = this.readFor(key, need, options)
+    const tally = this.#readFor(key, need, options)
     const { priorRead } = contextOf(this.#waitFor(key, options, tally))
     return (writeOptions) => {
       if (priorRead?.missed) throw this.#runtime.fenced ?? quorumUnmet(priorRead.missed.tally, false)
@@ -140,8 +140,13 @@ export class PriorReads {
     return Math.min(readers, Math.max(regionsNeeded('majority', members, 'read'), members - fewestWriters + 1))
   }
 
+  /** Reads a session for a committed patch. No call waits behind it, so it gets the whole timeout. Never rejects. */
+  readBeside(key: SessionKey, need: number, { timeout }: WriteOptions): Promise<QuorumTally> {
+    return this.#read(key, need, callTimeoutMs(this.#runtime.settings, timeout))
+  }
+
   /** Reads a session for one write. Never rejects. */
-  readFor(key: SessionKey, need: number, options: WriteOptions): Promise<QuorumTally> {
+  #readFor(key: SessionKey, need: number, options: WriteOptions): Promise<QuorumTally> {
     return this.#read(key, need, this.#readTimeoutMs(options), contextOf(options).caller)
   }
 

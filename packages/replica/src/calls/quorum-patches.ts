@@ -3,7 +3,8 @@
  *
  * Only differences are written. So an equal value writes nothing, and a deletion removes only the values that this region
  * has. A patch with such a field commits at once like any other, and reads its session from a majority meanwhile. If the
- * read shows that a field was lost, a second commit *completes* the patch. Later calls on the session wait for neither.
+ * read shows that a field was lost, a second commit *completes* the patch. Later calls on the session wait for neither,
+ * and the second commit undoes no later write, of this region or of another (`peer-writes.ts`).
  */
 import type {
   Data,
@@ -20,6 +21,7 @@ import {
   isSojournError,
   quorumUnmet,
   regionsNeeded,
+  SojournError,
   sameValue,
   startTally,
   verdictOf,
@@ -27,6 +29,7 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import {
+  differsAt,
   fieldsOfPatch,
   hasParent,
   holds,
@@ -36,7 +39,11 @@ import {
   valueAtKeys,
   valueOnPath,
 } from './merge-patch.js'
+import { PeerWrites } from './peer-writes.js'
 import type { PriorReads } from './prior-reads.js'
+
+const UNCHECKED_PATCH =
+  'a patch has reached its write quorum, but its read has failed twice. If this region had missed a write, a deletion or an unchanged value in the patch may be lost. Check the links, or give such calls the option `read`'
 
 /** A field that may have to be written again. Overlapping patches with the same value share it. */
 interface OpenField extends PatchField {
@@ -59,10 +66,6 @@ export type Rewrite = (data: Data) => LocalWrite | undefined
 
 /** Commits the write that `rewrite` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
 type CommitAgain<T> = (rewrite: Rewrite) => Promise<T | undefined>
-
-const differsAt = (keys: readonly string[], before: object, after: object): boolean =>
-  (hasParent(before, keys) && !hasParent(after, keys)) ||
-  [valueAtKeys, valueOnPath].some((valueIn) => !sameValue(valueIn(before, keys), valueIn(after, keys)))
 
 /** `before` and `after` are the stored data. A write with an old `base` can change more of that than its caller saw. */
 const overwrites = (
@@ -124,31 +127,35 @@ export class QuorumPatches {
    * @throws QUORUM_UNMET
    */
   async complete<T>(
-    { key, done }: CommitResult,
-    { base, patch }: LocalWrite,
+    committed: CommitResult,
+    { base, next, patch }: LocalWrite,
     options: WriteOptions,
     merge: PointerSet | undefined,
     confirmation: () => MaybePromise<T>,
     commitAgain: CommitAgain<T>,
   ): Promise<T | undefined> {
+    const { key, done } = committed
     const { members, region, write } = this.#runtime.settings
     const fields = fieldsOfPatch(patch!, merge)
     const mayBeLost = fields.map((field) => !field.isMerged && (field.value === null || holds(base, field)))
     if (!mayBeLost.includes(true) || !this.#reachesMajority) return undefined
     const need = Math.min(this.#majority, regionsNeeded(options.write ?? write, members, 'write'))
-    const isRead = async () => verdictOf(await this.#priorReads.readFor(key, need, options)) === 'met'
+    const isRead = async () => verdictOf(await this.#priorReads.readBeside(key, need, options)) === 'met'
     const openFields = fields.map((field) => this.#track(key, field))
     const lossCounts = openFields.map(({ lossCount }) => lossCount)
+    const hasChanges = !sameValue(base, next)
+    const peerWrites = new PeerWrites(this.#runtime, committed, hasChanges, fields)
+    const isOverwritten = (at: number) => openFields[at]!.isOverwritten || peerWrites.hasOverwritten(fields[at]!)
     const restore: Rewrite = (data) => {
       for (const [at, field] of fields.entries()) {
-        // A written value is lost only if it has vanished. Otherwise, it has merged as usual.
+        // A written value can only be lost by vanishing with its object. Otherwise, it has merged as usual.
         const isLost = mayBeLost[at] ? !holds(data, field) : valueAtKeys(data, field.keys) === undefined
-        if (isLost && !field.isMerged) openFields[at]!.lossCount++
+        if (isLost && !field.isMerged && !isOverwritten(at)) openFields[at]!.lossCount++
       }
-      if (openFields.every((field, at) => field.isOverwritten || field.lossCount === lossCounts[at])) return undefined
+      if (openFields.every((field, at) => isOverwritten(at) || field.lossCount === lossCounts[at])) return undefined
       // The other fields are applied again, too, because they may belong together, as in an atomic object.
       const isWanted = ({ keys, isMerged }: PatchField, at: number) =>
-        !openFields[at]!.isOverwritten && !(isMerged && hasParent(data, keys))
+        !isOverwritten(at) && !(isMerged && hasParent(data, keys))
       return forcedWrite(data, fields.filter(isWanted))
     }
     try {
@@ -161,10 +168,13 @@ export class QuorumPatches {
       }
       await done
       if (hasRead) return await commitAgain(restore)
+      // The caller has asked only for a write quorum, and has got it. Without changes, no region has confirmed anything.
+      if (hasChanges) return void this.#runtime.reportFault(new SojournError('QUORUM_UNMET', UNCHECKED_PATCH))
     } catch (error) {
       // Any other code would tell the caller that nothing was stored.
       if (!isSojournError(error) || error.code === 'QUORUM_UNMET') throw error
     } finally {
+      peerWrites.stop()
       for (const field of openFields) this.#release(key, field)
     }
     throw quorumUnmet(startTally(need, members, region), true, await confirmation())

@@ -190,10 +190,11 @@ describe('[QUO-16] a patch at a write quorum', () => {
     const { eu, ap } = regions
     const { id } = await eu.create({ price: { amount: 1, currency: 'EUR' } }, { write: 'all' })
     const price = { amount: 2, currency: 'EUR' }
+    const otherPrice = { amount: 300, currency: 'JPY' }
     const patched = ap.update(id, { price }, MAJORITY)
     await sleep(ap.runtime.clock, ROUND_TRIP_MS / 4)
-    await Promise.all([patched, eu.update(id, { price: { amount: 300, currency: 'JPY' } }, MAJORITY)])
-    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ price })
+    await Promise.all([patched, eu.update(id, { price: otherPrice }, MAJORITY)])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ price: otherPrice })
   })
 
   it('waits for the second commit of an overlapping patch with the same value', async () => {
@@ -228,6 +229,7 @@ describe('[QUO-16] a patch at a write quorum', () => {
       ],
     ],
     [{}, { x: false, y: null }, { x: null, y: [1] }, [{ x: false }, { y: [1] }, { x: false, y: [1] }]],
+    [{ x: 1, y: 1 }, { x: null, y: 1 }, { x: 1, y: null }, [{ x: 1 }, { y: 1 }, {}]],
   ])('and a crossing patch of another region do not undo each other: %j', async (data, first, second, allowed) => {
     await using regions = await openRegions(['eu', 'us', 'ap'], {}, { latencyMs: () => ROUND_TRIP_MS / 2 })
     const { eu, ap } = regions
@@ -238,6 +240,81 @@ describe('[QUO-16] a patch at a write quorum', () => {
       await Promise.all([earlier, ap.update(id, second, MAJORITY)])
       expect(allowed).toContainEqual((await eu.get(id, { read: 'all' }))?.data)
     }
+  })
+
+  type Fields = Record<string, unknown>
+  it.each<[string, Fields[], object]>([
+    ['deletes a new value', [{ code: null }], { state: 'open' }],
+    ['changes an equal value', [{ state: 'done' }], { code: 1, state: 'done' }],
+    ['sets a deleted field', [{ error: 'late' }], { code: 1, state: 'open', error: 'late' }],
+    ['writes twice', [{ seen: 1 }, { state: 'done' }], { code: 1, state: 'done', seen: 1 }],
+  ])('is not written again over a region that has seen it, and %s', async (_, reactions, expected) => {
+    const latencyMs = (...ends: string[]) => (ends.toSorted().join() === 'eu,uk' ? 1 : ROUND_TRIP_MS / 2)
+    await using regions = await openRegions(['eu', 'uk', 'us', 'ap'], {}, { latencyMs })
+    const { eu, uk } = regions
+    // The clock is fast, so that only the order of the changes shows which one is later.
+    vi.spyOn(uk.runtime.clock, 'now').mockImplementation(() => eu.now() + 500)
+    for (const hasOwnWriteFirst of [false, true]) {
+      const { id } = await eu.create({ state: 'open' }, { write: 'all' })
+      const patched = eu.update(id, { code: 1, state: 'open', error: null }, MAJORITY)
+      await sleep(eu.runtime.clock, ROUND_TRIP_MS / 4)
+      expect((await uk.get(id))?.data.code).toBe(1)
+      const own = hasOwnWriteFirst ? { own: 1 } : {}
+      await Promise.all([patched, eu.update(id, own), ...reactions.map((reaction) => uk.update(id, reaction))])
+      expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ ...expected, ...own })
+    }
+  })
+
+  describe.each([
+    ['small', {}],
+    ['large', { token: 'x'.repeat(1_000) }],
+  ])('in a %s session', (_, rest) => {
+    it.each<[string, Fields, object]>([
+      ['changes an equal value', { role: 'guest' }, { role: 'guest' }],
+      ['deletes an equal value', { role: null }, {}],
+      ['deletes one field and sets another', { role: null, n: 1 }, { n: 1 }],
+      ['sets a deleted field', { error: 'declined' }, { role: 'admin', error: 'declined' }],
+    ])('loses against a concurrent, later write that %s', async (_, later, expected) => {
+      await using regions = await open()
+      const { eu, ap } = regions
+      const { id } = await eu.create({ role: 'admin', ...rest }, { write: 'all' })
+      const patched = ap.update(id, { role: 'admin', step: 2, error: null }, MAJORITY)
+      await sleep(ap.runtime.clock, ROUND_TRIP_MS / 4)
+      await Promise.all([patched, eu.update(id, later, MAJORITY)])
+      expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ ...expected, ...rest, step: 2 })
+    })
+  })
+
+  it('holds over a missed write from a fast clock', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ admin: false }, { write: 'all' })
+    const now = vi.spyOn(eu.runtime.clock, 'now').mockReturnValue(eu.now() + 500)
+    await eu.update(id, { admin: true }, MAJORITY)
+    now.mockRestore()
+    await ap.update(id, { admin: false }, MAJORITY)
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false })
+  })
+
+  it('holds over a missed write, although a region that has seen it changes another field', async () => {
+    const near = ['eu,uk', 'ap,ca', 'ap,us', 'ca,us']
+    const latencyMs = (...ends: string[]) => (near.includes(ends.toSorted().join()) ? 1 : ROUND_TRIP_MS / 2)
+    await using regions = await openRegions(['eu', 'uk', 'us', 'ca', 'ap'], {}, { latencyMs })
+    const { eu, uk, us } = regions
+    const { id } = await eu.create({ admin: false }, { write: 'all' })
+    await us.update(id, { admin: true }, MAJORITY)
+    const patched = eu.update(id, { admin: false, code: 1 }, MAJORITY)
+    await sleep(eu.runtime.clock, ROUND_TRIP_MS / 8)
+    await Promise.all([patched, uk.update(id, { code: null })])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false })
+  })
+
+  it('gives its read the whole timeout', async () => {
+    await using regions = await open()
+    const askRegions = vi.spyOn(regions.eu.runtime.reads, 'askRegions')
+    const { id } = await regions.eu.create({ hint: 1 }, { write: 'all' })
+    await regions.eu.update(id, { hint: null }, { ...MAJORITY, timeout: '20s' })
+    expect(askRegions.mock.calls.map(([, , timeoutMs]) => Math.round(timeoutMs))).toEqual([20_000])
   })
 
   it('succeeds if a logout follows, which holds', async () => {
@@ -266,6 +343,15 @@ describe('[QUO-16] a patch at a write quorum', () => {
     askRegions.mockRejectedValue(overloaded)
     const { id, patched } = await startStalePatch(regions)
     await expect(patched).rejects.toMatchObject({ code: 'QUORUM_UNMET', mayHaveApplied: true, session: { id } })
+  })
+
+  it('succeeds with a fault if its changes reach their quorum, although its reads fail', async () => {
+    await using regions = await open()
+    const { ap } = regions
+    const { id } = await ap.create({ hint: 1 }, { write: 'all' })
+    vi.spyOn(ap.runtime.reads, 'askRegions').mockRejectedValue(new SojournError('OVERLOADED', 'too many reads'))
+    expect((await ap.update(id, { hint: null }, MAJORITY)).data).toEqual({})
+    expect(regions.faults).toEqual([expect.objectContaining({ code: 'QUORUM_UNMET', region: 'ap' })])
   })
 
   it('is not affected by changes of its arguments during its read, nor is a patch behind it', async () => {

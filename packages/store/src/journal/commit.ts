@@ -178,6 +178,9 @@ const nextView = (
   return converted ?? deriveView(view, before, after, order)
 }
 
+/** By how much the delta of a deletion may exceed its record. Only the delta tells peers the time of a deletion. */
+const DELETION_SPARE_BYTES = 256
+
 /** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */
 export class ItemEncoder {
   readonly #writer = new ByteWriter(BLOCK_BYTES)
@@ -193,7 +196,7 @@ export class ItemEncoder {
    */
   encode(
     key: SessionKey,
-    { item, isRevived }: Decision,
+    { item, isRevived, onlyDeletes }: Decision,
     record: Uint8Array,
     received: Uint8Array | undefined,
   ): Uint8Array {
@@ -201,7 +204,8 @@ export class ItemEncoder {
     writer.clear()
     // Copy the received item, because it is a view that would keep its whole frame in memory.
     if (received && item && !isRevived) return writer.raw(received).take()
-    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(writer, item).length <= record.length
+    const maxDeltaBytes = record.length + (onlyDeletes ? DELETION_SPARE_BYTES : 0)
+    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(writer, item).length <= maxDeltaBytes
     return (isDelta ? writer : writeItem(writer, { type: 'record', key, record })).take()
   }
 }

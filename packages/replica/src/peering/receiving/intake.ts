@@ -12,7 +12,7 @@ import {
   restoreIdleTimeout,
   SojournError,
 } from '@sojourn/core/internal'
-import type { Origin, RecordRead, TransactOptions } from '@sojourn/store'
+import type { CommitResult, Entry, Origin, RecordRead, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
 import type { Actors } from '../../actors.js'
 import type { Conflicts } from '../../conflicts.js'
@@ -62,6 +62,8 @@ interface DecidedItem {
 export interface MergeWatch {
   /** The sequence of the latest merge since the watch began; 0 if there was none. */
   lastSequence: number
+  /** Called after each merge into a record that was held. */
+  readonly onMerge: ((merged: CommitResult, before: Entry) => void) | undefined
   readonly stop: () => void
 }
 
@@ -82,13 +84,13 @@ export class Intake {
     this.lateWrites = new LateWrites(context)
   }
 
-  watchMerges(key: SessionKey): MergeWatch {
+  watchMerges(key: SessionKey, onMerge?: MergeWatch['onMerge']): MergeWatch {
     const watches = this.#watches.get(key) ?? new Set()
     const stop = () => {
       watches.delete(watch)
       if (watches.size === 0) this.#watches.delete(key)
     }
-    const watch = { lastSequence: 0, stop }
+    const watch = { lastSequence: 0, onMerge, stop }
     this.#watches.set(key, watches.add(watch))
     return watch
   }
@@ -190,7 +192,10 @@ export class Intake {
     const commit = () => store.commitDecision(key, reading, decision, options)
     const committed = this.refusedLogouts.watch(options.source!, key, before, next!, commit)
     if (this.#watches.size > 0)
-      for (const watch of this.#watches.get(key) ?? []) watch.lastSequence = committed.sequence
+      for (const watch of this.#watches.get(key) ?? []) {
+        watch.lastSequence = committed.sequence
+        if (reading.state === 'held') watch.onMerge?.(committed, reading)
+      }
     conflicts.reportLostEdits(key, committed, options.source!)
     return committed.done
   }
