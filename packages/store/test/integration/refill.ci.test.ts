@@ -9,6 +9,7 @@ import { closeOpened, temporary } from '#support/regions/replica.js'
 import { ringOf } from '#support/stores/encrypted.js'
 import { make, rowsAt } from '#support/stores/rot.js'
 import { until } from '#support/until.js'
+import { STATE_KEY } from '../../src/records/row.js'
 
 afterEach(closeOpened)
 
@@ -152,9 +153,13 @@ it('[ROT-5] a region that has dropped its index with a truncated table serves no
 })
 
 it('[ROT-5] a region that has lost its state row with its index takes the refill of one peer', async () => {
-  const { location, openEu, openPeer, ended, live } = await afterLogout()
-  for (const name of readdirSync(rowsAt(location)))
-    if (name.endsWith('.ldb')) truncateSync(join(rowsAt(location), name), 100)
+  const { location, table, openEu, openPeer, ended, live } = await afterLogout()
+  const level = new Level<Uint8Array>(rowsAt(location), { keyEncoding: 'view' })
+  await level.del(STATE_KEY)
+  await level.close()
+  truncateSync(table, 100)
+  // A short journal would still name the earlier feeds.
+  rmSync(join(location, 'journal'), { recursive: true })
   await using eu = await openEu()
   await using us = await openPeer('us', eu)
   await until(() => refusalAt(us) ?? eu.health().isHealthy, 'the refill')
