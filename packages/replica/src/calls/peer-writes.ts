@@ -4,6 +4,9 @@
  *
  * A write is later if it builds on the patch's first commit, whatever the clocks say. A concurrent write is later if its
  * time lies between the patch and its arrival. A time beyond that comes from a fast clock, and so proves nothing.
+ *
+ * A whole record can bring a missed write and a later one together. Then each field is judged by the time of its own
+ * value. A deletion or an increment has none, and counts as missed, because the patch must win over those.
  */
 import type { ActorId, Data, Decision, LiveRecord } from '@sojourn/core/internal'
 import { frontierOf, latestTimeAt } from '@sojourn/core/internal'
@@ -11,64 +14,84 @@ import type { CommitResult, Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { differsAt, type PatchField, valueAtKeys } from './merge-patch.js'
 
-const headsOf = ({ record }: Entry) => frontierOf(record as LiveRecord).heads
+/** A peer's change of the session. */
+interface Merge {
+  readonly decision: Decision
+  readonly before: LiveRecord
+  readonly after: LiveRecord
+}
 
-const headsOnlyIn = (entry: Entry, other: Entry) =>
-  headsOf(entry).filter(({ hash }) => !headsOf(other).some((head) => head.hash === hash))
+const headsOnlyIn = (record: LiveRecord, other: LiveRecord) =>
+  frontierOf(record).heads.filter(({ hash }) => !frontierOf(other).heads.some((head) => head.hash === hash))
 
 /** Returns the changes on which a merge builds. A whole record shows only the heads that it has replaced. */
-const parentsOf = ({ item }: Decision, before: Entry, after: Entry) =>
+const parentsOf = ({ decision: { item }, before, after }: Merge) =>
   item?.type === 'changes' ? item.changes.flatMap(({ context }) => context) : headsOnlyIn(before, after)
 
-/** Returns the time at which a whole record has changed a field, or 0. A missing field gets that of its newest value. */
-const timeInRecord = (keys: readonly string[], before: LiveRecord, after: LiveRecord): number => {
-  const timeIn = ({ document }: LiveRecord, path: readonly string[]) => latestTimeAt(document.registers, path) ?? 0
-  const path = latestTimeAt(after.document.registers, keys) === undefined ? [] : keys
-  return timeIn(after, path) > timeIn(before, path) ? timeIn(after, path) : 0
+const changeCountOf = (record: LiveRecord): number =>
+  [...frontierOf(record).seen.values()].reduce((count, { seq }) => count + seq, 0)
+
+/** True for a delta, and for the whole record that a small session sends in its place. */
+const isOneWrite = ({ decision, before, after }: Merge): boolean =>
+  decision.item?.type === 'changes' || changeCountOf(after) === changeCountOf(before) + 1
+
+/** Returns the time of the newest value at a path if the merge has brought that value, and otherwise 0. */
+const newTimeAt = ({ before, after }: Merge, keys: readonly string[]): number => {
+  const timeIn = ({ document }: LiveRecord) => latestTimeAt(document.registers, keys) ?? 0
+  return timeIn(after) > timeIn(before) ? timeIn(after) : 0
 }
 
 export class PeerWrites {
   readonly stop: () => void
   readonly #runtime: Runtime
   readonly #fields: readonly PatchField[]
+  readonly #written: readonly PatchField[]
   readonly #patchedAt: number
   /** For each actor, the number of its first change that is the patch, or builds on it. */
   readonly #firstSeqs = new Map<ActorId, number>()
   readonly #overwritten = new Set<PatchField>()
 
-  /** @param hasChanges false if the patch's first commit has left the data as it was */
-  constructor(runtime: Runtime, patched: CommitResult, hasChanges: boolean, fields: readonly PatchField[]) {
+  /** @param written those of the fields that the patch's first commit has changed */
+  constructor(runtime: Runtime, patched: CommitResult, fields: readonly PatchField[], written: readonly PatchField[]) {
     this.#runtime = runtime
     this.#fields = fields
+    this.#written = written
     this.#patchedAt = runtime.clock.now()
-    if (hasChanges) for (const { actor, seq } of headsOf(patched.entry!)) this.#firstSeqs.set(actor, seq)
-    this.stop = runtime.intake.watchMerges(patched.key, (merged, before) => this.#onMerge(merged, before)).stop
+    if (written.length > 0)
+      for (const { actor, seq } of frontierOf(patched.entry!.record as LiveRecord).heads)
+        this.#firstSeqs.set(actor, seq)
+    this.stop = runtime.intake.watchMerges(patched.key, (merged, previous) => this.#onMerge(merged, previous)).stop
   }
 
   hasOverwritten(field: PatchField): boolean {
     return this.#overwritten.has(field)
   }
 
-  #onMerge({ decision, entry: after }: CommitResult, before: Entry): void {
-    if (before.record.kind !== 'live' || after?.record.kind !== 'live') return
-    const buildsOnPatch = parentsOf(decision, before, after).some(
-      ({ actor, seq }) => seq >= (this.#firstSeqs.get(actor) ?? Infinity),
-    )
-    if (buildsOnPatch)
-      for (const { actor, seq } of headsOnlyIn(after, before))
+  #onMerge({ decision, entry }: CommitResult, previous: Entry): void {
+    if (previous.record.kind !== 'live' || entry?.record.kind !== 'live') return
+    const merge = { decision, before: previous.record, after: entry.record }
+    const buildsOnPatch = parentsOf(merge).some(({ actor, seq }) => seq >= (this.#firstSeqs.get(actor) ?? Infinity))
+    if (buildsOnPatch && isOneWrite(merge))
+      for (const { actor, seq } of headsOnlyIn(merge.after, merge.before))
         if (!this.#firstSeqs.has(actor)) this.#firstSeqs.set(actor, seq)
-    const previous = this.#dataOf(before)
-    const current = this.#dataOf(after)
+    const data = this.#dataOf(entry)
     for (const field of this.#fields) {
-      if (!differsAt(field.keys, previous, current)) continue
-      const time = decision.change?.time ?? timeInRecord(field.keys, before.record, after.record)
-      const isDeleted = valueAtKeys(current, field.keys) === undefined
-      if (buildsOnPatch || this.#isLater(time, isDeleted)) this.#overwritten.add(field)
+      if (!differsAt(field.keys, this.#dataOf(previous), data)) continue
+      const isDeleted = valueAtKeys(data, field.keys) === undefined
+      if (this.#isLater(merge, buildsOnPatch, field, isDeleted)) this.#overwritten.add(field)
     }
   }
 
+  #isLater(merge: Merge, buildsOnPatch: boolean, field: PatchField, isDeleted: boolean): boolean {
+    if (isOneWrite(merge))
+      return buildsOnPatch || this.#isLaterByClock(merge.decision.change?.time ?? newTimeAt(merge, []), isDeleted)
+    if (isDeleted) return buildsOnPatch && this.#written.includes(field)
+    const time = newTimeAt(merge, field.keys)
+    return buildsOnPatch ? time >= this.#patchedAt : this.#isLaterByClock(time, isDeleted)
+  }
+
   /** A deletion also wins a tie. Otherwise, two crossing patches would each restore the field that the other deleted. */
-  #isLater(time: number, isDeletion: boolean): boolean {
+  #isLaterByClock(time: number, isDeletion: boolean): boolean {
     return (isDeletion ? time >= this.#patchedAt : time > this.#patchedAt) && time <= this.#runtime.clock.now()
   }
 

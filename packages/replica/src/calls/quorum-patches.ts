@@ -4,7 +4,7 @@
  * Only differences are written. So an equal value writes nothing, and a deletion removes only the values that this region
  * has. A patch with such a field commits at once like any other, and reads its session from a majority meanwhile. If the
  * read shows that a field was lost, a second commit *completes* the patch. Later calls on the session wait for neither,
- * and the second commit undoes no later write, of this region or of another (`peer-writes.ts`).
+ * and the second commit leaves out the fields that they have changed. `peer-writes.ts` finds those of other regions.
  */
 import type {
   Data,
@@ -128,7 +128,7 @@ export class QuorumPatches {
    */
   async complete<T>(
     committed: CommitResult,
-    { base, next, patch }: LocalWrite,
+    { base, patch }: LocalWrite,
     options: WriteOptions,
     merge: PointerSet | undefined,
     confirmation: () => MaybePromise<T>,
@@ -143,8 +143,8 @@ export class QuorumPatches {
     const isRead = async () => verdictOf(await this.#priorReads.readBeside(key, need, options)) === 'met'
     const openFields = fields.map((field) => this.#track(key, field))
     const lossCounts = openFields.map(({ lossCount }) => lossCount)
-    const hasChanges = !sameValue(base, next)
-    const peerWrites = new PeerWrites(this.#runtime, committed, hasChanges, fields)
+    const written = fields.filter((field) => !holds(base, field))
+    const peerWrites = new PeerWrites(this.#runtime, committed, fields, written)
     const isOverwritten = (at: number) => openFields[at]!.isOverwritten || peerWrites.hasOverwritten(fields[at]!)
     const restore: Rewrite = (data) => {
       for (const [at, field] of fields.entries()) {
@@ -169,7 +169,7 @@ export class QuorumPatches {
       await done
       if (hasRead) return await commitAgain(restore)
       // The caller has asked only for a write quorum, and has got it. Without changes, no region has confirmed anything.
-      if (hasChanges) return void this.#runtime.reportFault(new SojournError('QUORUM_UNMET', UNCHECKED_PATCH))
+      if (written.length > 0) return void this.#runtime.reportFault(new SojournError('QUORUM_UNMET', UNCHECKED_PATCH))
     } catch (error) {
       // Any other code would tell the caller that nothing was stored.
       if (!isSojournError(error) || error.code === 'QUORUM_UNMET') throw error

@@ -309,6 +309,22 @@ describe('[QUO-16] a patch at a write quorum', () => {
     expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false })
   })
 
+  it.each<[string, Fields, Fields, Fields]>([
+    ['a deletion', { locked: true }, { locked: null }, { locked: true }],
+    ['a value', { role: 'user' }, { role: 'admin' }, { role: 'user' }],
+    ['a new field', {}, { admin: true }, { admin: null }],
+  ])('holds over %s that arrives in one record with a later write', async (_, data, missed, patch) => {
+    await using regions = await open()
+    const { eu, us, ap } = regions
+    const { id } = await eu.create(data, { write: 'all' })
+    await regions.stall('eu', 'ap')
+    await eu.update(id, missed, MAJORITY)
+    const patched = ap.update(id, { ...patch, step: 1 }, MAJORITY)
+    await sleep(ap.runtime.clock, ROUND_TRIP_MS / 4)
+    await Promise.all([patched, us.update(id, { seen: 1 })])
+    expect((await ap.get(id, { read: 'majority' }))?.data).toEqual({ ...data, step: 1, seen: 1 })
+  })
+
   it('gives its read the whole timeout', async () => {
     await using regions = await open()
     const askRegions = vi.spyOn(regions.eu.runtime.reads, 'askRegions')
