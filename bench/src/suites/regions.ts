@@ -104,22 +104,24 @@ const measure = async (run: Run, setup: Setup) => {
   const near = await usersAt(run, [first], ports)
   const far = await usersAt(run, [second], ports)
   const moving = await usersAt(run, [first, second], ports)
-  // Without the delay, so that the compiler sees enough requests.
-  for (const traffic of await Promise.all([near, far, moving].map((load) => browse(load, 1.5 * warmUpMs))))
-    answered(traffic)
+  const groups = [near, far, moving]
+  // Without the delay, so that the compiler sees enough requests. Until it is done, it competes with them for the cores.
+  await Promise.all(groups.map((load) => browse(load, 5 * warmUpMs).then(answered)))
   network.oneWayMs = ROUND_TRIP_MS / 2
   const sample = (load: Load, ms: number) => browse({ ...load, maxPauseMs: MAX_PAUSE_MS }, ms)
+  const sampleAll = (ms: number) => Promise.all(groups.map((load) => sample(load, ms).then(answered)))
 
   const bytes = await bytesOfWrite(network, near, sampleMs / 8)
-  // The users who stay are measured later, when the processes have adapted to this slower pace.
-  const [ofMoving] = await Promise.all([moving, near, far].map((load) => sample(load, 2 * sampleMs).then(answered)))
-  const linked = await Promise.all([near, far].map((load) => sample(load, sampleMs).then(answered)))
+  // The processes first adapt to this slower pace. The sample is long, so that a stall of the machine cannot fill it.
+  await sampleAll(sampleMs)
+  const linked = await sampleAll(4 * sampleMs)
   const lags = await Promise.all(near.browsers.map((browser) => lagOf(browser, first, second)))
   network.cutOff = 'second'
   const cut = await Promise.all([near, far].map((load) => sample(load, sampleMs / 2)))
   await Promise.all(workers.map(({ child }) => end(child.process)))
-  const [inFirst, inSecond, cutFirst, cutSecond] = [...linked, ...cut] as [Traffic, Traffic, Traffic, Traffic]
-  return { inFirst, inSecond, ofMoving: ofMoving!, bytes, lagMs: quantile(lags, 0.5), cutFirst, cutSecond }
+  const [inFirst, inSecond, ofMoving] = linked as [Traffic, Traffic, Traffic]
+  const [cutFirst, cutSecond] = cut as [Traffic, Traffic]
+  return { inFirst, inSecond, ofMoving, bytes, lagMs: quantile(lags, 0.5), cutFirst, cutSecond }
 }
 
 type Figures = Awaited<ReturnType<typeof measure>>
@@ -130,6 +132,7 @@ const latencyRows = (title: string, traffic: (figures: Figures) => Traffic): Row
   [`${title}: 99th percentile`, 'ms', (figures) => quantile(traffic(figures).latencies, 0.99)],
 ]
 
+const meanMs = ({ latencies }: Traffic): number => latencies.reduce((sum, ms) => sum + ms, 0) / latencies.length
 const staleShare = ({ stale, latencies }: Traffic): number => (100 * stale) / latencies.length
 const failedShare = ({ failures, latencies }: Traffic): number =>
   (100 * failures.length) / (failures.length + latencies.length)
@@ -137,7 +140,9 @@ const failedShare = ({ failures, latencies }: Traffic): number =>
 const ROWS: readonly RowOf[] = [
   ...latencyRows('first region', ({ inFirst }) => flawless(inFirst)),
   ...latencyRows('second region', ({ inSecond }) => inSecond),
-  ...latencyRows('users who alternate regions', ({ ofMoving }) => ofMoving),
+  // With Redis, half of these requests are near and half are far, so their median would jump between the two.
+  ['users who alternate regions: mean request', 'ms', ({ ofMoving }) => meanMs(ofMoving)],
+  ['users who alternate regions: 99th percentile', 'ms', ({ ofMoving }) => quantile(ofMoving.latencies, 0.99)],
   ['second region: stale reads', '%', ({ inSecond }) => staleShare(inSecond)],
   ['users who alternate regions: stale reads', '%', ({ ofMoving }) => staleShare(ofMoving)],
   ['time until a user sees their write in another region', 'ms', ({ lagMs }) => lagMs],
