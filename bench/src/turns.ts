@@ -85,8 +85,35 @@ const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: nu
   return { count, ms: ms + deferredMs }
 }
 
-/** Longer rounds are announced one by one. */
-const MAX_SILENT_ROUND_MS = 1_000
+/**
+ * A longer round is divided into turns of this length, and is announced. The speed of a shared machine can halve within
+ * seconds, which would otherwise hit one contender's round and spare the other's.
+ */
+const MAX_TURN_MS = 750
+
+interface Player {
+  readonly contender: Contender
+  /** The CPU time of its processes at the end of its last round. */
+  cpuMs: number
+  readonly rounds: PlayedRound[]
+}
+
+/** Gives each player one round, and reverses their order after each turn. */
+const playRound = async (order: Player[], roundMs: number): Promise<void> => {
+  const turnCount = Math.ceil(roundMs / MAX_TURN_MS)
+  const sums = new Map(order.map((player) => [player, { count: 0, ms: 0 }]))
+  for (let turn = 1; turn <= turnCount; turn++, order.reverse())
+    for (const player of order) {
+      const { count, ms } = await playToEnd(player.contender, roundMs / turnCount)
+      const sum = sums.get(player)!
+      sum.count += count
+      sum.ms += ms
+      if (turn < turnCount) continue
+      const cpuBefore = player.cpuMs
+      player.cpuMs = await cpuMsOf(player.contender)
+      player.rounds.push({ ...sum, cpuMs: player.cpuMs - cpuBefore })
+    }
+}
 
 /**
  * Gives each contender a short round to warm up, and then its rounds, in alternating order. While the control
@@ -107,13 +134,9 @@ export const takeTurns = async (
     rounds: [] as PlayedRound[],
   }))
   const order = Object.values(played)
-  for (let round = 1; ; round++, order.reverse()) {
-    if (roundMs > MAX_SILENT_ROUND_MS) run.say(`${name}, round ${round} of ${rounds}`)
-    for (const each of order) {
-      const [result, cpuBefore] = [await playToEnd(each.contender, roundMs), each.cpuMs]
-      each.cpuMs = await cpuMsOf(each.contender)
-      each.rounds.push({ ...result, cpuMs: each.cpuMs - cpuBefore })
-    }
+  for (let round = 1; ; round++) {
+    if (roundMs > MAX_TURN_MS) run.say(`${name}, round ${round} of ${rounds}`)
+    await playRound(order, roundMs)
     if (round % rounds !== 0) continue
     const measured = summarize(name, played)
     const table = { columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }
