@@ -38,7 +38,6 @@ const GROUPS: readonly HeadlineGroup[] = [
     rows: {
       'mixed requests': 'Express: mixed requests',
       'only reads': 'Express: reads',
-      'only edits of the cart': 'Express: cart edits',
       "peak memory, including Redis's server": 'Express: peak memory of both',
     },
   },
