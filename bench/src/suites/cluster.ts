@@ -28,10 +28,10 @@ const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promis
 }
 
 /** Warms a cluster up. Returns it as a contender, and a function for the other figures of its rounds. */
-const prepare = async ({ plan }: Run, cluster: Cluster, load: ClusterLoad) => {
+const prepare = async ({ plan, isHeadlines }: Run, cluster: Cluster, load: ClusterLoad) => {
   const isReplicated = load.kind === 'writes' && cluster.hasPeers
   await cluster.run(load, plan.warmUpMs)
-  const lagMs = isReplicated ? await lagUnder(cluster, load, plan.sampleMs / 4) : undefined
+  const lagMs = isReplicated && !isHeadlines ? await lagUnder(cluster, load, plan.sampleMs / 4) : undefined
   // The CPU time is summed by round, because other loads use the cluster in between.
   const cpuMs = { origin: 0, peer: 0 }
   let cpuBefore = cpuMs

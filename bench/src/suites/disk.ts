@@ -15,6 +15,8 @@ const SCALES = [1, 10]
 /** The rate is fixed, because a store at its limit postpones compactions, and so writes less for a request. */
 const REQUESTS_PER_SECOND = 1_000
 const BATCH_REQUESTS = 50
+/** The headlines count for this share of the time, so that `npm run bench` stays within ten minutes. */
+const HEADLINE_SHARE = 3 / 4
 /** Redis's default for `auto-aof-rewrite-min-size`. */
 const MIN_REWRITE_BYTES = 64 * 2 ** 20
 
@@ -40,7 +42,7 @@ const sendFor = async (api: Api, load: DiskLoad, ms: number): Promise<number> =>
 
 /** Fills a region, and returns the function that measures it. */
 const prepareSojourn = async (run: Run, sessions: number): Promise<() => Promise<Figures>> => {
-  const { diskMs } = run.plan
+  const diskMs = run.plan.diskMs * (run.isHeadlines ? HEADLINE_SHARE : 1)
   const name = `sojourn-${sessions}`
   // Without a granularity, each renewal is written, as it is for a user who has paused.
   const api = await openApi(run, sojournIn(run, name, { session: { touchGranularity: 0 } }))
