@@ -122,10 +122,15 @@ export const serveRequest = (
   return { ...NULL_HANDLER, received: () => void sendNext(), closed: () => void parts.return?.().catch(onError) }
 }
 
-/** The cause of a CONNECTION_LOST is the bare reason, such as the error of the dial. */
-const errorFromReason = (reason: string): Error =>
-  parseError(reason) ??
-  new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`, { cause: reason })
+/**
+ * The cause of a CONNECTION_LOST is the bare reason, such as the error of the dial. A process that stops before it has
+ * read the request closes with LINK_CLOSED. It has left, too, so callers must turn to the next owner.
+ */
+const errorFromReason = (reason: string): Error => {
+  const error = parseError(reason)
+  if (error && error.code !== 'LINK_CLOSED') return error
+  return new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`, { cause: reason })
+}
 
 /**
  * Sends a request to another process, and yields the parts of its answer.
