@@ -58,7 +58,7 @@ export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, type PointerSet }
 export { tokenOfElement, tokensOf } from './document/token-lists.js'
 export { asScalar, type OnCopy, sameInOrder, scalarFault } from './document/value.js'
 export { deriveView, materialize, setInView, View } from './document/view.js'
-export { latestTimeAt } from './document/visible.js'
+export { latestTimeAt, visibleOnPath } from './document/visible.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
 export { nibble } from './encoding/hex.js'

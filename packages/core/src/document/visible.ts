@@ -51,17 +51,29 @@ export const visibleAt = (objects: readonly Registers[], key: string): VisibleCo
   return { live, winner, maps: list && [list] }
 }
 
+/** Returns the visible content of each key on a path. Undefined if there is no value at its end. */
+export const visibleOnPath = (root: Registers, keys: readonly string[]): VisibleContent[] | undefined => {
+  const contents: VisibleContent[] = []
+  for (const key of keys) {
+    const content = visibleAt(objectsIn(contents.at(-1), root), key)
+    if (content === undefined) return undefined
+    contents.push(content)
+  }
+  return contents
+}
+
+const objectsIn = (content: VisibleContent | undefined, root: Registers): readonly Registers[] =>
+  content ? (content.maps ?? []).map(({ value }) => value.registers) : [root]
+
 /** Returns the time of the latest operation in the visible value at a path. Undefined if there is no such value. */
 export const latestTimeAt = (root: Registers, keys: readonly string[]): number | undefined => {
-  let objects: readonly Registers[] = [root]
-  let time = 0
-  for (const key of keys) {
-    const content = visibleAt(objects, key)
-    if (content === undefined) return undefined
-    time = Math.max(time, content.winner.time)
-    objects = content.maps?.map(({ value }) => value.registers) ?? []
-  }
-  return Math.max(time, ...objects.map(latestTimeIn))
+  const contents = visibleOnPath(root, keys)
+  if (contents === undefined) return undefined
+  return Math.max(
+    0,
+    ...contents.map(({ winner }) => winner.time),
+    ...objectsIn(contents.at(-1), root).map(latestTimeIn),
+  )
 }
 
 const liveAt = (objects: readonly Registers[], key: string): Register => {

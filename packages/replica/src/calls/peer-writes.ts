@@ -9,7 +9,7 @@
  * value. A deletion or an increment has none, and counts as missed, because the patch must win over those.
  */
 import type { ActorId, Data, Decision, LiveRecord } from '@sojourn/core/internal'
-import { frontierOf, latestTimeAt } from '@sojourn/core/internal'
+import { frontierOf, latestTimeAt, visibleOnPath } from '@sojourn/core/internal'
 import type { CommitResult, Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { differsAt, type PatchField, valueAtKeys } from './merge-patch.js'
@@ -41,14 +41,24 @@ const newTimeAt = ({ before, after }: Merge, keys: readonly string[]): number =>
   return timeIn(after) > timeIn(before) ? timeIn(after) : 0
 }
 
+/** True if a merge has kept the object, array or counter at a path, and so has changed only its content. */
+const editsInside = ({ before, after }: Merge, keys: readonly string[]): boolean => {
+  const [old, current] = [before, after].map(({ document }) => visibleOnPath(document.registers, keys)?.at(-1)?.winner)
+  return old !== undefined && old.actor === current?.actor && old.counter === current.counter
+}
+
 export class PeerWrites {
   readonly stop: () => void
+  /** True if the clocks cannot tell whether a write came before the patch. Its region may take the patch for missed, too. */
+  mayCross = false
   readonly #runtime: Runtime
   readonly #fields: readonly PatchField[]
   readonly #written: readonly PatchField[]
   readonly #patchedAt: number
   /** For each actor, the number of its first change that is the patch, or builds on it. */
   readonly #firstSeqs = new Map<ActorId, number>()
+  /** The fields that an earlier write has changed. A later edit inside such a value would keep the rest of it. */
+  readonly #missed = new Set<PatchField>()
   readonly #overwritten = new Set<PatchField>()
 
   /** @param written those of the fields that the patch's first commit has changed */
@@ -78,7 +88,10 @@ export class PeerWrites {
     for (const field of this.#fields) {
       if (!differsAt(field.keys, this.#dataOf(previous), data)) continue
       const isDeleted = valueAtKeys(data, field.keys) === undefined
-      if (this.#isLater(merge, buildsOnPatch, field, isDeleted)) this.#overwritten.add(field)
+      if (!this.#isLater(merge, buildsOnPatch, field, isDeleted)) {
+        this.#missed.add(field)
+        this.mayCross ||= newTimeAt(merge, field.keys) >= this.#patchedAt
+      } else if (!(this.#missed.has(field) && editsInside(merge, field.keys))) this.#overwritten.add(field)
     }
   }
 

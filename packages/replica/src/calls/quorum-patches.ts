@@ -83,7 +83,8 @@ const withFields = (data: object, fields: readonly PatchField[]): object =>
 
 /**
  * Returns a write of all the fields. Its base has another value for each one that already holds, so that it is written,
- * too. Otherwise, crossing patches of two regions would each undo the other's change, and both would be lost.
+ * too. Otherwise, crossing patches of two regions would each undo the other's change, and both would be lost. It is only
+ * for that case, because it also undoes a later write that has not arrived yet.
  */
 const forcedWrite = (data: Data, fields: readonly PatchField[]): LocalWrite => {
   const standIns = fields
@@ -156,7 +157,8 @@ export class QuorumPatches {
       // The other fields are applied again, too, because they may belong together, as in an atomic object.
       const isWanted = ({ keys, isMerged }: PatchField, at: number) =>
         !isOverwritten(at) && !(isMerged && hasParent(data, keys))
-      return forcedWrite(data, fields.filter(isWanted))
+      const wanted = fields.filter(isWanted)
+      return peerWrites.mayCross ? forcedWrite(data, wanted) : { base: data, next: withFields(data, wanted) }
     }
     try {
       let hasRead = await isRead()

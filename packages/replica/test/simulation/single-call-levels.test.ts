@@ -13,6 +13,8 @@ const ROUND_TRIP_MS = 40
 const open = (options = {}) =>
   openRegions(['eu', 'us', 'ap'], options, { latencyMs: (...ends) => (ends.includes('ap') ? ROUND_TRIP_MS / 2 : 1) })
 
+const pushToCart = (item: string) => (draft: Record<string, unknown>) => void (draft.cart as string[]).push(item)
+
 describe('[QUO-16] a patch at a write quorum', () => {
   it.each<[string, object, Record<string, unknown>, Record<string, unknown>, object, number]>([
     ['the stale value', { a: 0 }, { a: 1 }, { a: 0 }, { a: 0 }, 2],
@@ -283,6 +285,48 @@ describe('[QUO-16] a patch at a write quorum', () => {
       await Promise.all([patched, eu.update(id, later, MAJORITY)])
       expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ ...expected, ...rest, step: 2 })
     })
+  })
+
+  it.each<[string, Fields, object]>([
+    ['deletes', { code: null }, {}],
+    ['changes', { code: 'used' }, { code: 'used' }],
+  ])(
+    'does not write a value again that a region has seen, and %s before the second commit',
+    async (_, later, expected) => {
+      await using regions = await open()
+      const { eu, ap } = regions
+      const { id } = await eu.create({}, { write: 'all' })
+      await eu.update(id, { error: 'missed' }, MAJORITY)
+      const patched = ap.update(id, { code: 1, error: null }, MAJORITY)
+      await sleep(ap.runtime.clock, 0.75 * ROUND_TRIP_MS)
+      expect((await eu.get(id))?.data.code).toBe(1)
+      await Promise.all([patched, eu.update(id, later, MAJORITY)])
+      expect((await eu.get(id, { read: 'all' }))?.data).toEqual(expected)
+    },
+  )
+
+  it.each<[string, Fields, Update<Fields>, Update<Fields>, Fields]>([
+    ['an object', { su: null }, { su: { as: 'root' } }, { su: { seen: 1 } }, {}],
+    ['an array', { cart: [] }, pushToCart('tea'), pushToCart('jam'), { cart: [] }],
+  ])('holds over a missed write of %s, although a region edits inside it', async (_, patch, missed, edit, expected) => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ ...expected, token: 'x'.repeat(1_000) }, { write: 'all' })
+    await eu.update(id, missed, MAJORITY)
+    const patched = ap.update(id, patch, MAJORITY)
+    await sleep(ap.runtime.clock, ROUND_TRIP_MS / 4)
+    await Promise.all([patched, eu.update(id, edit, MAJORITY)])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ ...expected, token: expect.any(String) })
+  })
+
+  it('keeps a later edit inside a value of which it has missed no write', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ cart: [] }, { write: 'all' })
+    const patched = ap.update(id, { cart: [] }, MAJORITY)
+    await sleep(ap.runtime.clock, ROUND_TRIP_MS / 8)
+    await Promise.all([patched, eu.update(id, pushToCart('tea')), eu.update(id, pushToCart('jam'))])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ cart: ['tea', 'jam'] })
   })
 
   it('holds over a missed write from a fast clock', async () => {
