@@ -9,6 +9,8 @@ import { isOnlyFull, markOnlyFull, type Probe, type ProbeReport } from '@sojourn
 export interface ProbedSessions {
   /** @internal True if the process is unready, or knows of an impaired shard (`replica/shard-probe.ts`). */
   isImpaired?(): boolean
+  /** @internal Returns the reasons why the process is unready. */
+  unhealthyReasons?(): string[]
   /** @internal Returns the report of each shard. */
   probeShards?(probe: Probe, signal: AbortSignal): Promise<readonly ShardReport[]>
 }
@@ -56,10 +58,19 @@ export class Prober {
     const positions = shards.map(({ position }) => position)
     this.#onlyFullUntil = isOnlyFull(positions) ? this.#clock.monotonic() + ONLY_FULL_MS : Number.NEGATIVE_INFINITY
     return {
-      isImpaired: this.#checkImpaired() || shards.some(({ meetsLevels }) => !meetsLevels),
+      isImpaired: this.#isImpairedWith(shards),
       isLagging: shards.some(({ writes }) => writes !== 'stored'),
       positions,
     }
+  }
+
+  /** One shard that is ahead keeps the clients, although the stale ones set the hint: a move would undo its logouts. */
+  #isImpairedWith(shards: readonly ShardReport[]): boolean {
+    const hasHint = this.#checkImpaired()
+    if (shards.some(({ meetsLevels }) => !meetsLevels)) return true
+    if (shards.some(({ unlinked }) => unlinked === 'ahead'))
+      return (this.#sessions.unhealthyReasons?.().length ?? 0) > 0
+    return hasHint || shards.some(({ unlinked }) => unlinked === 'stale')
   }
 
   /**

@@ -17,8 +17,13 @@ const FULL_HOLD_MS = 60_000
 
 /** @internal */
 export interface ShardReport {
-  /** False if the shard is impaired, at least for this probe's client. Processes of other versions read this name. */
+  /** False if the shard cannot serve this probe's client well. Processes of other versions read this name. */
   readonly meetsLevels: boolean
+  /**
+   * Set while the shard has had no link since its start. It is `ahead` if it has writes that its peers may lack, and
+   * otherwise `stale`. Only all shards together show whether clients should leave.
+   */
+  readonly unlinked?: 'ahead' | 'stale' | undefined
   /** The write position of the shard's latest commit. */
   readonly position: string
   /**
@@ -48,22 +53,18 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   store.sinceFullMs < FULL_HOLD_MS &&
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
-/**
- * True if the shard may lack any session, because it has started without a link. The exception is a shard that has
- * restarted during a partition, with writes that no peer has acknowledged: leaving it would undo those logouts.
- */
-const mayBeStale = ({ store, links }: Runtime): boolean => {
-  if (!links.syncTracker.hasStartedAlone) return false
-  const acknowledged = Math.max(0, ...store.feedLog.acksAtOpening.values())
-  return acknowledged === 0 || acknowledged >= store.recovered.head
+/** A shard that has started without a link may lack any session. But if it is ahead, leaving it would undo its logouts. */
+const unlinkedStateOf = ({ store, links }: Runtime): ShardReport['unlinked'] => {
+  if (!links.syncTracker.hasStartedAlone) return undefined
+  return store.feedLog.hasOpenedAhead ? 'ahead' : 'stale'
 }
 
-/**
- * True if clients should prefer another server: this one misses its quorums, may lack any session because it has
- * started alone, or has no space for logins.
- */
-export const isImpaired = (runtime: Runtime): boolean =>
-  !meetsLevels(runtime) || mayBeStale(runtime) || lacksSpace(runtime)
+const isStale = (runtime: Runtime): boolean => unlinkedStateOf(runtime) === 'stale'
+
+const failsCalls = (runtime: Runtime): boolean => !meetsLevels(runtime) || lacksSpace(runtime)
+
+/** True if clients should look for another server: this shard misses its quorums, has no space for logins, or is stale. */
+export const isImpaired = (runtime: Runtime): boolean => failsCalls(runtime) || isStale(runtime)
 
 /**
  * True if the shard lacks space, but still reads and ends its clients' sessions. The exception is a shard that has lost
@@ -72,7 +73,7 @@ export const isImpaired = (runtime: Runtime): boolean =>
 const lacksOnlySpace = (runtime: Runtime): boolean => {
   const { status, isAlone } = runtime.links.syncTracker
   if (isAlone && runtime.settings.peers.size === 1) return false
-  return lacksSpace(runtime) && meetsLevels(runtime) && status.phase === 'serving' && !mayBeStale(runtime)
+  return lacksSpace(runtime) && meetsLevels(runtime) && status.phase === 'serving' && !isStale(runtime)
 }
 
 /**
@@ -115,7 +116,8 @@ export const probeShard = (runtime: Runtime, probe: Probe, shard: number, shardC
   const isWorseThanFull = isOnlyFull(positions) && !needsNothing && !(isStored && isInTouch)
   const position = formatWritePosition({ feed: store.actor, sequence: store.committed })
   return {
-    meetsLevels: !isImpaired(runtime) && !isWorseThanFull && !lacksSessionsOf(runtime, region, positions[shard]),
+    meetsLevels: !failsCalls(runtime) && !isWorseThanFull && !lacksSessionsOf(runtime, region, positions[shard]),
+    unlinked: unlinkedStateOf(runtime),
     position: lacksOnlySpace(runtime) ? markOnlyFull(position) : position,
     writes: isStored ? 'stored' : isInTouch ? 'arriving' : 'missing',
   }

@@ -39,21 +39,34 @@ it('[NET-24] a client leaves a replaced server without links, also after that ha
   expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
 })
 
-it('[NET-24] a new client stays at a server that has restarted in a partition, with a logout that no peer has', async () => {
-  const cluster = await start()
-  const { id } = await cluster.client.create({}, { write: 'all' })
-  cluster.partition()
-  await cluster.client.end(id)
-  for (const _ of ['the first restart', 'the second']) {
-    await cluster.restartServer('eu-1')
-    expect(await regionOfNewClient(cluster)).toBe('eu')
-  }
-})
+it.each([1, 4])(
+  '[NET-24] a new client stays at a restarted server with a logout that no peer has (shards: %i)',
+  async (shards) => {
+    const cluster = await start({ shards })
+    const { id } = await cluster.client.create({}, { write: 'all' })
+    cluster.partition()
+    await cluster.client.end(id)
+    for (const _ of ['the first restart', 'the second']) {
+      await cluster.restartServer('eu-1')
+      expect(await regionOfNewClient(cluster)).toBe('eu')
+    }
+  },
+)
 
 it('[NET-24] a new client leaves a server that has restarted without links, if a peer has all its writes', async () => {
   const cluster = await start()
   await cluster.client.create({}, { write: 'all' })
   await cluster.after(SETTLE_MS)
+  cluster.partition()
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('us')
+})
+
+it('[NET-24] a new client leaves a server that has restarted without links, if its last writes came from a peer', async () => {
+  const cluster = await start()
+  await cluster.client.create({}, { write: 'all' })
+  await cluster.after(SETTLE_MS)
+  await cluster.server('us-1').region.create({}, { write: 'all' })
   cluster.partition()
   await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('us')

@@ -46,6 +46,8 @@ export class FeedLog {
   #startAtOpening = 0
   /** The sequence that each peer had acknowledged at the previous run's last checkpoint. */
   acksAtOpening: ReadonlyMap<string, number>
+  /** True if the store has had a link, and may have opened with commits of its own that no peer has. */
+  hasOpenedAhead = false
 
   /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
   constructor(context: FeedLogContext, stored: StoredFeedLog | undefined) {
@@ -68,6 +70,15 @@ export class FeedLog {
     if (!isComplete) this.acksAtOpening = new Map()
     this.#end.sequence = head
     this.#startAtOpening = this.start
+    const acked = Math.max(0, ...this.acksAtOpening.values())
+    // Before the first checkpoint, only the commits of peers show that there was a link.
+    const hasHadLink = acked > 0 || this.#end.allBytes > this.#end.ownBytes
+    this.hasOpenedAhead = isComplete && hasHadLink && this.#mayHaveOwnCommitsAfter(acked)
+  }
+
+  #mayHaveOwnCommitsAfter(sequence: number): boolean {
+    const ownBytesBefore = this.#offsets[this.#offsetIndexFor(sequence)]?.ownBytes ?? 0
+    return sequence < this.#end.sequence && this.#end.ownBytes > ownBytesBefore
   }
 
   /** The log has all commits after this sequence. */
