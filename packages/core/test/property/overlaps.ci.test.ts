@@ -15,6 +15,9 @@ import { type Draft, listRegions, meet } from '#support/documents/list-world.js'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
 
+const changedFields = (data: Draft, handler: Handler): string[] =>
+  Object.keys(data).filter((key) => !isDeepStrictEqual(data[key], serially(data, [handler])[key]))
+
 /** All requests read the same data, and each writes in its region. */
 const overlap = ({ below }: Seeded, data: Draft, handlers: readonly Handler[], regionCount: number) => {
   const regions = listRegions(data).slice(0, regionCount)
@@ -23,21 +26,21 @@ const overlap = ({ below }: Seeded, data: Draft, handlers: readonly Handler[], r
     for (const key of ['cart', 'roles']) for (const edit of ['push', 'pop']) regions[0]!.write((s) => s[key][edit](0))
   meet(regions)
   const reads = regions.map((region) => region.data)
-  for (const [index, { run }] of handlers.entries()) {
+  /** The requests that have changed only fields which their region had deleted. */
+  const absorbed: Handler[] = []
+  for (const [index, handler] of handlers.entries()) {
     const at = index < regionCount ? index : below(regionCount)
     regions[at]!.now += 1 + below(3)
-    regions[at]!.write(run, {}, reads[at])
+    regions[at]!.write(handler.run, {}, reads[at])
+    if (changedFields(data, handler).every((key) => regions[at]!.data[key] === undefined)) absorbed.push(handler)
   }
   const isByRecords = below(3) === 0
   if (isByRecords) for (const to of regions) for (const from of regions) to.join(from)
   else meet(regions)
   for (const region of regions) expect(JSON.stringify(region.data)).toBe(JSON.stringify(regions[0]!.data))
   const conflicts = regions.flatMap((region) => region.conflicts)
-  return { result: structuredClone(regions[0]!.data), conflicts, isByRecords }
+  return { result: structuredClone(regions[0]!.data), conflicts, isByRecords, absorbed }
 }
-
-const changedFields = (data: Draft, handler: Handler): string[] =>
-  Object.keys(data).filter((key) => !isDeepStrictEqual(data[key], serially(data, [handler])[key]))
 
 describe.each([
   [2, 1],
@@ -52,7 +55,7 @@ describe.each([
         const random = seeded(seed)
         const data = anySession(random)
         const handlers = Array.from({ length: requestCount }, () => anyHandler(random))
-        const { result, conflicts, isByRecords } = overlap(random, data, handlers, regionCount)
+        const { result, conflicts, isByRecords, absorbed } = overlap(random, data, handlers, regionCount)
         const story = `${handlers.map(({ name }) => name).join(' | ')}: ${JSON.stringify([data, result, conflicts])}`
 
         const orders = ordersOf(handlers).slice(1)
@@ -69,11 +72,13 @@ describe.each([
           expect([isAmong(result, ofAll), conflicts], story).toEqual([true, []])
         }
 
-        // A record has no trace of a deleted field.
-        const traceable = handlers.filter(({ name }) => !(isByRecords && regionCount > 1 && name.startsWith('delete')))
+        // A record has no trace of a deleted field, or of the items that were removed from it afterwards.
+        const leavesNoTrace = (handler: Handler) =>
+          handler.name.startsWith('delete') || (absorbed.includes(handler) && /revoke|filter/.test(handler.name))
+        const traceable = handlers.filter((handler) => !(isByRecords && regionCount > 1 && leavesNoTrace(handler)))
         const isLost = traceable.some((handler) => !isKept(data, serially(data, [handler]), result))
         if (isLost) expect(conflicts, story).not.toEqual([])
       }),
-      { numRuns: runs(400) },
+      { numRuns: runs(400), examples: [[-1979344870]] },
     ))
 })
