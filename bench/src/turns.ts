@@ -17,6 +17,11 @@ export interface Contender {
   play(ms: number): Promise<Round>
   /** Called when a round and its deferred work are over. */
   afterRound?(): Promise<void>
+  /**
+   * Names the store, if other contenders load it too. They share its deferred work by their numbers of operations,
+   * because a periodic rewrite can fall into the turns of the same contender each time.
+   */
+  readonly store?: object
   /** The processes that do the work, the store's server included. */
   readonly processes: readonly { readonly process: ChildProcess; cpuMs(): Promise<number> }[]
 }
@@ -77,12 +82,12 @@ type PlayedRound = Round & { readonly cpuMs: number }
 /** The longest wait for deferred work, as a multiple of the round. */
 const MAX_DEFERRED_ROUNDS = 10
 
-/** Plays a round, whose time includes the work that the contender has left for later. */
-const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: number): Promise<Round> => {
+/** Plays a round, and waits for the work that the contender has left for later. */
+const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: number) => {
   const { count, ms } = await play(roundMs)
   const deferredMs = await awaitDeferredWork(processes, MAX_DEFERRED_ROUNDS * roundMs)
   await afterRound?.()
-  return { count, ms: ms + deferredMs }
+  return { count, ms, deferredMs }
 }
 
 /**
@@ -98,21 +103,29 @@ interface Player {
   readonly rounds: PlayedRound[]
 }
 
-/** Gives each player one round, and reverses their order after each turn. */
+/** Gives each player one round, which includes its deferred work. Their order is reversed after each turn. */
 const playRound = async (order: Player[], roundMs: number): Promise<void> => {
   const turnCount = Math.ceil(roundMs / MAX_TURN_MS)
-  const sums = new Map(order.map((player) => [player, { count: 0, ms: 0 }]))
+  const sums = new Map(order.map((player) => [player, { count: 0, ms: 0, cpuMs: 0 }]))
+  const storeOf = ({ contender }: Player) => contender.store ?? contender
+  const deferred = new Map(order.map((player) => [storeOf(player), { count: 0, ms: 0 }]))
   for (let turn = 1; turn <= turnCount; turn++, order.reverse())
     for (const player of order) {
-      const { count, ms } = await playToEnd(player.contender, roundMs / turnCount)
-      const sum = sums.get(player)!
+      const { count, ms, deferredMs } = await playToEnd(player.contender, roundMs / turnCount)
+      const [sum, ofStore] = [sums.get(player)!, deferred.get(storeOf(player))!]
       sum.count += count
       sum.ms += ms
+      ofStore.count += count
+      ofStore.ms += deferredMs
       if (turn < turnCount) continue
       const cpuBefore = player.cpuMs
       player.cpuMs = await cpuMsOf(player.contender)
-      player.rounds.push({ ...sum, cpuMs: player.cpuMs - cpuBefore })
+      sum.cpuMs = player.cpuMs - cpuBefore
     }
+  for (const [player, sum] of sums) {
+    const ofStore = deferred.get(storeOf(player))!
+    player.rounds.push({ ...sum, ms: sum.ms + (ofStore.ms * sum.count) / Math.max(1, ofStore.count) })
+  }
 }
 
 /**

@@ -10,6 +10,8 @@ const LIBRARY = 'Automerge library'
 const MEASURES = ['median', '99th percentile', 'replication lag', 'CPU at the origin', 'CPU at each peer'] as const
 type Figures = Record<(typeof MEASURES)[number], number | undefined>
 
+type CpuTimes = Awaited<ReturnType<Cluster['cpuMs']>>
+
 /** The sizes of quorums, by the names of their levels. */
 type Levels = Readonly<Record<string, number>>
 
@@ -27,39 +29,61 @@ const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promis
   return quantile(lags, 0.5)
 }
 
-/** Warms a cluster up. Returns it as a contender, and a function for the other figures of its rounds. */
-const prepare = async ({ plan, isHeadlines }: Run, cluster: Cluster, load: ClusterLoad) => {
+/** The CPU time that a number of operations have taken. */
+class CpuTally {
+  readonly #ms = { origin: 0, peer: 0 }
+  #count = 0
+
+  add(before: CpuTimes, after: CpuTimes, count: number): void {
+    this.#ms.origin += after.origin - before.origin
+    this.#ms.peer += after.peer - before.peer
+    this.#count += count
+  }
+
+  meanAt(place: keyof CpuTimes): number {
+    return this.#ms[place] / this.#count
+  }
+}
+
+/**
+ * Warms a cluster up. Returns it as a contender, and a function for the other figures of its rounds.
+ * @param deferredCpu the cluster's work after its turns, which all its levels share
+ */
+const prepare = async ({ plan, isHeadlines }: Run, cluster: Cluster, load: ClusterLoad, deferredCpu: CpuTally) => {
   const isReplicated = load.kind === 'writes' && cluster.hasPeers
   await cluster.run(load, plan.warmUpMs)
   const lagMs = isReplicated && !isHeadlines ? await lagUnder(cluster, load, plan.sampleMs / 4) : undefined
   // The CPU time is summed by round, because other loads use the cluster in between.
-  const cpuMs = { origin: 0, peer: 0 }
-  let cpuBefore = cpuMs
+  const cpu = new CpuTally()
+  let cpuAfterPlay: CpuTimes
   const rounds: number[][] = []
   const contender: Contender = {
     processes: cluster.processes,
+    store: cluster,
     async afterRound() {
-      const { origin, peer } = await cluster.cpuMs()
-      cpuMs.origin += origin - cpuBefore.origin
-      cpuMs.peer += peer - cpuBefore.peer
+      deferredCpu.add(cpuAfterPlay, await cluster.cpuMs(), rounds.at(-1)!.length)
     },
     async play(ms) {
-      cpuBefore = await cluster.cpuMs()
+      const cpuBefore = await cluster.cpuMs()
       const start = performance.now()
       rounds.push(await cluster.run(load, ms))
       // A round lasts until every peer has its writes, so that no store gains by leaving work for later.
       if (isReplicated) await cluster.probeLag(1)
-      return { count: rounds.at(-1)!.length, ms: performance.now() - start }
+      const round = { count: rounds.at(-1)!.length, ms: performance.now() - start }
+      cpuAfterPlay = await cluster.cpuMs()
+      cpu.add(cpuBefore, cpuAfterPlay, round.count)
+      return round
     },
   }
   const figures = (): Figures => {
     const latencies = rounds.flat()
+    const cpuAt = (place: keyof CpuTimes) => cpu.meanAt(place) + deferredCpu.meanAt(place)
     return {
       median: quantile(latencies, 0.5),
       '99th percentile': quantile(latencies, 0.99),
       'replication lag': lagMs,
-      'CPU at the origin': cpuMs.origin / latencies.length,
-      'CPU at each peer': isReplicated || load.regions > 1 ? cpuMs.peer / latencies.length : undefined,
+      'CPU at the origin': cpuAt('origin'),
+      'CPU at each peer': isReplicated || load.regions > 1 ? cpuAt('peer') : undefined,
     }
   }
   return { contender, figures }
@@ -75,12 +99,13 @@ const measure = async (
 ): Promise<Row[]> => {
   const name = `${title}, ${kind}`
   run.say(`${name}: warming up`)
+  const deferredCpu = mapColumns(clusters, () => new CpuTally())
   const prepared = await eachColumn(levels, (regions, level) => {
     // Redis has no quorum reads.
     const stores = kind === 'reads' && regions > 1 ? { ...clusters, Redis: undefined } : clusters
     return eachColumn(stores, async (each, store) => ({
       key: `${level} ${store}`,
-      ...(await prepare(run, each, { kind, regions })),
+      ...(await prepare(run, each, { kind, regions }, deferredCpu[store]!)),
     }))
   })
   const all = Object.values(prepared).flatMap((stores) => Object.values(stores))
