@@ -53,6 +53,15 @@ it.each([1, 4])(
   },
 )
 
+it('[NET-24] a new client stays with its logout at a server that has crashed before its first checkpoint', async () => {
+  const cluster = await start()
+  const { id } = await cluster.client.create({}, { write: 'all' })
+  cluster.partition()
+  await cluster.client.end(id)
+  await cluster.restartServer('eu-1', { crashes: true })
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
 it('[NET-24] a new client leaves a server that has restarted without links, if a peer has all its writes', async () => {
   const cluster = await start()
   await cluster.client.create({}, { write: 'all' })

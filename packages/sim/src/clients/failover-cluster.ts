@@ -143,9 +143,10 @@ export class FailoverCluster extends Deployment {
   }
 
   /** Stops a server for a few seconds. Like `sojourn serve`, it then accepts clients only once it is ready. */
-  async restartServer(name: string, { isEmpty = false } = {}): Promise<void> {
+  async restartServer(name: string, { isEmpty = false, crashes = false } = {}): Promise<void> {
     await this.stopListening(name)
-    await this.stop(this.server(name))
+    if (crashes) this.kill(this.server(name).host)
+    else await this.stop(this.server(name))
     if (isEmpty) this.places.delete(locationOf(name))
     await this.after(this.random.between(1_000, 4_000))
     const { region } = await this.#openProcess(name)

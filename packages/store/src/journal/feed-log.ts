@@ -33,6 +33,8 @@ export interface BacklogSize {
 type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions' | 'peerAcks'> & {
   /** The longest time for which an entry is kept for a peer. */
   readonly maxAgeMs: number
+  /** True if an earlier run has saved its list of linked peers. It does so at once, and not only at a checkpoint. */
+  readonly knowsPeers: boolean
 }
 
 export class FeedLog {
@@ -71,8 +73,7 @@ export class FeedLog {
     this.#end.sequence = head
     this.#startAtOpening = this.start
     const acked = Math.max(0, ...this.acksAtOpening.values())
-    // Before the first checkpoint, only the commits of peers show that there was a link.
-    const hasHadLink = acked > 0 || this.#end.allBytes > this.#end.ownBytes
+    const hasHadLink = acked > 0 || this.#context.knowsPeers
     this.hasOpenedAhead = isComplete && hasHadLink && this.#mayHaveOwnCommitsAfter(acked)
   }
 
