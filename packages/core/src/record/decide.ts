@@ -159,12 +159,14 @@ export const changeSession = (
     readonly maxKeyBytes?: number
     /** The limit for records. Arrays are not converted to lists if the record would then exceed half of it. */
     readonly maxRecordBytes?: number
+    /** The time by which the change competes with concurrent ones, if it completes an earlier write. Default: `now`. */
+    readonly time?: number | undefined
   },
 ): DecisionOrRefusal => {
   if (!isVisible(current, now)) return notFound()
   const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
   const data = view()
-  const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
+  const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, request.time ?? now) : undefined
   const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)

@@ -166,6 +166,7 @@ export class Changes {
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
     onWritten?: OnWritten,
+    time?: number,
   ): CommitChange<Session<T>> {
     const { store, conflicts } = this.#runtime
     const { key } = resolved
@@ -198,6 +199,7 @@ export class Changes {
             writer,
             maxKeyBytes,
             maxRecordBytes,
+            time,
           }),
         (committed) => {
           conflicts.reportLostEdits(key, committed, 'local', options)
@@ -221,11 +223,13 @@ export class Changes {
       const reading = await store.read(resolved.key)
       // A logout or a new id has come in between. The old id must not count as reused.
       if (reading.state !== 'held' || this.#commits.decideRetry(resolved, {}, reading) !== UNCHANGED) return undefined
-      if (!rewrite(store.viewOf(reading)!.fields)) return undefined
-      const commit = this.#prepare<T>(id, resolved, options, (data) => {
+      const planned = rewrite(store.viewOf(reading)!.fields)
+      if (!planned) return undefined
+      const secondWriteFor = (data: Data) => {
         const { base = data, next = data } = rewrite(data) ?? {}
         return writeBetween(base, next, dataOptions)
-      })
+      }
+      const commit = this.#prepare<T>(id, resolved, options, secondWriteFor, undefined, planned.time)
       return commit(options)
     }
     let completion: Promise<Session<T> | undefined> | undefined

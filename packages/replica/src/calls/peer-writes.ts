@@ -49,12 +49,12 @@ const editsInside = ({ before, after }: Merge, keys: readonly string[]): boolean
 
 export class PeerWrites {
   readonly stop: () => void
+  readonly patchedAt: number
   /** True if the clocks cannot tell whether a write came before the patch. Its region may take the patch for missed, too. */
   mayCross = false
   readonly #runtime: Runtime
   readonly #fields: readonly PatchField[]
   readonly #written: readonly PatchField[]
-  readonly #patchedAt: number
   /** For each actor, the number of its first change that is the patch, or builds on it. */
   readonly #firstSeqs = new Map<ActorId, number>()
   /** The fields that an earlier write has changed. A later edit inside such a value would keep the rest of it. */
@@ -66,7 +66,7 @@ export class PeerWrites {
     this.#runtime = runtime
     this.#fields = fields
     this.#written = written
-    this.#patchedAt = runtime.clock.now()
+    this.patchedAt = runtime.clock.now()
     if (written.length > 0)
       for (const { actor, seq } of frontierOf(patched.entry!.record as LiveRecord).heads)
         this.#firstSeqs.set(actor, seq)
@@ -90,7 +90,7 @@ export class PeerWrites {
       const isDeleted = valueAtKeys(data, field.keys) === undefined
       if (!this.#isLater(merge, buildsOnPatch, field, isDeleted)) {
         this.#missed.add(field)
-        this.mayCross ||= newTimeAt(merge, field.keys) >= this.#patchedAt
+        this.mayCross ||= newTimeAt(merge, field.keys) >= this.patchedAt
       } else if (!(this.#missed.has(field) && editsInside(merge, field.keys))) this.#overwritten.add(field)
     }
   }
@@ -100,12 +100,12 @@ export class PeerWrites {
       return buildsOnPatch || this.#isLaterByClock(merge.decision.change?.time ?? newTimeAt(merge, []), isDeleted)
     if (isDeleted) return buildsOnPatch && this.#written.includes(field)
     const time = newTimeAt(merge, field.keys)
-    return buildsOnPatch ? time >= this.#patchedAt : this.#isLaterByClock(time, isDeleted)
+    return buildsOnPatch ? time >= this.patchedAt : this.#isLaterByClock(time, isDeleted)
   }
 
   /** A deletion also wins a tie. Otherwise, two crossing patches would each restore the field that the other deleted. */
   #isLaterByClock(time: number, isDeletion: boolean): boolean {
-    return (isDeletion ? time >= this.#patchedAt : time > this.#patchedAt) && time <= this.#runtime.clock.now()
+    return (isDeletion ? time >= this.patchedAt : time > this.patchedAt) && time <= this.#runtime.clock.now()
   }
 
   #dataOf(entry: Entry): Data {

@@ -61,8 +61,11 @@ export interface LocalWrite {
   readonly patch?: object | undefined
 }
 
-/** Returns a patch's second write for the current data, if it needs one. */
-export type Rewrite = (data: Data) => LocalWrite | undefined
+/**
+ * Returns a patch's second write for the current data, if it needs one. With the `time` of the patch, it loses to a later
+ * write that has not arrived yet.
+ */
+export type Rewrite = (data: Data) => (LocalWrite & { readonly time?: number }) | undefined
 
 /** Commits the write that `rewrite` returns, and waits for the patch's quorum. Undefined if there was nothing to do. */
 type CommitAgain<T> = (rewrite: Rewrite) => Promise<T | undefined>
@@ -158,7 +161,8 @@ export class QuorumPatches {
       const isWanted = ({ keys, isMerged }: PatchField, at: number) =>
         !isOverwritten(at) && !(isMerged && hasParent(data, keys))
       const wanted = fields.filter(isWanted)
-      return peerWrites.mayCross ? forcedWrite(data, wanted) : { base: data, next: withFields(data, wanted) }
+      if (peerWrites.mayCross) return forcedWrite(data, wanted)
+      return { base: data, next: withFields(data, wanted), time: peerWrites.patchedAt }
     }
     try {
       let hasRead = await isRead()

@@ -319,6 +319,17 @@ describe('[QUO-16] a patch at a write quorum', () => {
     expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ ...expected, token: expect.any(String) })
   })
 
+  it('does not win over a later patch that arrives after its second commit', async () => {
+    await using regions = await open()
+    const { eu, ap } = regions
+    const { id } = await eu.create({ team: 'A', role: 'viewer' }, { write: 'all' })
+    await eu.update(id, { team: 'B' }, MAJORITY)
+    const patched = ap.update(id, { team: 'A', role: 'editor' }, MAJORITY)
+    await sleep(ap.runtime.clock, 0.75 * ROUND_TRIP_MS)
+    await Promise.all([patched, eu.update(id, { team: 'C', role: 'admin' }, MAJORITY)])
+    expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ team: 'C', role: 'admin' })
+  })
+
   it('keeps a later edit inside a value of which it has missed no write', async () => {
     await using regions = await open()
     const { eu, ap } = regions
