@@ -53,10 +53,13 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   store.sinceFullMs < FULL_HOLD_MS &&
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
-/** A shard that has started without a link may lack any session. But if it is ahead, leaving it would undo its logouts. */
-const unlinkedStateOf = ({ store, links }: Runtime): ShardReport['unlinked'] => {
+/**
+ * A shard that has started without a link may lack any session. But if it is ahead, leaving it would undo its logins and
+ * logouts. Renewals and updates since the start do not count, because a busy client makes some before it can leave.
+ */
+const unlinkedStateOf = ({ store: { feedLog }, links, hasChangedIds }: Runtime): ShardReport['unlinked'] => {
   if (!links.syncTracker.hasStartedAlone) return undefined
-  return store.feedLog.hasOpenedAhead ? 'ahead' : 'stale'
+  return feedLog.hasLinkedBefore && (feedLog.hasOpenedAhead || hasChangedIds) ? 'ahead' : 'stale'
 }
 
 const isStale = (runtime: Runtime): boolean => unlinkedStateOf(runtime) === 'stale'

@@ -1,4 +1,5 @@
 /** A server that has started without a link sends its clients away. One that has only lost its links must keep them. */
+import type { Region } from '@sojourn/region'
 import { FailoverCluster } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
 
@@ -34,6 +35,7 @@ it('[NET-24] a client leaves a replaced server without links, also after that ha
   const cluster = await startPartitioned()
   await cluster.restartServer('eu-1', { isEmpty: true })
   await cluster.server('eu-1').region.create({})
+  expect(await regionOfNewClient(cluster)).toBe('us')
   await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('us')
   expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
@@ -62,7 +64,35 @@ it('[NET-24] a new client stays with its logout at a server that has crashed bef
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a new client leaves a server that has restarted without links, if a peer has all its writes', async () => {
+it('[NET-24] a new client stays at a restarted server with a logout that only a stopped peer has', async () => {
+  const cluster = await start()
+  const { id } = await cluster.client.create({}, { write: 'all' })
+  cluster.cutOff('us-1')
+  await cluster.client.end(id, { write: 'majority' })
+  cluster.kill(cluster.server('ap-1').host)
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
+it.each<[string, string, (region: Region, id: string) => unknown]>([
+  ['ended', 'eu', (region, id) => region.end(id)],
+  ['created', 'eu', (region) => region.create({})],
+  ['elevated', 'eu', (region, id) => region.elevate(id, { subject: 'ada' })],
+  ['only updated', 'us', (region, id) => region.update(id, { views: 1 })],
+])(
+  '[NET-24] if eu has %s a session since its start without links, a new client uses %s',
+  async (_, expected, write) => {
+    const cluster = await start({ shards: 4 })
+    const { id } = await cluster.client.create({}, { write: 'all' })
+    await cluster.after(SETTLE_MS)
+    cluster.partition()
+    await cluster.restartServer('eu-1')
+    await write(cluster.server('eu-1').region, id)
+    expect(await regionOfNewClient(cluster)).toBe(expected)
+  },
+)
+
+it('[NET-24] a new client leaves a server that has restarted without links, if its peers have all its writes', async () => {
   const cluster = await start()
   await cluster.client.create({}, { write: 'all' })
   await cluster.after(SETTLE_MS)

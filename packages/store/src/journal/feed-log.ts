@@ -48,7 +48,9 @@ export class FeedLog {
   #startAtOpening = 0
   /** The sequence that each peer had acknowledged at the previous run's last checkpoint. */
   acksAtOpening: ReadonlyMap<string, number>
-  /** True if the store has had a link, and may have opened with commits of its own that no peer has. */
+  /** True if an earlier run has had a link, and the store has lost nothing since. */
+  hasLinkedBefore = false
+  /** True if the store may have opened with commits of its own that some peer lacks. */
   hasOpenedAhead = false
 
   /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
@@ -72,9 +74,9 @@ export class FeedLog {
     if (!isComplete) this.acksAtOpening = new Map()
     this.#end.sequence = head
     this.#startAtOpening = this.start
-    const acked = Math.max(0, ...this.acksAtOpening.values())
-    const hasHadLink = acked > 0 || this.#context.knowsPeers
-    this.hasOpenedAhead = isComplete && hasHadLink && this.#mayHaveOwnCommitsAfter(acked)
+    const acks = [...this.acksAtOpening.values()]
+    this.hasLinkedBefore = isComplete && (this.#context.knowsPeers || acks.some((acked) => acked > 0))
+    this.hasOpenedAhead = this.#mayHaveOwnCommitsAfter(acks.length > 0 ? Math.min(...acks) : 0)
   }
 
   #mayHaveOwnCommitsAfter(sequence: number): boolean {
