@@ -11,6 +11,10 @@ describe('simulated worlds with clients', () => {
     },
   )
 
+  it('[FORMAT-1] a region with `maxFormat: 4` links with old peers, although it has started empty and alone', async () => {
+    expectClean(await runPlan(clientPlanOf(8_031_105)))
+  })
+
   it("[SIM-2] a world with clients replays the same history from its seed, and adding apps keeps the regions' plan", async () => {
     const [one, two] = [await runPlan(clientPlanOf(5)), await runPlan(clientPlanOf(5))]
     expect(two.hash).toBe(one.hash)

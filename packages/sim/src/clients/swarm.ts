@@ -60,11 +60,13 @@ const withOldLinks = (random: Prng, plan: Plan): Plan => {
   if (!random.chance(0.2)) return plan
   const oldRegions = plan.regions.filter(() => random.chance(0.6))
   if (oldRegions.length === 0) return plan
+  // The manual asks for this option: a wiped region that reaches no peer would switch to a format that old ones refuse.
+  const formatLimit = plan.faults.includes('wipe') && { maxFormat: 4 }
   return {
     ...plan,
     options: Object.fromEntries(
       plan.regions.map((name) => {
-        const options = plan.options[name]!
+        const options = { ...plan.options[name]!, ...formatLimit }
         return [name, oldRegions.includes(name) ? { ...options, links: { ...options.links, maxVersion: 1 } } : options]
       }),
     ),
