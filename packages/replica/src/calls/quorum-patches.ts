@@ -63,7 +63,7 @@ export interface LocalWrite {
 
 /**
  * Returns a patch's second write for the current data, if it needs one. With the `time` of the patch, it loses to a later
- * write that has not arrived yet.
+ * write that has not arrived yet, unless the document has an even later time, which every change inherits.
  */
 export type Rewrite = (data: Data) => (LocalWrite & { readonly time?: number }) | undefined
 
