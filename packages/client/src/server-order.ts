@@ -8,7 +8,7 @@
  * - `fit`: it is not impaired, and has the writes of the current server, as far as it can say.
  * - `unknown`: it was not asked, or has refused the connection. Trying it costs little.
  * - `lagging`: it lacks writes of the current server.
- * - `impaired`: it is unready or full, has started alone, or cannot meet its default levels.
+ * - `impaired`: it is unready or full, has started empty and alone, or cannot meet its default levels.
  * - `silent`: it has not answered, so trying it costs seconds.
  */
 const STATES = ['fit', 'unknown', 'lagging', 'impaired', 'silent'] as const

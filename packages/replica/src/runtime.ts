@@ -63,8 +63,6 @@ export class Runtime implements ReplicaContext {
   /** Undefined without encryption. */
   readonly rekey: Rekey | undefined
   readonly totals = newTotals()
-  /** True once a commit of this run has created or ended a session, or has given one a new id, as a login does. */
-  hasChangedIds = false
   /** Messages about data that was lost before the store was opened, and that no other region has. */
   losses: readonly string[] = []
   /** The peers whose link was refused because of clock skew. */
@@ -196,8 +194,7 @@ export class Runtime implements ReplicaContext {
     if (commits.length === 0) return
     this.subjects.onCommitted(commits)
     this.foreignLogins.onCommitted(commits)
-    for (const { key, entry, event } of commits) {
-      this.hasChangedIds ||= event !== undefined && event.name !== 'updated'
+    for (const { key, entry } of commits) {
       if (entry) this.totals.commits++
       else this.actors.onRecordRemoved(key)
       if (this.healing.clearCorrupt(key, !entry) && entry) this.totals.repaired.corrupt++

@@ -20,7 +20,7 @@ export interface ShardReport {
   /** False if the shard cannot serve this probe's client well. Processes of other versions read this name. */
   readonly meetsLevels: boolean
   /**
-   * Set while the shard has had no link since its start. It is `ahead` if it has writes that its peers may lack, and
+   * Set while the shard has had no link since its start. It is `ahead` if it may have logouts that its peers lack, and
    * otherwise `stale`. Only all shards together show whether clients should leave.
    */
   readonly unlinked?: 'ahead' | 'stale' | undefined
@@ -54,12 +54,14 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
 /**
- * A shard that has started without a link may lack any session. But if it is ahead, leaving it would undo its logins and
- * logouts. Renewals and updates since the start do not count, because a busy client makes some before it can leave.
+ * A shard that has started without a link is stale if its store is new, restored or damaged. Any other one has only
+ * restarted during a partition, and leaving it could undo logouts. The answer must not depend on later writes: apps that
+ * have left would not return, while new ones would stay.
  */
-const unlinkedStateOf = ({ store: { feedLog }, links, hasChangedIds }: Runtime): ShardReport['unlinked'] => {
+const unlinkedStateOf = ({ store, links }: Runtime): ShardReport['unlinked'] => {
   if (!links.syncTracker.hasStartedAlone) return undefined
-  return feedLog.hasLinkedBefore && (feedLog.hasOpenedAhead || hasChangedIds) ? 'ahead' : 'stale'
+  const hasLinkedBefore = store.memos.peers.stored.length > 0
+  return hasLinkedBefore && store.recovered.isIntact ? 'ahead' : 'stale'
 }
 
 const isStale = (runtime: Runtime): boolean => unlinkedStateOf(runtime) === 'stale'

@@ -69,10 +69,7 @@ export class RecordStore {
   /** The latest commits, for links to peers. */
   readonly tail: JournalTail
   /** The earlier commits that peers may still need. */
-  readonly feedLog: Pick<
-    FeedLog,
-    'start' | 'acksAtOpening' | 'hasLinkedBefore' | 'hasOpenedAhead' | 'recordBytes' | 'sizeAfter' | 'read'
-  >
+  readonly feedLog: Pick<FeedLog, 'start' | 'acksAtOpening' | 'recordBytes' | 'sizeAfter' | 'read'>
   readonly annotations: StoreParts['writer']['annotations']
   readonly writeIds: Pick<StoreParts['writeIds'], 'has' | 'markIncomplete'>
   readonly unverified: StoreParts['unverified']

@@ -1,5 +1,4 @@
-/** A server that has started without a link sends its clients away. One that has only lost its links must keep them. */
-import type { Region } from '@sojourn/region'
+/** An empty server without a link sends its clients away. One that has only lost its links, or restarted, keeps them. */
 import { FailoverCluster } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
 
@@ -74,47 +73,21 @@ it('[NET-24] a new client stays at a restarted server with a logout that only a 
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it.each<[string, string, (region: Region, id: string) => unknown]>([
-  ['ended', 'eu', (region, id) => region.end(id)],
-  ['created', 'eu', (region) => region.create({})],
-  ['elevated', 'eu', (region, id) => region.elevate(id, { subject: 'ada' })],
-  ['only updated', 'us', (region, id) => region.update(id, { views: 1 })],
-])(
-  '[NET-24] if eu has %s a session since its start without links, a new client uses %s',
-  async (_, expected, write) => {
-    const cluster = await start({ shards: 4 })
-    const { id } = await cluster.client.create({}, { write: 'all' })
-    await cluster.after(SETTLE_MS)
-    cluster.partition()
-    await cluster.restartServer('eu-1')
-    await write(cluster.server('eu-1').region, id)
-    expect(await regionOfNewClient(cluster)).toBe(expected)
-  },
-)
-
-it('[NET-24] a new client leaves a server that has restarted without links, if its peers have all its writes', async () => {
-  const cluster = await start()
-  await cluster.client.create({}, { write: 'all' })
+it('[NET-24] clients stay together at a server that has restarted without links, before and after a logout', async () => {
+  const cluster = await start({ shards: 4 })
+  const { id } = await cluster.client.create({}, { write: 'all' })
   await cluster.after(SETTLE_MS)
   cluster.partition()
   await cluster.restartServer('eu-1')
-  expect(await regionOfNewClient(cluster)).toBe('us')
-})
-
-it('[NET-24] a new client leaves a server that has restarted without links, if its last writes came from a peer', async () => {
-  const cluster = await start()
-  await cluster.client.create({}, { write: 'all' })
-  await cluster.after(SETTLE_MS)
-  await cluster.server('us-1').region.create({}, { write: 'all' })
-  cluster.partition()
-  await cluster.restartServer('eu-1')
-  expect(await regionOfNewClient(cluster)).toBe('us')
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+  await cluster.server('eu-1').region.end(id)
+  expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
 it('[NET-24] a client uses a server that has started alone if no other answers', async () => {
   const cluster = await startPartitioned()
   for (const name of ['us-1', 'ap-1']) cluster.kill(cluster.server(name).host)
-  await cluster.restartServer('eu-1')
+  await cluster.restartServer('eu-1', { isEmpty: true })
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 

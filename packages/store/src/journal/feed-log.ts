@@ -33,8 +33,6 @@ export interface BacklogSize {
 type FeedLogContext = Pick<StoreContext, 'journal' | 'clock' | 'peerPositions' | 'peerAcks'> & {
   /** The longest time for which an entry is kept for a peer. */
   readonly maxAgeMs: number
-  /** True if an earlier run has saved its list of linked peers. It does so at once, and not only at a checkpoint. */
-  readonly knowsPeers: boolean
 }
 
 export class FeedLog {
@@ -48,10 +46,6 @@ export class FeedLog {
   #startAtOpening = 0
   /** The sequence that each peer had acknowledged at the previous run's last checkpoint. */
   acksAtOpening: ReadonlyMap<string, number>
-  /** True if an earlier run has had a link, and the store has lost nothing since. */
-  hasLinkedBefore = false
-  /** True if the store may have opened with commits of its own that some peer lacks. */
-  hasOpenedAhead = false
 
   /** @param stored undefined if the journal is not known to have every commit since the last checkpoint */
   constructor(context: FeedLogContext, stored: StoredFeedLog | undefined) {
@@ -74,14 +68,6 @@ export class FeedLog {
     if (!isComplete) this.acksAtOpening = new Map()
     this.#end.sequence = head
     this.#startAtOpening = this.start
-    const acks = [...this.acksAtOpening.values()]
-    this.hasLinkedBefore = isComplete && (this.#context.knowsPeers || acks.some((acked) => acked > 0))
-    this.hasOpenedAhead = this.#mayHaveOwnCommitsAfter(acks.length > 0 ? Math.min(...acks) : 0)
-  }
-
-  #mayHaveOwnCommitsAfter(sequence: number): boolean {
-    const ownBytesBefore = this.#offsets[this.#offsetIndexFor(sequence)]?.ownBytes ?? 0
-    return sequence < this.#end.sequence && this.#end.ownBytes > ownBytesBefore
   }
 
   /** The log has all commits after this sequence. */

@@ -71,8 +71,7 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   // An entry that is kept for a peer may contain data that must be erased. It is given up after half of the erasure's
   // interval, which leaves the other half for a checkpoint to drop it.
   const maxAgeMs = (options.erasureIntervalMs ?? ERASURE_INTERVAL_MS) / 2
-  const knowsPeers = peers.stored.length > 0
-  const feedLog = new FeedLog({ ...context, maxAgeMs, knowsPeers }, state ? state.feedLog : logOfNewStore(clock.now()))
+  const feedLog = new FeedLog({ ...context, maxAgeMs }, state ? state.feedLog : logOfNewStore(clock.now()))
   const room = new Room(context)
   const readers = await JournalReaders.open({ ...context, writer, feedLog, room })
   await unverified.load()

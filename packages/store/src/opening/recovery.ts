@@ -58,6 +58,8 @@ export interface RecoveryResult {
   readonly isStateLost: boolean
   /** Set if any record may be gone or outdated. The store then claims no commit of any feed, so peers resend them all. */
   readonly rowLoss: RowLoss | undefined
+  /** True if the store has lost neither its state, nor rows, nor journal entries. */
+  readonly isIntact: boolean
   /** The number of replayed commits. */
   readonly replayed: number
 }
@@ -127,9 +129,8 @@ export const recover = async (context: RecoveryContext): Promise<RecoveryResult>
   await recovery.correctState()
   context.index.sortFeed()
   const { result } = recovery
-  const isIntact = !result.isStateLost && !result.rowLoss && result.lostEntries === 0
-  if (!isIntact) context.writeIds.markIncomplete()
-  context.feedLog.finishRecovery(result.head, isIntact)
+  if (!result.isIntact) context.writeIds.markIncomplete()
+  context.feedLog.finishRecovery(result.head, result.isIntact)
   return result
 }
 
@@ -178,6 +179,7 @@ class Recovery {
       lostEntries: this.#lostEntries,
       isStateLost: this.#isStateLost,
       rowLoss,
+      isIntact: !this.#isStateLost && !rowLoss && this.#lostEntries === 0,
       replayed: this.#replayedCommits,
     }
   }
