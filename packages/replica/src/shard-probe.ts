@@ -54,14 +54,14 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
 /**
- * A shard that has started without a link is stale if its store is new, restored or damaged. Any other one has only
+ * A shard that has started without a link is stale if its store has begun empty, or lost rows. Any other one has only
  * restarted during a partition, and leaving it could undo logouts. The answer must not depend on later writes: apps that
  * have left would not return, while new ones would stay.
  */
 const unlinkedStateOf = ({ store, links }: Runtime): ShardReport['unlinked'] => {
   if (!links.syncTracker.hasStartedAlone) return undefined
-  const hasLinkedBefore = store.memos.peers.stored.length > 0
-  return hasLinkedBefore && store.recovered.isIntact ? 'ahead' : 'stale'
+  const { head, rowLoss } = store.recovered
+  return head === 0 || rowLoss || links.knownStores.hasBegunAlone ? 'stale' : 'ahead'
 }
 
 const isStale = (runtime: Runtime): boolean => unlinkedStateOf(runtime) === 'stale'

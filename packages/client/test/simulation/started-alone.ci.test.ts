@@ -5,14 +5,14 @@ import { expect, it, onTestFinished } from 'vitest'
 /** Longer than servers take to notice a partition, and clients to move. */
 const SETTLE_MS = 20_000
 
-const start = async (setting?: Partial<FailoverCluster['setting']>) => {
+const start = async (setting?: Partial<FailoverCluster['setting']>, options?: { hasPeers: boolean }) => {
   const usual = { transport: 'socket', shards: 1, siblingRuns: 'none', farMs: 40, linkMs: 40 } as const
   const cluster = new FailoverCluster(1, { ...usual, ...setting })
   onTestFinished(() => {
     cluster.app.kill(true)
     return cluster.close()
   })
-  await cluster.start()
+  await cluster.start(options)
   return cluster
 }
 
@@ -81,6 +81,28 @@ it('[NET-24] clients stay together at a server that has restarted without links,
   await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('eu')
   await cluster.server('eu-1').region.end(id)
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
+it('[NET-24] a client stays at a server that restarts with its first peers, and does not reach them', async () => {
+  const options = { hasPeers: false }
+  const cluster = await start({}, options)
+  await cluster.client.create({})
+  cluster.partition()
+  options.hasPeers = true
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
+it('[NET-24] a replaced server that has linked once keeps its clients after a restart without links', async () => {
+  const cluster = await start()
+  await cluster.client.create({}, { write: 'all' })
+  const heal = cluster.partition()
+  await cluster.restartServer('eu-1', { isEmpty: true })
+  heal()
+  await cluster.after(SETTLE_MS)
+  cluster.partition()
+  await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 

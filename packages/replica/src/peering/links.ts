@@ -11,6 +11,7 @@ import type { Logins } from '../subjects/logins.js'
 import { LinkAdmission } from './connecting/admission.js'
 import { Dialers } from './connecting/dialers.js'
 import { FormatGate } from './connecting/format-gate.js'
+import { KnownStores } from './connecting/known-stores.js'
 import { type LinkChange, LinkHistory } from './connecting/link-history.js'
 import { type ConnectionEnd, PendingLink } from './connecting/pending-link.js'
 import type { Succession } from './connecting/succession.js'
@@ -63,6 +64,7 @@ export class Links implements LinkHost<Link> {
   readonly #history = new LinkHistory()
   readonly #admission: LinkAdmission
   readonly #stalls: StallDetector
+  readonly knownStores: KnownStores
   readonly syncTracker: SyncTracker
   readonly format: FormatGate
   readonly split: SplitGate
@@ -78,11 +80,12 @@ export class Links implements LinkHost<Link> {
     const { settings, clock } = context
     this.#context = context
     this.#onChange = onChange
+    this.knownStores = new KnownStores(context)
     this.syncTracker = new SyncTracker(context, this, handoffState)
     this.format = new FormatGate(context, this.syncTracker)
     this.split = new SplitGate(context)
     this.#stalls = new StallDetector({ settings, clock, links: this })
-    this.#admission = new LinkAdmission(context, (region) => this.#probe(region))
+    this.#admission = new LinkAdmission(context, this.knownStores, (region) => this.#probe(region))
     this.#dialers = new Dialers({
       settings,
       transportOptions: this.#transportOptions,

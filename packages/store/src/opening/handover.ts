@@ -62,13 +62,13 @@ export const handoverWrites = (
 export const consumeHandover = async (
   storage: Storage,
   index: SessionIndex,
-  { incarnation, corrupt, isIntact }: RecoveryResult,
+  { incarnation, corrupt, lostEntries, isStateLost, rowLoss }: RecoveryResult,
 ): Promise<Handover> => {
   const row = await storage.rows.get(HANDOVER_KEY)
   if (row === undefined) return {}
   await storage.rows.write([{ type: 'del', key: HANDOVER_KEY }], true)
   const body = verifyChecksum(HANDOVER_KEY, row)
-  const hasLostData = !isIntact || corrupt.length > 0
+  const hasLostData = isStateLost || rowLoss !== undefined || lostEntries + corrupt.length > 0
   if (body === undefined || incarnation === undefined || hasLostData) return {}
   const reader = new ByteReader(body, 'STORE_CORRUPT')
   const hasHandoffState = body[0] === WITH_HANDOFF_STATE

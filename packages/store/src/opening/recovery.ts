@@ -58,8 +58,6 @@ export interface RecoveryResult {
   readonly isStateLost: boolean
   /** Set if any record may be gone or outdated. The store then claims no commit of any feed, so peers resend them all. */
   readonly rowLoss: RowLoss | undefined
-  /** True if the store has lost neither its state, nor rows, nor journal entries. */
-  readonly isIntact: boolean
   /** The number of replayed commits. */
   readonly replayed: number
 }
@@ -129,8 +127,9 @@ export const recover = async (context: RecoveryContext): Promise<RecoveryResult>
   await recovery.correctState()
   context.index.sortFeed()
   const { result } = recovery
-  if (!result.isIntact) context.writeIds.markIncomplete()
-  context.feedLog.finishRecovery(result.head, result.isIntact)
+  const isIntact = !result.isStateLost && !result.rowLoss && result.lostEntries === 0
+  if (!isIntact) context.writeIds.markIncomplete()
+  context.feedLog.finishRecovery(result.head, isIntact)
   return result
 }
 
@@ -179,7 +178,6 @@ class Recovery {
       lostEntries: this.#lostEntries,
       isStateLost: this.#isStateLost,
       rowLoss,
-      isIntact: !this.#isStateLost && !rowLoss && this.#lostEntries === 0,
       replayed: this.#replayedCommits,
     }
   }

@@ -14,7 +14,7 @@ import { quoted, SojournError, Task } from '@sojourn/core/internal'
 import type { Link } from '../link.js'
 import type { LinkContext } from '../link-host.js'
 import type { AuthenticatedPeer } from './handshake.js'
-import { feedsOf, KnownStores, type StoreRun } from './known-stores.js'
+import { feedsOf, type KnownStores, type StoreRun } from './known-stores.js'
 
 /** How long a linked process may take to show that it runs, in addition to the heartbeat interval. */
 const ANSWER_MARGIN_MS = 1_000
@@ -72,10 +72,10 @@ export class LinkAdmission {
   readonly #evidence = new Map<string, Evidence>()
   readonly #task: Task
 
-  constructor(context: LinkContext, probe: AddressProbe) {
+  constructor(context: LinkContext, known: KnownStores, probe: AddressProbe) {
     this.#context = context
     this.#probe = probe
-    this.#known = new KnownStores(context)
+    this.#known = known
     this.#task = new Task(context.clock)
   }
 

@@ -93,7 +93,19 @@ export class KnownStores {
     return this.isStranger(region, run)
   }
 
+  /** True if our store has begun empty and without its peers, also in an earlier run, and has never linked. */
+  get hasBegunAlone(): boolean {
+    return this.#regions.size === 1 && this.#regions.has(this.#context.settings.region)
+  }
+
+  /** Saves {@link hasBegunAlone} as an empty entry for our own region, which earlier versions never look up. */
+  markBegunAlone(): void {
+    this.#regions.set(this.#context.settings.region, { linked: [], clones: [] })
+    this.#save()
+  }
+
   addLinked(region: string, run: StoreRun): void {
+    this.#regions.delete(this.#context.settings.region)
     const { linked, clones } = this.#of(region)
     const feeds = feedsOf(run)
     const otherClones = clones.filter((feed) => !feeds.includes(feed))

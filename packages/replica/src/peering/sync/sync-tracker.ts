@@ -24,6 +24,7 @@ import { absentFrom, isOutOfReach, nextSyncState, type SyncEvent, type SyncState
 /** The part of `Links` that is needed here. */
 interface TrackedLinks {
   readonly isIsolated: boolean
+  readonly knownStores: { markBegunAlone(): void }
   historyOf(region: string): { readonly lastError: LinkFailure | undefined }
   /** Gives up all links, and dials again at once. */
   reconnect(error: SojournError): void
@@ -193,7 +194,10 @@ export class SyncTracker {
     const previous = this.#phase.name
     this.#phase = nextPhase(this.#phase, event)
     this.#isSettled = false
-    if (this.#phase.name !== previous) this.#context.settings.onPhaseChange?.()
+    if (this.#phase.name === previous) return
+    const isNew = this.#context.store.recovered.head === 0
+    if (isNew && this.hasStartedAlone && this.#peers.size > 0) this.#links.knownStores.markBegunAlone()
+    this.#context.settings.onPhaseChange?.()
   }
 
   /** After a gap that is longer than ordinary lag, other processes and clients must clear their caches. */
