@@ -158,10 +158,13 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
   })
 
   it('[WEB-30] after `auth` was added, a logout by `sid` reaches the session', async () => {
-    const before = await start({ auth: undefined })
-    const { sessions, post } = await start({}, before.sessions)
+    const { sessions, clock } = await regionOfTest()
+    const before = await start({ auth: undefined }, sessions)
+    const { post } = await start({}, sessions)
     const phone = new Browser()
     await before.post(phone, { claims: { sub: 'ada', sid: 'phone' } })
+    // A logout in the login's own millisecond would count as earlier (rare-cases.md).
+    clock.advance(1)
     await sessions.endSubject(undefined, { sid: 'phone' })
     expect(await post(phone)).toBeNull()
   })
