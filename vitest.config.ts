@@ -137,8 +137,12 @@ export default defineConfig(({ mode }) => ({
     // One process runs many files, so that it reads the sources once. A test leaves nothing behind that another one would notice.
     isolate: false,
     server: { deps: { external: [BUILT_FILE] } },
-    // Seeds every random test, whether or not it imports this file.
-    setupFiles: ['test/support/runs.ts', ...(SOJOURN_COUNT_CASES ? ['test/convergence/counted-cases.ts'] : [])],
+    // Every random test is seeded, and every test fails at a broken invariant, whether or not it imports these files.
+    setupFiles: [
+      'test/support/runs.ts',
+      'test/support/invariants.ts',
+      ...(SOJOURN_COUNT_CASES ? ['test/convergence/counted-cases.ts'] : []),
+    ],
     // Keeps compiled sources in node_modules, by their content.
     experimental: { fsModuleCache: true },
     // Tests wait for leases, timers and sockets, so there are more workers than the two cores of CI.

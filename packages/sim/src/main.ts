@@ -16,7 +16,14 @@ import { addTotals, emptyTotals, formatProgress, formatTotals, type Totals } fro
 import type { Step } from './world/plan.js'
 import type { RunResult } from './world/result.js'
 import { formatSeconds } from './world/trace.js'
-import { PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, WORLD_KINDS, type WorldKind } from './worlds.js'
+import {
+  PLANS,
+  runUnplanned,
+  UNPLANNED_WORLDS,
+  type UnplannedWorldKind,
+  WORLD_KINDS,
+  type WorldKind,
+} from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
 
@@ -195,7 +202,7 @@ const runMutations = async (jobs: number): Promise<number> => {
 /** Runs worlds that draw their steps as they go, and so have no plan to shrink. One thread is enough for them. */
 const runUnplannedWorlds = async (kind: UnplannedWorldKind, from: number, seeds: number): Promise<number> => {
   for (let seed = from; seed < from + seeds; seed++) {
-    const { violations } = await UNPLANNED_WORLDS[kind](seed)
+    const { violations } = await runUnplanned(kind, seed)
     if (violations.length > 0) return replayUnplannedWorld(kind, seed)
     if ((seed - from + 1) % 100 === 0) process.stderr.write(`${seed - from + 1} worlds of ${kind}\n`)
   }
@@ -204,7 +211,7 @@ const runUnplannedWorlds = async (kind: UnplannedWorldKind, from: number, seeds:
 }
 
 const replayUnplannedWorld = async (kind: UnplannedWorldKind, seed: number): Promise<number> => {
-  const { violations, transcript } = await UNPLANNED_WORLDS[kind](seed)
+  const { violations, transcript } = await runUnplanned(kind, seed)
   process.stdout.write(`${transcript.join('\n')}\n\n`)
   process.stdout.write(violations.length === 0 ? 'no rule was broken\n' : `${formatViolations({ violations })}\n`)
   if (violations.length > 0) process.stdout.write(`replay: npm run sim -- --${kind} --seed ${seed}\n`)

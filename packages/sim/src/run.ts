@@ -10,6 +10,7 @@ import { MoveWorld } from './moves/world.js'
 import { ProcessWorld } from './processes/world.js'
 import { RegionWorld } from './regions/world.js'
 import type { FinalState } from './world/history.js'
+import { withInvariants } from './world/invariants.js'
 import type { Plan } from './world/plan.js'
 import { checkHistory, type RunResult } from './world/result.js'
 import type { World } from './world/world.js'
@@ -23,15 +24,17 @@ const createWorld = (plan: Plan): World => {
   return processes.rollouts ? new MoveWorld(plan, processes) : new ProcessWorld(plan, processes)
 }
 
+const asCrash = (error: unknown) => ({
+  violations: [{ rule: 'crash', what: error instanceof Error ? error.stack! : String(error) }],
+  rounds: 0,
+})
+
 /** Plays the plan and checks its history. An error that the world throws counts as a violation of the rule `crash`. */
 export const runPlan = async (plan: Plan): Promise<RunResult> => {
   const world = createWorld(plan)
   const { time, trace } = world
   trace.report('world', `seed ${plan.seed}: ${world.title}`)
-  const { violations, rounds } = await play(world).catch((error: unknown) => ({
-    violations: [{ rule: 'crash', what: error instanceof Error ? error.stack! : String(error) }],
-    rounds: 0,
-  }))
+  const { violations, rounds } = await withInvariants(() => play(world).catch(asCrash))
   const hash = trace.digest()
   for (const { rule, what } of violations) trace.report('world', `!!! [${rule}] ${what}`)
   world.kill()

@@ -18,6 +18,8 @@ import { withBadDay } from './processes/bad-day-swarm.js'
 import { withDrains } from './processes/drain-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import { relinkPlanOf } from './regions/relinks.js'
+import type { Violation } from './world/history.js'
+import { withInvariants } from './world/invariants.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
 
@@ -55,6 +57,12 @@ export const UNPLANNED_WORLDS = {
 } as const
 
 export type UnplannedWorldKind = keyof typeof UNPLANNED_WORLDS
+
+type UnplannedRun = { readonly violations: readonly Violation[]; readonly transcript: readonly string[] }
+
+/** Runs the world of a seed, and adds the invariants that it has broken to its violations. */
+export const runUnplanned = (kind: UnplannedWorldKind, seed: number): Promise<UnplannedRun> =>
+  withInvariants<UnplannedRun>(() => UNPLANNED_WORLDS[kind](seed))
 
 /** Every kind of world. Each is a flag of `npm run sim`, and gets new seeds in `npm run test:all`. */
 export const WORLD_KINDS = Object.keys({ ...PLANS, ...UNPLANNED_WORLDS }) as (WorldKind | UnplannedWorldKind)[]

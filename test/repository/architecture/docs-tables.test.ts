@@ -9,8 +9,8 @@ import { EVENT_NAMES } from '../../../packages/replica/src/events.js'
 
 const PAGE = join(ROOT, 'docs/reference/errors.md')
 
-/** Codes of links, their messages and the clock. They appear mostly in events. */
-const isFault = (code: string): boolean => /^(?:CLOCK|ITEM|CHANGE|RECORD|FRAME|OPTIONS|LINK)_/.test(code)
+/** Codes of links, their messages, the clock and invariants. They appear mostly in events. */
+const isFault = (code: string): boolean => /^(?:CLOCK|INVARIANT|ITEM|CHANGE|RECORD|FRAME|OPTIONS|LINK)_/.test(code)
 
 const codes = Object.entries(ERROR_CODES) as [ErrorCode, string][]
 

@@ -6,7 +6,7 @@
 
 import { runPlan } from '../run.js'
 import type { Violation } from '../world/history.js'
-import { BASIC_PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from '../worlds.js'
+import { BASIC_PLANS, runUnplanned, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from '../worlds.js'
 import { aimedAt } from './aims.js'
 import { readLastSeeds } from './last-seeds.js'
 import type { Detection } from './mutants.js'
@@ -15,7 +15,9 @@ import { bugNamed } from './mutations.js'
 const { name, folder: kind, breaks, within } = bugNamed(process.env.SOJOURN_SIM_MUTATION!)
 const seeds = new Set([readLastSeeds()[name] ?? 1, ...Array.from({ length: within }, (_, index) => index + 1)])
 const runSeed = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
-  UNPLANNED_WORLDS[kind as UnplannedWorldKind]?.(seed) ?? runPlan(aimedAt(name, BASIC_PLANS[kind as WorldKind](seed)))
+  kind in UNPLANNED_WORLDS
+    ? runUnplanned(kind as UnplannedWorldKind, seed)
+    : runPlan(aimedAt(name, BASIC_PLANS[kind as WorldKind](seed)))
 const report = (detection: Detection | undefined): never => {
   process.stdout.write(`${JSON.stringify(detection ?? null)}\n`)
   process.exit(0)
