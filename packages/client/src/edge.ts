@@ -53,6 +53,7 @@ export {
   sessionKey,
   type TouchOptions,
   type Update,
+  type UpdateHandleOptions,
   type UpdateOptions,
   type WriteOptions,
 } from '@sojourn/core'

@@ -32,6 +32,7 @@ export type {
   ReplaceOptions,
   RotateOptions,
   TouchOptions,
+  UpdateHandleOptions,
   UpdateOptions,
   WriteOptions,
 } from './options/options.generated.js'

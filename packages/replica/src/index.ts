@@ -77,6 +77,7 @@ export {
   sessionKey,
   type TouchOptions,
   type Update,
+  type UpdateHandleOptions,
   type UpdateOptions,
   type WriteOptions,
 } from '@sojourn/core'

@@ -17,6 +17,7 @@ import type {
   Lifetimes,
   Limits,
   MaybePromise,
+  PatchArgument,
   ReadOptions,
   RecentEnds,
   RecentEndsOptions,
@@ -32,6 +33,7 @@ import type {
   TouchOptions,
   TurnOptions,
   Update,
+  UpdateHandleOptions,
   UpdateOptions,
 } from '@sojourn/core/internal'
 import {
@@ -241,6 +243,15 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
     this.#checkedRuntime()
     return isHandle(handle) && this.#reads.isLive(handle)
+  }
+
+  async updateHandle(
+    handle: SessionKey,
+    patch: PatchArgument<AnyData>,
+    options: UpdateHandleOptions = {},
+  ): Promise<boolean> {
+    this.#checkedRuntime('updateHandle', options)
+    return this.#changes.updateHandle(checkHandle(handle), patch, options)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {

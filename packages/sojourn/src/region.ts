@@ -25,6 +25,7 @@ export type {
   SubjectSession,
   TouchOptions,
   Update,
+  UpdateHandleOptions,
   UpdateOptions,
   Value,
   WriteOptions,

@@ -35,6 +35,7 @@ const FACE = [
   ...['Update', 'UpdateOptions', 'Value', 'WriteOptions', 'sessionKey'],
   // Logins, and sessions on other devices.
   ...['Authenticated', 'ElevateOptions', 'EndHandleOptions', 'EndReceipt', 'EndSubjectOptions', 'RotateOptions'],
+  'UpdateHandleOptions',
   ...['SubjectSession', 'PROFILES', 'Profile'],
   // Errors and limits.
   ...['ERROR_CODES', 'ErrorCode', 'ErrorDetails', 'SojournError', 'isSojournError', 'DEFAULT_LIMITS', 'Limits'],

@@ -110,6 +110,7 @@ const CALLS: { readonly [call: string]: Options } = {
   increment: Object.fromEntries(
     Object.entries<Options[string]>(CALL_OPTIONS.UpdateOptions).filter(([name]) => name !== 'read'),
   ),
+  updateHandle: CALL_OPTIONS.UpdateHandleOptions,
   replace: CALL_OPTIONS.ReplaceOptions,
   touch: CALL_OPTIONS.TouchOptions,
   elevate: CALL_OPTIONS.ElevateOptions,

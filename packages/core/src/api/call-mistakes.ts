@@ -60,7 +60,7 @@ const handleReview =
       if (!found && handleLookups++ < MAX_HANDLE_LOOKUPS && (await sessions.isLive(id).catch(() => false)))
         warnOnce(
           'SOJOURN_HANDLE_AS_ID',
-          `${name}(id) did nothing, because it got the handle of a session, as lists and events have it. With a handle, call endHandle, isLive, or a region's inspect`,
+          `${name}(id) did nothing, because it got the handle of a session, as lists and events have it. With a handle, call updateHandle, endHandle, isLive, or a region's inspect`,
         )
       return found
     })

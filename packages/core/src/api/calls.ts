@@ -128,6 +128,12 @@ const HEX_RULE = textRule('32 lower-case hex digits', (text) => /^[0-9a-f]{32}$/
 
 const END_FIELDS = { ...QUORUM_OPTIONS, reason: REASON_OPTION, shard: SHARD_FIELD, batch: BATCH_FIELD }
 
+const PRIOR_READ_OPTION = optional(
+  LEVEL_RULE,
+  'How many regions are asked before the update. If too few answer, nothing is written',
+  '`consistency.read` for a write above `local`',
+)
+
 /** `increment` accepts `atomic` and `merge`, as every update does. An older server gives the same result without them. */
 const SINCE_INCREMENT_OPTIONS = omittedBefore(14, 'incrementOptions')
 
@@ -211,13 +217,7 @@ const ROWS = {
     parameters: ['id', 'patch'],
     returns: 'session',
     optionsType: 'UpdateOptions',
-    unsentOptions: {
-      read: optional(
-        LEVEL_RULE,
-        'How many regions are asked before the update. If too few answer, nothing is written',
-        '`consistency.read` for a write above `local`',
-      ),
-    },
+    unsentOptions: { read: PRIOR_READ_OPTION },
     fields: {
       ...QUORUM_OPTIONS,
       ...RENEWAL_OPTIONS,
@@ -365,6 +365,25 @@ const ROWS = {
   sessionsOf: { ...LIST, parameters: ['subject'], scope: 'write', since: SINCE_IDENTITY },
 
   isLive: { ...READ, parameters: ['handle'], since: SINCE_IDENTITY },
+
+  /** It returns no session, because a handle is public, and must not reveal the data. */
+  updateHandle: {
+    ...WRITE,
+    parameters: ['handle', 'patch'],
+    returns: 'boolean',
+    since: refusedBefore(19, 'handleUpdates', 'updates by handle'),
+    optionsType: 'UpdateHandleOptions',
+    fields: {
+      ...QUORUM_OPTIONS,
+      read: sent('level', PRIOR_READ_OPTION),
+      touch: sent('flag', option(FLAG_RULE, false, 'Also renew the idle deadline')),
+      idleTimeout: RENEWAL_OPTIONS.idleTimeout,
+      atomic: ATOMIC_OPTION,
+      merge: MERGE_OPTION,
+      writeId: WRITE_ID_FIELD,
+      batch: BATCH_FIELD,
+    },
+  },
 
   endHandle: {
     ...END,

@@ -13,6 +13,7 @@ import type {
   ReplaceOptions,
   RotateOptions,
   TouchOptions,
+  UpdateHandleOptions,
   UpdateOptions,
 } from '../options/options.generated.js'
 import type { SessionKey } from './session-id.js'
@@ -144,6 +145,9 @@ export type UpdateArgument<D, T extends object> = unknown extends D
   ? Update<T>
   : NoInfer<DraftFunction<T> | MergePatch<T>>
 
+/** The merge patch that `updateHandle` takes. Only a store of type `D` checks its fields. */
+export type PatchArgument<D> = unknown extends D ? { readonly [key: string]: unknown } : MergePatch<D>
+
 /** A listed session of a store of type `D`. */
 export type StoredSessionOf<D> = unknown extends D ? StoredSession : StoredSession & { readonly data: Readonly<D> }
 
@@ -258,6 +262,16 @@ export interface SessionApi<D extends object = AnyData> {
    * await sessions.isLive(claims.sid)
    */
   isLive(handle: SessionKey): Promise<boolean>
+  /**
+   * Applies a merge patch to a session by its handle, as from a list. It renews the session only with `touch: true`.
+   * Returns false, and writes nothing, if there is no such live session.
+   *
+   * Every region, replica and client has this method. It is optional here, so that an app's own `SessionApi` compiles.
+   * @example
+   * for await (const { handle } of sessions.sessionsOf('ada')) await sessions.updateHandle(handle, { role: 'editor' })
+   * @throws INVALID_DATA, SESSION_TOO_LARGE
+   */
+  updateHandle?(handle: SessionKey, patch: PatchArgument<D>, options?: UpdateHandleOptions): Promise<boolean>
   /**
    * Ends a session by its handle, like `end`.
    * @example

@@ -151,12 +151,16 @@ const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
 /** `reused`: the secret was superseded, and its grace is over. */
 export type SecretMatch = 'open' | 'unknown' | 'reused'
 
+/** Stands for the secret in a call by handle, which opens every session. No id resolves to it, because it is no hash. */
+export const ANY_SECRET: SecretHash = 'any'
+
 /** Checks if a secret (undefined for an id without one) opens a session. Compares all hashes, in constant time. */
 export const matchSecret = (
   credentials: Credentials | undefined,
   secret: SecretHash | undefined,
   now: number,
 ): SecretMatch => {
+  if (secret === ANY_SECRET) return 'open'
   if (credentials === undefined || secret === undefined) return credentials === secret ? 'open' : 'unknown'
   for (let byte = 0; byte < KEY_BYTES; byte++)
     scratch[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))

@@ -26,6 +26,7 @@ const OPTIONS: { readonly [name in CallName]?: object } = {
   end: { reason: 'revoked' },
   elevate: { subject: 'ada', auth: { amr: ['pwd'], sid: 's' }, maxLifetime: 2_000 },
   rotate: { grace: 1_000 },
+  updateHandle: { read: 'all', touch: true },
   endHandle: { reason: 'revoked', write: 'all' },
   endOthers: { reason: 'revoked' },
   endSubject: { except: [HANDLE], sid: 's' },

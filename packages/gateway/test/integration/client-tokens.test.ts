@@ -70,6 +70,7 @@ describe('client tokens', () => {
     ['write', 'rotate', (client) => client.rotate('b')],
     ['write', 'elevate', (client) => client.elevate('c', { subject: 'ada' })],
     ['write', 'sessionsOf', (client) => all(client.sessionsOf('ada'))],
+    ['write', 'updateHandle', (client) => client.updateHandle(HANDLE, { n: 4 })],
     ['write', 'endHandle', (client) => client.endHandle(HANDLE)],
     ['write', 'endOthers', (client) => client.endOthers('d')],
     ['write', 'endSubject', (client) => client.endSubject('eve')],

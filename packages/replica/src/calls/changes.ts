@@ -1,6 +1,6 @@
 /**
- * The calls that modify a live session: `update`, `replace`, `increment` and `touch`. Each computes edits from the
- * current data, renews the idle deadline, and commits through `Commits`.
+ * The calls that modify a live session: `update`, `updateHandle`, `replace`, `increment` and `touch`. Each computes edits
+ * from the current data, renews the idle deadline, and commits through `Commits`.
  */
 import type {
   Data,
@@ -20,6 +20,7 @@ import type {
   SessionKey,
   TouchOptions,
   Update,
+  UpdateHandleOptions,
   UpdateOptions,
   Writer,
 } from '@sojourn/core/internal'
@@ -36,6 +37,7 @@ import {
   hashData,
   incrementEdits,
   isPlainObject,
+  isSojournError,
   keysOf,
   NO_SESSION,
   notFound,
@@ -52,7 +54,7 @@ import type { CommitResult, Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { copyData, copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
-import type { HashedId } from './id-cache.js'
+import { type HashedId, idOfHandle } from './id-cache.js'
 import { mergePatch, patchOfField } from './merge-patch.js'
 import type { CommitChange } from './prior-reads.js'
 import { type LocalWrite, QuorumPatches, type Rewrite } from './quorum-patches.js'
@@ -63,6 +65,14 @@ const DELETED_COUNTERS_SHARE = 1 / 4
 /** A write to a session's data. The edits lead from `base` to `next`, and those two give the order of keys. */
 interface Write extends LocalWrite {
   readonly edits: readonly Edit[]
+}
+
+/** The session that a call changes, and the result that the caller gets. */
+interface Target<R> {
+  /** Undefined for a call by handle. */
+  readonly id: string | undefined
+  readonly resolved: HashedId
+  readonly resultOf: (entry: Entry) => R
 }
 
 type OnWritten = (committed: CommitResult, write: Write, before: Data) => void
@@ -144,30 +154,33 @@ export class Changes {
       : { next: decided.next ?? reopened, item: undefined, event: { name: 'updated' } }
   }
 
+  #targetOf<T extends object>(id: string): Target<Session<T>> {
+    const resolved = this.#commits.ids.resolve(id)
+    return { id, resolved, resultOf: (entry) => this.#commits.toSession<T>(id, resolved.key, entry) }
+  }
+
   /** The common path of all changes to data: read, edit, commit. */
-  change<T extends object>(
-    id: string,
+  #change<R>(
+    target: Target<R>,
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
     onWritten?: OnWritten,
-  ): MaybePromise<Session<T>> {
-    const resolved = this.#commits.ids.resolve(id)
-    const commit = this.#prepare<T>(id, resolved, options, writeFor, (committed, write, before) => {
+  ): MaybePromise<R> {
+    const commit = this.#prepare(target, options, writeFor, (committed, write, before) => {
       this.#patches.noteWrite(committed, write, before)
       onWritten?.(committed, write, before)
     })
-    return this.#commits.runChange(resolved.key, options, commit)
+    return this.#commits.runChange(target.resolved.key, options, commit)
   }
 
   /** Returns the function that decides and commits a change. */
-  #prepare<T extends object>(
-    id: string,
-    resolved: HashedId,
+  #prepare<R>(
+    { id, resolved, resultOf }: Target<R>,
     options: UpdateOptions,
     writeFor: (data: Data) => Write,
     onWritten?: OnWritten,
     time?: number,
-  ): CommitChange<Session<T>> {
+  ): CommitChange<R> {
     const { store, conflicts } = this.#runtime
     const { key } = resolved
     const touch = options.touch !== false
@@ -188,7 +201,7 @@ export class Changes {
         resolved,
         writeOptions,
         (record, now, entry) =>
-          (unlessAfter && entry && this.#refuseIfChanged(writeOptions, id, key, entry)) ||
+          (unlessAfter && entry && id !== undefined && this.#refuseIfChanged(writeOptions, id, key, entry)) ||
           changeSession(record, now, {
             key,
             edit,
@@ -205,21 +218,21 @@ export class Changes {
           conflicts.reportLostEdits(key, committed, 'local', options)
           // A client's retry of an applied write makes no edits.
           if (write) onWritten?.(committed, write, before)
-          return this.#commits.toSession<T>(id, key, committed.entry!)
+          return resultOf(committed.entry!)
         },
         notFound,
       )
   }
 
   /** Applies a patch at a write quorum, and commits again if a stale record has swallowed a part of it. */
-  async #patchAtQuorum<T extends object>(id: string, given: UpdateOptions, writeFor: (data: Data) => Write) {
+  async #patchAtQuorum<R>(target: Target<R>, given: UpdateOptions, writeFor: (data: Data) => Write) {
     // The second commit is not the client's write, so it has no context.
     const { write, timeout } = given
     const options = { write, timeout, touch: false }
     const dataOptions = this.dataOptions(given)
     const commitAgain = async (rewrite: Rewrite) => {
       const { store } = this.#runtime
-      const resolved = this.#commits.ids.resolve(id)
+      const { resolved } = target
       const reading = await store.read(resolved.key)
       // A logout or a new id has come in between. The old id must not count as reused.
       if (reading.state !== 'held' || this.#commits.decideRetry(resolved, {}, reading) !== UNCHANGED) return undefined
@@ -229,21 +242,38 @@ export class Changes {
         const { base = data, next = data } = rewrite(data) ?? {}
         return writeBetween(base, next, dataOptions)
       }
-      const commit = this.#prepare<T>(id, resolved, options, secondWriteFor, undefined, planned.time)
+      const commit = this.#prepare(target, options, secondWriteFor, undefined, planned.time)
       return commit(options)
     }
-    let completion: Promise<Session<T> | undefined> | undefined
-    const answer: MaybePromise<Session<T>> = this.change<T>(id, given, writeFor, (committed, written) => {
+    let completion: Promise<R | undefined> | undefined
+    const answer: MaybePromise<R> = this.#change(target, given, writeFor, (committed, written) => {
       completion = this.#patches.complete(committed, written, options, dataOptions.merge, () => answer, commitAgain)
       // If the first commit fails, the caller gets that error.
       completion.catch(() => {})
     })
-    const session = await answer
-    return (await completion) ?? session
+    const result = await answer
+    return (await completion) ?? result
   }
 
   /** Applies a merge patch, or a function that edits a draft. */
   update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
+    return this.#update(this.#targetOf<T>(id), update, options)
+  }
+
+  /** Applies a merge patch without an id. Returns false if the session is not live. */
+  async updateHandle(handle: SessionKey, patch: object, options: UpdateHandleOptions): Promise<boolean> {
+    checkTopLevel(patch)
+    const target = { id: undefined, resolved: idOfHandle(handle), resultOf: () => true }
+    const touch = options.touch === true
+    try {
+      return await this.#update(target, patch as Update<object>, { ...copyOptions(options), touch })
+    } catch (error) {
+      if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
+      throw error
+    }
+  }
+
+  #update<T extends object, R>(target: Target<R>, update: Update<T>, options: UpdateOptions): MaybePromise<R> {
     let hasRun = false
     const writeFor = (data: Data) => {
       hasRun = true
@@ -254,8 +284,8 @@ export class Changes {
     }
     const answer =
       typeof update !== 'function' && this.#patches.appliesTo(options)
-        ? this.#patchAtQuorum<T>(id, options, writeFor)
-        : this.change<T>(id, options, writeFor)
+        ? this.#patchAtQuorum(target, options, writeFor)
+        : this.#change(target, options, writeFor)
     if (!hasRun && isFromApp(options)) {
       update = copyData(update, this.#runtime.settings.limits.maxSessionBytes).data
       options = copyOptions(options)
@@ -273,7 +303,7 @@ export class Changes {
     const dataOptions = this.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
     let { base } = options
     let hasRun = false
-    const answer = this.change<T>(id, options, (data) => {
+    const answer = this.#change(this.#targetOf<T>(id), options, (data) => {
       hasRun = true
       return writeBetween(base ?? data, next, dataOptions)
     })
@@ -289,7 +319,7 @@ export class Changes {
   increment<T extends object>(id: string, path: string, by: number, options: UpdateOptions): MaybePromise<Session<T>> {
     checkPointer(path)
     checkIncrement(by)
-    return this.change<T>(id, options, (data) => ({
+    return this.#change(this.#targetOf<T>(id), options, (data) => ({
       edits: incrementEdits(data, path, by, this.dataOptions({})),
       // The field and the objects around it may be new, and then come last.
       base: {},

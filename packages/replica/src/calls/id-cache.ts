@@ -1,5 +1,5 @@
 /** Caches the hashes of recently used ids, because hashing an id takes as long as the rest of a read. */
-import { Cache, type Clock, type ResolvedId, resolveId } from '@sojourn/core/internal'
+import { ANY_SECRET, Cache, type Clock, type ResolvedId, resolveId, type SessionKey } from '@sojourn/core/internal'
 import type { RecordBookmark } from '@sojourn/store'
 
 /** Longer ids are not cached. Our own ids have 45 characters, and the Redis keys of Spring and Laravel up to 90. */
@@ -13,6 +13,9 @@ export const hashId = (id: string): HashedId => {
   const { key, secret } = resolveId(id)
   return { key, secret, slot: undefined }
 }
+
+/** Returns the stand-in for the id in a call by handle. It opens the session whatever its secret is. */
+export const idOfHandle = (key: SessionKey): HashedId => ({ key, secret: ANY_SECRET, slot: undefined })
 
 /**
  * A cache from ids to their hashes. The hashes depend only on the id, so entries never go stale; each

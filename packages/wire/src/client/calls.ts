@@ -54,8 +54,10 @@ export const wireOptionsIn = (request: ClientRequest): WireOptions =>
   'options' in request ? request.options : NO_FIELDS
 
 /** True for the writes to which a client gives a write id. A login or rotation is recognized by its next id instead. */
-export const takesClientWriteId = (request: ClientRequest): boolean =>
-  request.type === 'create' ? request.options.id !== undefined : callOf(request).returns === 'session'
+export const takesClientWriteId = (request: ClientRequest): boolean => {
+  if (request.type === 'create') return request.options.id !== undefined
+  return request.type === 'updateHandle' || callOf(request).returns === 'session'
+}
 
 const NO_POINTERS: readonly string[] = []
 

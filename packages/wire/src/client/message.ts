@@ -346,6 +346,8 @@ const fromClient = union({
   /** See probe.ts. A connection has one open probe at most, and probes have their own numbers. */
   probe: [30, { number, region: text(MAX_REGION_BYTES), positions }],
 
+  updateHandle: [31, { number, handle: key, patch: data, options: optionsOf('updateHandle') }],
+
   /** A `replace`, as a `DataEdit` of @sojourn/core. */
   edits: [
     28,

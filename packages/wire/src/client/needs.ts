@@ -73,6 +73,7 @@ export const dataBytes = (request: ClientRequest): number => {
     case 'create':
       return request.data.length + textBytes(request.options.atomic) + textBytes(request.options.merge)
     case 'patch':
+    case 'updateHandle':
       return request.patch.length + textBytes(request.options.atomic) + textBytes(request.options.merge)
     case 'replace':
       return (request.base?.length ?? 0) + request.next.length + replaceOptionBytes(request)

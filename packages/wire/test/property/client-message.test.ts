@@ -128,6 +128,7 @@ const fromClient = fc.oneof(
   message('recentEnds', { number, options: fc.record({ since: fc.array(position, { maxLength: 3 }) }) }),
   message('isDead', { number, id: text }),
   message('isLive', { number, handle: hex }),
+  message('updateHandle', { number, handle: hex, patch: bytes, options: patches }),
   message('endHandle', { number, handle: hex, options: ends }),
   message('endOthers', { number, id: text, options: ends }),
   message('endSubject', {
