@@ -28,7 +28,7 @@ describe('updateHandle', () => {
   it('[API-2] renews the session only with touch', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id, handle, expiresAt } = await eu.create({})
-    clock.step(10 * MINUTE)
+    clock.advance(10 * MINUTE)
     await eu.updateHandle(handle, { n: 1 })
     await eu.updateHandle(handle, { n: 2 }, { idleTimeout: '30m' })
     expect(await eu.get(id)).toMatchObject({ data: { n: 2 }, expiresAt })
@@ -43,7 +43,7 @@ describe('updateHandle', () => {
     const loggedOut = await eu.create({}, { subject: 'ada' })
     await eu.end(ended.id)
     await eu.endSubject('ada')
-    clock.step(10 * MINUTE)
+    clock.advance(10 * MINUTE)
     for (const handle of [expired.handle, ended.handle, loggedOut.handle, '0'.repeat(32)]) {
       expect(await eu.updateHandle(handle, { n: 1 }, { touch: true })).toBe(false)
       expect(await eu.isLive(handle)).toBe(false)
