@@ -24,6 +24,7 @@ import {
   mutableCopy,
   partRead,
   pointerSet,
+  rejection,
   runDraft,
   SessionCalls,
   type StoredSessionOf,
@@ -233,7 +234,7 @@ export class Client<D extends object = AnyData> extends SessionCalls<D> implemen
       sharedDraft.run = { base, result, condition: { unlessAfter: written, readSet: result.readSet, dataHash, readAt } }
       const sent = send(sharedDraft.run, 'next')
       if (readAt === undefined) reads.trackPriorRead(sent)
-      return runs === UNTRACKED_RUNS + 1 ? sent.catch((error) => Promise.reject(contentionError(error, runs))) : sent
+      return runs === UNTRACKED_RUNS + 1 ? sent.catch((error) => rejection(contentionError(error, runs))) : sent
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.

@@ -39,3 +39,4 @@ export {
 export { group, limit, option, optional, settingsReader } from './options/option-table.js'
 export { checkOption, refuseOption } from './options/options.js'
 export { utf8Length } from './ports/platform.js'
+export { rejection } from './promises.js'

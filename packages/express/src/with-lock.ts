@@ -2,7 +2,7 @@
  * The public `withLock`, which runs part of a request under the session's lock. It accepts sessions of Sojourn's own
  * middleware, and of other middleware that uses a `SojournStore`.
  */
-import { SojournError } from '@sojourn/core/internal'
+import { rejection, SojournError } from '@sojourn/core/internal'
 import { BaseSession, runLocked, withStatus } from '@sojourn/middleware'
 import { StoreLocks } from './store/locks.js'
 
@@ -22,5 +22,5 @@ const USAGE =
 export const withLock = async <T>(session: object, work: () => T | PromiseLike<T>): Promise<T> => {
   const lockable = BaseSession.ownerOf(session)?.lockable() ?? StoreLocks.lockable(Object(session))
   if (lockable === undefined || typeof work !== 'function') throw new SojournError('INVALID_OPTION', USAGE)
-  return runLocked(lockable, work).catch((error: unknown) => Promise.reject(withStatus(error)))
+  return runLocked(lockable, work).catch((error: unknown) => rejection(withStatus(error)))
 }

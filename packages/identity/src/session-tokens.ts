@@ -6,6 +6,7 @@ import {
   Cache,
   checkId,
   checkOptions,
+  isThenable,
   type Options,
   optionTable,
   type SettingsOf,
@@ -83,7 +84,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   async verify(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
     const claimsOrPromise = this.#verifyClaims(jwt, options)
-    const claims = claimsOrPromise instanceof Promise ? await claimsOrPromise : claimsOrPromise
+    const claims = isThenable(claimsOrPromise) ? await claimsOrPromise : claimsOrPromise
     const { sessions } = this.#settings
     const isLive = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
     if (!(typeof isLive === 'boolean' ? isLive : await isLive)) throw tokenError('ended')

@@ -2,7 +2,6 @@
  * The framework-independent part of the session middleware. A framework's adapter calls `open` for each request, which
  * reads the cookie, loads the session, takes its lock if configured, and returns a `RequestSession`.
  */
-import { types } from 'node:util'
 import {
   andThen,
   type Data,
@@ -11,10 +10,12 @@ import {
   isPositionToken,
   isProduction,
   isSojournError,
+  isThenable,
   type MaybePromise,
   printUnsafe,
   refuseOption,
   rejectedCookies,
+  rejection,
   rejectOnThrow,
   type Session,
   SojournError,
@@ -191,10 +192,10 @@ export class SessionMiddleware {
     try {
       guardWrite(request, settings)
     } catch (error) {
-      return Promise.reject(withStatus(error))
+      return rejection(withStatus(error))
     }
     const found = rejectOnThrow(() => this.#findSession(opening))
-    if (!types.isPromise(found)) return this.#onFound(opening, found, isExempt)
+    if (!isThenable(found)) return this.#onFound(opening, found, isExempt)
     return found.then(
       (stored) => this.#onFound(opening, stored, isExempt),
       (error: unknown) => this.#onStoreDown(opening, error),
@@ -247,7 +248,7 @@ export class SessionMiddleware {
     if (!needsLock) return this.#requestSession(opening, { name: 'live', stored })
     return this.#readLocked(request, stored).then(
       (locked) => this.#requestSession(opening, locked.state, locked.lock),
-      (error: unknown) => (isOutage(error) ? this.#onStoreDown(opening, error) : Promise.reject(withStatus(error))),
+      (error: unknown) => (isOutage(error) ? this.#onStoreDown(opening, error) : rejection(withStatus(error))),
     )
   }
 

@@ -1,5 +1,5 @@
 /** Wraps the app's key provider, so that a key service that hangs or fails later cannot keep a shard from opening. */
-import { type Clock, pause, SojournError } from '@sojourn/core/internal'
+import { type Clock, pause, rejection, SojournError } from '@sojourn/core/internal'
 import type { Encryption, KeyProvider, RingKey } from '@sojourn/replica'
 import { Ring, ringKeyBytes } from '@sojourn/store/keys'
 
@@ -21,9 +21,7 @@ export const fetchKeys = async (provider: KeyProvider, clock: Clock): Promise<Ke
     const timeoutMs = keys.size === 0 ? FIRST_KEY_TIMEOUT_MS : LATER_KEY_TIMEOUT_MS
     const deadline = pause(clock, timeoutMs)
     deadline.timer.hold()
-    const late = deadline.over.then(() =>
-      Promise.reject(new SojournError('TIMEOUT', `no answer within ${timeoutMs} ms`)),
-    )
+    const late = deadline.over.then(() => rejection(new SojournError('TIMEOUT', `no answer within ${timeoutMs} ms`)))
     const fetching = async () => provider.key(id)
     const fetched = await Promise.race([fetching(), late]).finally(deadline.end)
     if (ringKeyBytes(fetched)) keys.set(id, fetched)

@@ -6,6 +6,7 @@ import {
   isSojournError,
   type Member,
   type Roster,
+  rejection,
   type SharedStorage,
   SojournError,
   type Storage,
@@ -136,7 +137,7 @@ export class Membership {
     const publishedMember = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
     const storage = await connectStorage(() =>
       location.engine.connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed }),
-    ).catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
+    ).catch((error: unknown) => this.processes.close().then(() => rejection(error)))
     this.metadata = new MoveMetadata(storage)
     generations.use(storage.marks)
     this.candidacy = this.#makeCandidacy(id, storage)

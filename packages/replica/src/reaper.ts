@@ -3,8 +3,16 @@
  * the record from the disk `purgeGrace` later. The store's index orders the records by the time of their next check,
  * and the reaper sleeps until the first one is due.
  */
-import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
+import {
+  expiresAt,
+  invisibleEverywhereAt,
+  isThenable,
+  type LiveRecord,
+  type SessionKey,
+  type SessionRecord,
+  Task,
+  yieldToLoop,
+} from '@sojourn/core/internal'
 import type { Entry, RecordRead } from '@sojourn/store'
 import type { ReplicaContext } from './context.js'
 import type { Outbox } from './outbox/outbox.js'
@@ -93,7 +101,7 @@ export class Reaper {
       if (key === undefined) break
       const wasCorrupt = store.index.isCorrupt(key)
       const loading = store.read(key, 'scan')
-      const reading = loading instanceof Promise ? await loading : loading
+      const reading = isThenable(loading) ? await loading : loading
       // If this read has found the damage, the store has postponed the purge, because the record may be a tombstone.
       if (wasCorrupt || reading.state !== 'corrupt') this.#processRecord(key, reading, now)
       if (count % RECORDS_PER_TICK > 0) continue

@@ -1,4 +1,5 @@
 /** The entry point `sojourn/fastify`: a session plugin for Fastify, and the store for @fastify/session. */
+
 import { types } from 'node:util'
 import { SojournError } from '@sojourn/core'
 import {
@@ -72,7 +73,7 @@ const createSaveHook = (
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
     let release: ReleaseReply = (proceed) => proceed()
     const send = (error?: unknown) => release(() => done(error as Error | undefined))
-    const sendAfter = (saved: unknown) => (types.isPromise(saved) ? saved.then(send, send) : send())
+    const sendAfter = (saved: ReturnType<typeof saveNow>) => (saved ? saved.then(send, send) : send())
     // Unless the payload is a stream, Fastify would normally have ended `reply.raw` by now. Given `send`, `saveNow`
     // makes the response look ended while it waits for the save.
     const sending = isStream ? sendAfter(saveNow()) : saveNow(send)

@@ -48,7 +48,7 @@ export const followAppTasks = async (): Promise<() => Promise<void>> => {
   }
   return async () => {
     do {
-      await Promise.allSettled(promises.splice(0))
+      for (const promise of promises.splice(0)) await Promise.resolve(promise).catch(() => {})
       await queue.onIdle!()
     } while (promises.length > 0)
   }

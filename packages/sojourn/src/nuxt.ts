@@ -1,6 +1,6 @@
 /** The entry point `sojourn/nuxt`: server middleware for Nuxt, Nitro 2 and 3, and h3 1 and 2. */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { types } from 'node:util'
 import type { AnyData } from '@sojourn/core'
 import {
   addCookies,
@@ -72,7 +72,7 @@ const saveInBackground = (
     isClosed = true
     const { cookies, saved } = close()
     addCookies(response, cookies, cacheControl)
-    if (types.isPromise(saved) && body !== undefined && body !== null) body = delayUntilSaved(body, saved)
+    if (saved && body !== undefined && body !== null) body = delayUntilSaved(body, saved)
   }
   const setBody = (data: unknown) => {
     body = data
@@ -136,7 +136,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   let hasSockets = false
   const handleInNode = async (event: NitroEvent, req: IncomingMessage, res: ServerResponse): Promise<void> => {
     if (!middleware.tagOnce(req)) return
-    if (pendingSaves.size > 0 && req.headers.cookie) await Promise.all(pendingSaves)
+    if (pendingSaves.size > 0 && req.headers.cookie) await Promise.all([...pendingSaves])
     const isSocketless = '__unenv__' in res
     hasSockets ||= !isSocketless
     const finalSession = defineSession(event, middleware)
@@ -150,11 +150,12 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     const close = (isLate: boolean) => requestSession.close(finalSession(), isLate)
     if (isSocketless) {
       // The cookie is signed before the save, so its keys must be there. The save reports a failure to open.
-      if (options.signed && !req.headers['x-nitro-prerender']) await Promise.allSettled([middleware.sessions()])
+      if (options.signed && !req.headers['x-nitro-prerender'])
+        await Promise.resolve(middleware.sessions()).catch(() => {})
       await requestSession.openAhead()
       const closeAhead = () => {
         const closed = requestSession.closeAhead(finalSession())
-        if (!types.isPromise(closed.saved)) return closed
+        if (!closed.saved) return closed
         const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => pendingSaves.delete(pendingSave))
         pendingSaves.add(pendingSave)
         event.waitUntil?.(pendingSave)

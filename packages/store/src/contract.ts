@@ -3,7 +3,7 @@
  * of engines, and work with any test runner.
  */
 import assert from 'node:assert/strict'
-import { systemClock, yieldToLoop } from '@sojourn/core/internal'
+import { isThenable, systemClock, yieldToLoop } from '@sojourn/core/internal'
 import {
   type Cases,
   del,
@@ -149,7 +149,7 @@ const ROW_CASES: Cases = {
       // The batch may be written between two of these reads. From then on, all of it must be visible.
       for (const key of keys) {
         const value = harness.rows.get(key)
-        if (value instanceof Promise) await value
+        if (isThenable(value)) await value
         else if (isNew) assert.equal(formatBytes(value), formatBytes('new'))
         else isNew = formatBytes(value) === formatBytes('new')
       }

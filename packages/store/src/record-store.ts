@@ -6,27 +6,26 @@
  * 3. At the end of the tick, the commit is appended to the journal. `onAppended` updates the index and the cache.
  * 4. Later, a checkpoint copies the record to its row.
  */
-import type {
-  Ancestor,
-  Cutoff,
-  Decision,
-  DecisionOrRefusal,
-  FeedId,
-  MaybePromise,
-  Row,
-  SessionKey,
-  SessionRecord,
-  View,
-} from '@sojourn/core/internal'
 import {
+  type Ancestor,
   andThen,
+  type Cutoff,
+  type Decision,
+  type DecisionOrRefusal,
   documentOf,
   expiresAt,
+  type FeedId,
   invisibleEverywhereAt,
+  isThenable,
   longestLifeMs,
+  type MaybePromise,
   orderOf,
+  type Row,
   readView,
+  type SessionKey,
+  type SessionRecord,
   SojournError,
+  type View,
 } from '@sojourn/core/internal'
 import { snapshotRows } from './backup/snapshot.js'
 import type { RecordStoreOptions } from './context.js'
@@ -274,7 +273,7 @@ export class RecordStore {
     this.#admit(options)
     const purpose = options.isCatchUp ? 'scan' : options.source === undefined ? 'call' : 'decision'
     const reading = this.#reader.read(key, purpose, options.bookmark)
-    if (!(reading instanceof Promise)) return this.#decide(key, reading, decide, options)
+    if (!isThenable(reading)) return this.#decide(key, reading, decide, options)
     const decideAfterLoad = ([latest]: readonly RecordRead[]) => {
       this.#admit(options)
       return this.#decide(key, latest!, decide, options)

@@ -1,6 +1,7 @@
 /** The load of `sojourn bench`: it creates sessions, times writes and then reads of them, and ends them. */
 import { createHistogram } from 'node:perf_hooks'
 import {
+  allSettled,
   isSojournError,
   type Level,
   type SessionApi,
@@ -78,7 +79,7 @@ export class Benchmark {
 
   /** Returns the number of sessions that remain. A caller gives up at its first error, so a dead server costs one timeout. */
   async endSessions(): Promise<number> {
-    await Promise.allSettled(
+    await allSettled(
       this.#idsByCaller.map(async (ids) => {
         for (; ids.length > 0; ids.pop()) await this.#sessions.end(ids.at(-1)!, { write: 'local' })
       }),
@@ -93,7 +94,7 @@ export class Benchmark {
       await Promise.all(callers)
     } catch (error) {
       this.stop()
-      await Promise.allSettled(callers)
+      await allSettled(callers)
       throw error
     }
   }

@@ -3,7 +3,7 @@
  * fill carts, log in and out, and sometimes use another region.
  */
 import { type Client, openClient } from '@sojourn/client'
-import { isSojournError, systemClock, systemRandom, Task } from '@sojourn/core/internal'
+import { isSojournError, rejection, systemClock, systemRandom, Task } from '@sojourn/core/internal'
 import { HOST, type RegionPlan } from './plan.js'
 
 /** The interval between requests, across all visitors. */
@@ -82,7 +82,7 @@ export const startWorkload = (plan: readonly RegionPlan[], token: string, isUp: 
     const sessions = clients.get(region)!
     const request = visitor ? simulateRequest(visitor, sessions) : createVisitor(region, sessions)
     // A Sojourn error means that the region has stopped or the session was ended. The visitor then leaves.
-    const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
+    const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : rejection(error))
     void task.track(request.catch(dropVisitor)).then((remainingVisitor) => {
       if (remainingVisitor) idleVisitors.push(remainingVisitor)
       else visitorCount--

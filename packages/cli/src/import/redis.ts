@@ -2,7 +2,7 @@
  * The import source for Redis, where connect-redis, @fastify/session and koa-session keep one key per session. It scans
  * the keys with the prefix, on every primary if the server is a cluster.
  */
-import { systemClock } from '@sojourn/core/internal'
+import { allSettled, systemClock } from '@sojourn/core/internal'
 import { sentinelAccess } from '@sojourn/engines/redis'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
@@ -90,7 +90,7 @@ const fetchSlotRanges = async ({ redis, onError }: RedisNode, prefix: string): P
       .sort(([a], [b]) => a - b)
   } catch (error) {
     // A cluster may refuse the command too, so probe for redirects before assuming a standalone server.
-    const probes = await Promise.allSettled(
+    const probes = await allSettled(
       Array.from({ length: PROBE_KEY_COUNT }, (_, index) => redis.pttl(`${prefix}${index}`)),
     )
     return probes.some((probe) => 'reason' in probe && /^MOVED/.test(probe.reason.message)) ? onError(error) : []

@@ -2,9 +2,10 @@
  * Variants of session calls that return synchronously when the answer is in memory. Adapters use them to avoid the cost
  * of promises on every request.
  */
-import { types } from 'node:util'
+
 import type { IsAssigned } from '../document/lineage.js'
 import type { ReadOptions, ReplaceOptions, TouchOptions, UpdateOptions } from '../options/options.generated.js'
+import { isThenable, rejection } from '../promises.js'
 import type { AnyData, Session, Update } from './session.js'
 
 /** A value, or a promise of it. */
@@ -43,14 +44,14 @@ export interface SyncSessionCalls {
 
 /** Like `then`, but calls `next` synchronously if the value is not a promise. */
 export const andThen = <T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> =>
-  types.isPromise(value) ? value.then(next) : next(value)
+  isThenable(value) ? value.then(next) : next(value)
 
 /** Calls a function and returns a promise. An async function would do the same, but allocates three more promises. */
 export const callAsPromise = <T>(call: () => MaybePromise<T>): Promise<T> => {
   try {
     return Promise.resolve(call())
   } catch (error) {
-    return Promise.reject(error)
+    return rejection(error)
   }
 }
 
@@ -59,6 +60,6 @@ export const rejectOnThrow = <T>(call: () => MaybePromise<T>): MaybePromise<T> =
   try {
     return call()
   } catch (error) {
-    return Promise.reject(error)
+    return rejection(error)
   }
 }

@@ -11,6 +11,7 @@ import type {
   ReadOptions,
   ReplaceOptions,
 } from '../options/options.generated.js'
+import { rejection } from '../promises.js'
 import type { SyncSessionCalls } from './at-once.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
@@ -126,7 +127,7 @@ export class Call {
 
   /** Returns the result of a call that fails before it starts: a rejected promise, or a list that throws when read. */
   refused(error: unknown): unknown {
-    const refuse = () => Promise.reject(error)
+    const refuse = () => rejection(error)
     return this.declaration.returns === 'list' ? { [Symbol.asyncIterator]: () => ({ next: refuse }) } : refuse()
   }
 }

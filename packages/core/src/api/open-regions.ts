@@ -2,11 +2,13 @@
  * The regions and replicas that adapters have opened in this process (ADR 74). Bundlers, hot reloads and tenants call
  * the app's `sessions` function several times, and all of these calls get the same member of the region.
  */
+
 import { isPlainObject } from '../document/value.js'
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
 import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
 import { isBytes, node } from '../ports/platform.js'
+import { allSettled } from '../promises.js'
 
 interface Closable {
   /** A replica has no shards to give away. */
@@ -121,6 +123,6 @@ export const drainShared = (): void => {
 /** Closes all of them, when the process stops. */
 export const closeShared = async (): Promise<void> => {
   isStopped = true
-  const opened = await Promise.allSettled([...registered.values()].map(({ opening }) => opening))
+  const opened = await allSettled([...registered.values()].map(({ opening }) => opening))
   await Promise.all(opened.map((result) => result.status === 'fulfilled' && result.value.close()))
 }

@@ -1,5 +1,7 @@
 /** Reads the session of an id that a browser has presented. A region that lacks it asks its peers first (ADR 83). */
+
 import { isSojournError } from '../errors/errors.js'
+import { isThenable } from '../promises.js'
 import { UNKNOWN_WRITE } from './write-position.js'
 
 /** The call with which the middleware decides if a visitor's session may replace a cookie (ADR 36). */
@@ -34,5 +36,5 @@ export const readFromPeers = <S>(
   get: (options: { readonly after: string }) => S | undefined | Promise<S | undefined>,
 ): S | undefined | Promise<S | undefined> => {
   const found = get(ASK_PEERS)
-  return found instanceof Promise ? found.catch(ignoreUnanswered) : found
+  return isThenable(found) ? found.catch(ignoreUnanswered) : found
 }

@@ -4,8 +4,10 @@
  * The channel's own `tracePromise` would publish results and errors, which contain ids and data. So this file emits the
  * same events itself, with only the name of the call, its consistency level, and the code of its error.
  */
+
 import { isSojournError } from '../errors/errors.js'
 import { node } from '../ports/platform.js'
+import { isThenable } from '../promises.js'
 import { Call } from './call.js'
 import { type DefaultLevels, LOCK_WAIT_LABELS, levelLabel } from './call-labels.js'
 import { CALL_NAMES, CALLS, type CallName } from './calls.js'
@@ -66,7 +68,7 @@ const trace = (message: TracedCall, perform: () => unknown): unknown => {
   } catch (error) {
     return fail(error)
   }
-  return result instanceof Promise ? result.then(finish, fail) : finish(result)
+  return isThenable(result) ? result.then(finish, fail) : finish(result)
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Runs the function that an app gives to `update`, on a mutable copy of the session's data: the *draft*. */
+
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
-import { isThenable } from '../errors/wording.js'
+import { isThenable } from '../promises.js'
 import { assignedBy, type IsAssigned, isContainer, selfAsSource } from './lineage.js'
 import { checkTopLevel, type Data, isPlainObject, mutableCopy, sameValue } from './value.js'
 

@@ -1,4 +1,5 @@
 /** Formats values and names for error messages without revealing secrets, and suggests corrections for typos. */
+import { isThenable } from '../promises.js'
 
 const MAX_SHOWN_CHARS = 200
 /** Shorter than any secret. Longer strings under an unknown name could be secrets, and are not shown. */
@@ -52,10 +53,6 @@ const kindOf = (value: unknown): string => {
   if (ArrayBuffer.isView(value)) return 'bytes'
   return 'an object'
 }
-
-/** Also true for promises of another realm or library. */
-export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
-  typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 
 /** Masks the credentials in a URL, even a mistyped one, and any `password=` parameter. */
 export const withoutPassword = (text: string): string => {

@@ -9,6 +9,7 @@ import {
   type Deferred,
   deferred,
   isSojournError,
+  rejection,
   type SojournError,
 } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
@@ -117,7 +118,7 @@ export class IgniteConnection implements DatabaseSession {
   }
 
   #send(id: number, parts: MessageParts): Promise<ResponseReader> {
-    if (this.#closeReason) return Promise.reject(this.#closeReason)
+    if (this.#closeReason) return rejection(this.#closeReason)
     this.#socket.write(Buffer.concat(withLength(parts)))
     const response = deferred<ResponseReader>()
     this.#pending.set(id, response)

@@ -5,7 +5,9 @@
  * ends, and the `run`: the fencing token of the shard's latest opening. Every write is a transaction that first checks
  * this record, so a previous owner cannot write.
  */
+
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
+import { rejection } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { toHex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -90,7 +92,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     const call = (connection: IgniteConnection, isRetry: boolean) =>
       this.#cache.transact(connection, (read, changes) => body(read, changes, isRetry))
     // A commit can fail after some nodes have applied it, so the outcome of a failure is unknown.
-    return this.#pool.run(purpose, call, timeoutMs).catch((error) => Promise.reject(withMayHaveApplied(error)))
+    return this.#pool.run(purpose, call, timeoutMs).catch((error) => rejection(withMayHaveApplied(error)))
   }
 
   async findRegion(): Promise<RegionDescription | undefined> {

@@ -4,7 +4,7 @@
  * A pooler may run each transaction on a different server connection, which the app then reuses. Behind a pooler,
  * settings therefore last for one transaction only, and statements are not prepared by name (ADR 40).
  */
-import { SojournError } from '@sojourn/core/internal'
+import { rejection, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'
 import { storeError } from '../shared/failure.js'
 import { connectToFirstReady } from '../shared/first-ready.js'
@@ -104,7 +104,7 @@ export class PostgresSession implements DatabaseSession {
   /** Executes a statement that cannot run in a transaction. Behind a pooler, the role's own timeout applies. */
   async executeWithoutTransaction(text: string, timeoutMs: number): Promise<void> {
     if (!this.#pooler) await this.execute(`set statement_timeout = ${timeoutMs}`)
-    await this.#client.query(text).catch((error) => Promise.reject(toStoreError(error, this.#name)))
+    await this.#client.query(text).catch((error) => rejection(toStoreError(error, this.#name)))
   }
 
   async #send(query: QueryConfig): Promise<QueryResult> {

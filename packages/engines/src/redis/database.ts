@@ -3,7 +3,7 @@
  * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
  */
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
-import { asUncertain } from '@sojourn/core/internal'
+import { asUncertain, rejection } from '@sojourn/core/internal'
 import { formatHosts } from '../shared/address.js'
 import { asBuffer } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
@@ -185,7 +185,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       // If one script fails, the others may still have run. A script returns something only if it refused to write.
       const ends = await session
         .run<Buffer[] | Buffer | null>(calls)
-        .catch((error) => Promise.reject(withMayHaveApplied(error)))
+        .catch((error) => rejection(withMayHaveApplied(error)))
       return ends.map((end, index) => {
         if (end === null) return undefined
         if (Array.isArray(end))

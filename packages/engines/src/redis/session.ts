@@ -2,6 +2,7 @@
  * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has only one hash tag per shard,
  * so this class learns each tag's node from the first MOVED reply, and needs no slot table.
  */
+import { allSettled } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { isTransientFailure, storeError } from '../shared/failure.js'
 import { connectToFirstReady } from '../shared/first-ready.js'
@@ -98,8 +99,6 @@ export class RedisSession implements DatabaseSession {
 
   async #close(method: 'end' | 'abort'): Promise<void> {
     this.#isOpen = false
-    await Promise.allSettled(
-      [...this.#connectionsByAddress.values()].map(async (connection) => (await connection)[method]()),
-    )
+    await allSettled([...this.#connectionsByAddress.values()].map(async (connection) => (await connection)[method]()))
   }
 }

@@ -1,6 +1,16 @@
 /** Spreads a region over several database servers: shard k is stored on server k modulo their number. */
-import type { Clock, Member, OpenedStorage, Roster, SharedStorage } from '@sojourn/core/internal'
-import { isSojournError, pause, refuseOption, SojournError } from '@sojourn/core/internal'
+import {
+  allSettled,
+  type Clock,
+  isSojournError,
+  type Member,
+  type OpenedStorage,
+  pause,
+  type Roster,
+  refuseOption,
+  type SharedStorage,
+  SojournError,
+} from '@sojourn/core/internal'
 
 /** After the first answer to a renewal, the other servers get this share of the lease, so that one cannot stop all. */
 const STRAGGLER_SHARE = 1 / 3
@@ -19,7 +29,7 @@ export const connectToServers = async (
   if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
   if (count === 1) return connect(0)
   const servers = Array.from({ length: count }, (_, index) => new Server(() => connect(index)))
-  const results = await Promise.allSettled(servers.map((server) => server.connect()))
+  const results = await allSettled(servers.map((server) => server.connect()))
   const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
   // Fail on any error other than an outage. `errors[count - 1]` exists only if every server has failed.
   const error = errors.find((reason) => !isSojournError(reason, 'STORE_FAILED')) ?? errors[count - 1]
@@ -79,7 +89,7 @@ class SpreadStorage implements SharedStorage {
   /** Reports the shards of an unreachable server as free. @throws the first error if no server responds */
   async renew(leaseMs?: number): Promise<Roster> {
     const renewals = this.#servers.map(async (server) => server.connectedStorage.renew(leaseMs))
-    await Promise.any(renewals).catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
+    await Promise.any(renewals).catch(() => renewals[0])
     const timeout = pause(this.#clock, STRAGGLER_SHARE * (leaseMs ?? this.leaseMs!))
     const rosters = await Promise.all(renewals.map((renewal) => Promise.race([renewal.catch(() => {}), timeout.over])))
     timeout.end()

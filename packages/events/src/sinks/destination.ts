@@ -3,6 +3,7 @@
  * owns the driver's resources, bounds the time of each call, and strips credentials from errors.
  */
 import {
+  allSettled,
   type Clock,
   deferred,
   type EventSink,
@@ -80,7 +81,7 @@ export class Destination {
   async close(): Promise<void> {
     this.#isClosed = true
     for (const fail of this.#pendingRejects) fail(new Error('the connection is closed'))
-    const released = Promise.allSettled(this.#cleanups.splice(0).map(async (release) => release()))
+    const released = allSettled(this.#cleanups.splice(0).map(async (release) => release()))
     await this.#withTimeout(CLOSE_TIMEOUT_MS, released).catch(() => {})
   }
 

@@ -2,7 +2,7 @@
  * Delivers a batch to a destination that confirms each event separately (NATS, RabbitMQ, webhooks). The events of each
  * session form one queue.
  */
-import type { CloudEvent, RejectedEvent } from '@sojourn/core/internal'
+import { allSettled, type CloudEvent, type RejectedEvent } from '@sojourn/core/internal'
 import type { Destination } from './destination.js'
 
 /** The media type of an event in the structured mode of CloudEvents. */
@@ -40,7 +40,7 @@ export class SessionQueues {
           this.#outcomes.set(event, await deliver(event))
         }
     }
-    const results = await Promise.allSettled(Array.from({ length: Math.min(concurrency, queues.size) }, runWorker))
+    const results = await allSettled(Array.from({ length: Math.min(concurrency, queues.size) }, runWorker))
     for (const result of results) if (result.status === 'rejected') throw result.reason
     return events.flatMap((event) => {
       const reason = this.#outcomes.get(event)

@@ -1,7 +1,6 @@
 /** Sojourn's own session middleware for Express, Connect and plain Node.js servers. It needs no express-session. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { types } from 'node:util'
-import { type AnyData, refuseOption, rejectOnThrow, SojournError } from '@sojourn/core/internal'
+import { type AnyData, isThenable, refuseOption, rejectOnThrow, SojournError } from '@sojourn/core/internal'
 import {
   holdResponse,
   isUpgrade,
@@ -91,7 +90,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     const read = sessionRequest[READ]
     const isRetry = read === 'failed' && isSocket(request, response)
     if (!middleware.tagOnce(request) && !isRetry) {
-      if (types.isPromise(read)) read.then(() => next(), next)
+      if (isThenable(read)) read.then(() => next(), next)
       else next()
       return
     }
@@ -125,7 +124,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     const opened = rejectOnThrow(() =>
       middleware.open(request, setSession, isStub ? sendByStub(response) : undefined, isSocket(request, response)),
     )
-    if (types.isPromise(opened)) {
+    if (isThenable(opened)) {
       sessionRequest[READ] = opened
       opened.then(onOpened, (error: unknown) => {
         sessionRequest[READ] = 'failed'

@@ -2,10 +2,10 @@
  * Delivers the result of a `SojournStore` call by callback or by promise, because session middleware uses both, and
  * fails a call that makes no progress within the timeout.
  */
-import { types } from 'node:util'
 import {
   type Clock,
   captureContext,
+  isThenable,
   type MaybePromise,
   rejectOnThrow,
   SojournError,
@@ -73,7 +73,7 @@ export class ResultDelivery {
       progress.hasProgressed = true
     }
     const result = rejectOnThrow(() => work(onProgress))
-    if (!types.isPromise(result)) {
+    if (!isThenable(result)) {
       if (callback && isNextTick) this.#soon(() => this.#invokeDetached(callback, null, result))
       else if (callback) invokeCallback(callback, null, result)
       return Promise.resolve(result)

@@ -20,6 +20,7 @@ import {
   type MaybePromise,
   refuseOption,
   rejectedCookies,
+  rejection,
   rejectOnThrow,
   type SessionKey,
   type Session as StoredSession,
@@ -480,7 +481,7 @@ export class SojournStore extends session.Store {
       ? Reflect.get(koaContext, 'session') !== null
       : typeof callback === 'function' && this.#generate === undefined
     const end = (id: string) =>
-      this.#end(id).catch((error: unknown) => (mayBeLogin && this.#excuse(error) ? undefined : Promise.reject(error)))
+      this.#end(id).catch((error: unknown) => (mayBeLogin && this.#excuse(error) ? undefined : rejection(error)))
     const destroy = () => {
       // A logout follows a session that is in `#readLogins` to its new id.
       if (idsBeforeLogin.take(sid) && !this.#readLogins.get(sid))
@@ -508,7 +509,7 @@ export class SojournStore extends session.Store {
   #mayBeStored(sid: string): Promise<boolean> {
     return this.#sessions
       .isLive(sessionKey(sid))
-      .catch((error) => isSojournError(error, 'LINK_VERSION') || Promise.reject(error))
+      .catch((error) => isSojournError(error, 'LINK_VERSION') || rejection(error))
   }
 
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */

@@ -12,6 +12,14 @@ import {
 import { bareCookieOf, type EntryTag, tagFor } from './sync-markers.js'
 import { describeTypedValue, type TypedValue, typedValuesIn, withTypesRestored } from './typed-values.js'
 
+/**
+ * True for a native promise, and for one of the library that has replaced the global `Promise`. `isThenable` would
+ * also accept a query builder that a store returns by accident, whose `then` runs the query a second time.
+ */
+const isRealPromise = (value: unknown): value is Promise<unknown> =>
+  // biome-ignore lint/plugin: the value is the app's
+  types.isPromise(value) || value instanceof Promise
+
 /** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
 export interface LegacyStore {
   /** Delivers the session by callback or as a promise. */
@@ -133,7 +141,7 @@ export class PreviousStore {
     try {
       const done: Done = (error, result) => (error ? reject(error) : resolve(result))
       const returned: unknown = Reflect.apply(this.#store[method]!, this.#store, [...args, done])
-      if (types.isPromise(returned)) returned.then(isAdopting ? onPromised : undefined, reject)
+      if (isRealPromise(returned)) returned.then(isAdopting ? onPromised : undefined, reject)
       return await promise
     } catch (cause) {
       const reason = reasonOf(cause)

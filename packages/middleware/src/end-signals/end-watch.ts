@@ -3,6 +3,7 @@
  * store's list of recently ended sessions (`recentEnds`), and confirms each watched one with `isLive`.
  */
 import {
+  allSettled,
   type Clock,
   detached,
   isSojournError,
@@ -90,7 +91,7 @@ export class EndWatch {
   async #checkAll(sessions: ResilientSessions): Promise<void> {
     const handles = [...this.#unchecked]
     for (let start = 0; start < handles.length; start += MAX_CONCURRENT_CHECKS)
-      await Promise.allSettled(
+      await allSettled(
         handles.slice(start, start + MAX_CONCURRENT_CHECKS).map((handle) => this.#check(sessions, handle)),
       )
   }

@@ -2,7 +2,7 @@
  * Keeps the calls on one key in the order in which this process made them, as one connection to Redis would. A call on
  * a key takes several calls of the session API, so a deletion could otherwise remove the value of a later write.
  */
-import { deferred, isSojournError, SojournError } from '@sojourn/core/internal'
+import { deferred, isSojournError, rejection, SojournError } from '@sojourn/core/internal'
 
 const MAX_OPEN_CALLS_PER_KEY = 10_000
 
@@ -45,7 +45,7 @@ export class KeyCallOrder {
     }
     try {
       if (ready) await ready
-      if (queue.outage !== earlierOutage) return Promise.reject(queue.outage!.error)
+      if (queue.outage !== earlierOutage) return rejection(queue.outage!.error)
       return await call()
     } catch (error) {
       if (isUnanswered(error)) queue.outage = { error }

@@ -3,7 +3,7 @@
  * (ADR 50). A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'
+import { allSettled, isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'
 import { type OpenSessions, writesAllFields } from '../store/store-calls.js'
 import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
 
@@ -82,7 +82,7 @@ export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>):
   const start = enclosing ? runSection : () => session.requestLock?.during(runWithLock) ?? runWithLock()
   const earlierCalls = lastCalls.get(enclosing ?? request)
   const call = waitFor(earlierCalls, session.settings).then(start)
-  lastCalls.set(enclosing ?? request, Promise.allSettled([earlierCalls, call]).then(noop))
+  lastCalls.set(enclosing ?? request, allSettled([earlierCalls, call]).then(noop))
   return call
 }
 

@@ -12,6 +12,7 @@ import {
   mutableCopy,
   type OnCopy,
   printShortWarning,
+  rejection,
   reportUnsafe,
   SojournError,
   slotsOf,
@@ -135,7 +136,7 @@ const logOut = (owner: SessionOwner, options: unknown): Promise<void> => {
   try {
     return owner.destroy(undefined, methodOptions('destroy', options))
   } catch (error) {
-    return owner.destroy().then(() => Promise.reject(error))
+    return owner.destroy().then(() => rejection(error))
   }
 }
 

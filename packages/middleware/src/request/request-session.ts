@@ -3,7 +3,6 @@
  * and the framework's adapter calls `close` before the response. It owns the object that the app sees, runs the
  * request's saves in order through a `Saver`, and gets the response's cookies from `BrowserCookies`.
  */
-import { types } from 'node:util'
 import type { Duration } from '@sojourn/core'
 import {
   andThen,
@@ -11,6 +10,7 @@ import {
   fieldsOf,
   headerOf,
   isSojournError,
+  isThenable,
   isUnreadableRecord,
   LazySession,
   type Lifetimes,
@@ -237,7 +237,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** The store's default idle timeout and maximum lifetime. Undefined while the store is being opened. */
   get #lifetimes(): Lifetimes | undefined {
     const sessions = this.sessions()
-    if (!types.isPromise(sessions)) return sessions.lifetimes?.()
+    if (!isThenable(sessions)) return sessions.lifetimes?.()
     // The next save reports a failure to open.
     sessions.catch(() => {})
     return undefined
@@ -264,7 +264,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Renews the session in the background, if that is due. */
   touch(): void {
     const renewal = rejectOnThrow(() => this.queue.run(() => this.#saver.renew(/* mustConfirm */ false)))
-    if (types.isPromise(renewal)) renewal.catch(() => {})
+    if (isThenable(renewal)) renewal.catch(() => {})
   }
 
   /** Marks the request as the handshake of a socket. No cookie can follow it, so a stored session must keep its id. */
@@ -489,7 +489,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     }
     this.#areCookiesFinal = true
     // After a failure, the cookies are not final yet, because an error handler may save again.
-    if (types.isPromise(saved))
+    if (isThenable(saved))
       saved.then(
         () => onFinished(/* areCookiesFinal */ true),
         (error: unknown) => {
@@ -579,9 +579,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Starts the save and returns its predicted cookies at once, for a response whose headers cannot wait (Nuxt). */
-  closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
+  closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved?: Promise<void> } {
     const saved = this.#saveAndUnlock(current)
-    if (!types.isPromise(saved) || current === null) return { cookies: this.#responseCookies(), saved }
+    if (!isThenable(saved)) return { cookies: this.#responseCookies() }
+    if (current === null) return { cookies: this.#responseCookies(), saved }
     const saver = this.#saver
     const { data } = snapshotOf(current)
     const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined

@@ -6,8 +6,7 @@
  * its end. If a save fails, the queued calls are dropped so that an error handler can respond instead.
  */
 import type { ServerResponse } from 'node:http'
-import { types } from 'node:util'
-import { type MaybePromise, rejectOnThrow } from '@sojourn/core/internal'
+import { isThenable, type MaybePromise, rejectOnThrow } from '@sojourn/core/internal'
 import { purposeOf } from '../cookies/cookie-purpose.js'
 import {
   type CacheControl,
@@ -190,7 +189,7 @@ class ResponseHold {
 
   /** Makes the call at once if the save has finished. Otherwise, queues it and all later calls until then. */
   #callAfterSave(cookies: MaybePromise<Cookies>, nextState: State, name: QueuedMethod, args: unknown[]): unknown {
-    if (!types.isPromise(cookies)) return this.#release(nextState, cookies, name, args)
+    if (!isThenable(cookies)) return this.#release(nextState, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
     const queue = this.#startQueue()
     // This also catches errors of the replayed calls.
@@ -270,7 +269,7 @@ class ResponseHold {
   saveEarly(sendAnswer?: (error?: unknown) => void): MaybePromise<void> {
     const saved = this.#saveWhileOpen()
     if (!sendAnswer) return saved
-    if (!types.isPromise(saved)) return sendAnswer()
+    if (!isThenable(saved)) return sendAnswer()
     this.#startQueue().markEnded()
     const onSettled = (error?: unknown) => {
       this.#closeQueue()
@@ -283,7 +282,7 @@ class ResponseHold {
     if (this.#state !== OPEN || this.#response.headersSent) return
     const saved = this.#save(/* isLate */ false)
     this.#state = { name: 'open', saved }
-    if (!types.isPromise(saved)) return
+    if (!isThenable(saved)) return
     return saved.then(
       (cookies) => {
         if (this.#state.name === 'open') this.#state = { name: 'open', saved: cookies }

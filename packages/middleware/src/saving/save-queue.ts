@@ -2,8 +2,13 @@
  * Runs the saves of one request in order, because each builds on the result of the previous one. It also ends the
  * sessions that the request leaves behind at a logout or a login, and keeps an end that failed for the next save.
  */
-import { types } from 'node:util'
-import { isSojournError, isUnknownEndRefusal, type MaybePromise, type WriteOptions } from '@sojourn/core/internal'
+import {
+  isSojournError,
+  isThenable,
+  isUnknownEndRefusal,
+  type MaybePromise,
+  type WriteOptions,
+} from '@sojourn/core/internal'
 import { endLogin } from '../store/device-logout.js'
 import { endForSuccessor, endSession, type OpenSessions } from '../store/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
@@ -19,7 +24,7 @@ export interface SaveOrder {
 /** Runs a save after the earlier ones. It is synchronous if there are none, and the save itself is. */
 export const saveInOrder = <T>(order: SaveOrder, save: () => MaybePromise<T>): MaybePromise<T> => {
   const saved = order.saving ? order.saving.then(save) : save()
-  if (!types.isPromise(saved)) return saved
+  if (!isThenable(saved)) return saved
   const onSettled = () => {
     if (order.saving === saving) order.saving = undefined
   }

@@ -7,7 +7,6 @@
  * 3. `new-ids.ts` chooses the id.
  * 4. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it.
  */
-import { types } from 'node:util'
 import {
   addContext,
   andThen,
@@ -15,6 +14,7 @@ import {
   type Data,
   deviceHandleOf,
   isSojournError,
+  isThenable,
   LazySession,
   type MaybePromise,
   type Random,
@@ -317,7 +317,7 @@ export class Saver {
     const id = chosenId ?? (login && this.ids.forNewSession())
     // An open store is called at once, so that a `destroy` which the app calls next cannot overtake the creation.
     const opening = this.#context.sessions()
-    const sessions = types.isPromise(opening) ? await opening : opening
+    const sessions = isThenable(opening) ? await opening : opening
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
     const options = { idleTimeout, atomic, ...login, id }
     if (id !== undefined) addContext(options, { isNewId: true })

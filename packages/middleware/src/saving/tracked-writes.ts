@@ -3,7 +3,6 @@
  * snapshot of the data that the request has read or last written. A save sends only the differences from it, so that
  * concurrent requests merge. If it were out of step, the next save would add an increment or an array item twice.
  */
-import { types } from 'node:util'
 import {
   andThen,
   type CreateOptions,
@@ -11,6 +10,7 @@ import {
   type IsAssigned,
   isPlainObject,
   isSojournError,
+  isThenable,
   keysOf,
   type MaybePromise,
   type ReplaceOptions,
@@ -41,7 +41,7 @@ export const writeTracked = (
     if (result) tracked.stored(result)
   }
   const written = rejectOnThrow(write)
-  if (!types.isPromise(written)) return onWritten(written)
+  if (!isThenable(written)) return onWritten(written)
   return written.then(onWritten, (error: unknown) => {
     // QUORUM_UNMET means that the write is stored in this region, so it counts as the base, too.
     if (isSojournError(error, 'QUORUM_UNMET')) onWritten(error.session as Session | undefined)
@@ -91,7 +91,7 @@ export const changeTracked = (
   const write = () =>
     replaceSession(sessions, id, next.data, base.isInDoubt ? withAtomicArrays(request, next.data) : request)
   const result = andThen(writeTracked(tracked, next, write), () => true)
-  if (!types.isPromise(result)) return result
+  if (!isThenable(result)) return result
   return result.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
     // A later save will write the fields again, but must not repeat increments that may have been applied.

@@ -127,10 +127,10 @@ export class SessionsSource {
   }
 
   private constructor(option: SessionsOption) {
-    this.#option = isThenable(option) ? Promise.resolve(option) : option
+    this.#option = isThenable(option) ? Promise.resolve(option as PromiseLike<OpenStore>) : option
     sources.set(this.get, this)
     if (isThenable(option)) this.#openInBackground()
-    else if (typeof option !== 'function') this.#store = option
+    else if (typeof option !== 'function') this.#store = option as OpenStore
     // Only in production does any request open the store. A test run, for example, has many apps that it never serves.
     else if (isLongLived && isProduction()) {
       unopened.add(this)

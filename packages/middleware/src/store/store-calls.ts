@@ -2,7 +2,6 @@
  * Wrappers for the middleware's calls to the session store. They use the synchronous variants (`getNow`) where the
  * store has them, and retry a call whose response was lost because the process that ran it died or disconnected.
  */
-import { types } from 'node:util'
 import {
   addLineage,
   andThen,
@@ -19,6 +18,7 @@ import {
   type IsAssigned,
   isPlainObject,
   isSojournError,
+  isThenable,
   type LockCalls,
   type MaybePromise,
   pointerSet,
@@ -26,6 +26,7 @@ import {
   type RecentEndsCall,
   type ReplaceOptions,
   readFromPeers,
+  rejection,
   type Session,
   type SessionApi,
   type SyncSessionCalls,
@@ -95,7 +96,7 @@ export const withFallback = <T, F = undefined>(
   isExpected: (error: unknown) => boolean,
   fallback?: F,
 ): MaybePromise<T | F> =>
-  types.isPromise(read) ? read.catch((error) => (isExpected(error) ? (fallback as F) : Promise.reject(error))) : read
+  isThenable(read) ? read.catch((error) => (isExpected(error) ? (fallback as F) : rejection(error))) : read
 
 /** A handler for `catch`, for work that a read does on the side. If the store refuses it, the read still has its answer. */
 export const ignoreRefusal = (error: unknown): undefined => {
@@ -172,7 +173,7 @@ export const replaceSession = (
     return sessions.replace(id, next, addLineage({ ...options }, lineage))
   }
   const result = replace(write)
-  if (!types.isPromise(result)) return result
+  if (!isThenable(result)) return result
   return result.catch(async (error: unknown) => {
     if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
     if (changedArrays(write.options.base, next, '').length === 0) return repeat(() => replace(write))

@@ -5,6 +5,7 @@
 
 import {
   type Clock,
+  isThenable,
   type MaybePromise,
   type Random,
   readOptions,
@@ -97,7 +98,7 @@ class KeyOrder {
   run<T>(keys: readonly Key[], command: () => MaybePromise<T>): MaybePromise<T> {
     const isBusy = this.#lastCommands.size > 0 && keys.some(({ id }) => this.#lastCommands.has(id))
     const result = isBusy ? Promise.all(keys.map(({ id }) => this.#lastCommands.get(id))).then(command) : command()
-    if (!(result instanceof Promise)) return result
+    if (!isThenable(result)) return result
     const release = () => {
       for (const { id } of keys) if (this.#lastCommands.get(id) === done) this.#lastCommands.delete(id)
     }

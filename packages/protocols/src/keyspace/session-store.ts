@@ -14,6 +14,7 @@ import {
   exactDuration,
   isPlainObject,
   isSojournError,
+  isThenable,
   type MaybePromise,
   rejectOnThrow,
   SojournError,
@@ -194,7 +195,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     )
     const onWritten = (result: KeySession | boolean) =>
       typeof result === 'boolean' ? result : this.#recordWrite(result)
-    if (!(pendingWrite instanceof Promise)) return onWritten(pendingWrite)
+    if (!isThenable(pendingWrite)) return onWritten(pendingWrite)
     return pendingWrite.then(onWritten, async (error: unknown) => {
       if (error === OUTDATED) return false
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)

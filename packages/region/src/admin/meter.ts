@@ -2,6 +2,7 @@
 import {
   type Call,
   isSojournError,
+  isThenable,
   LOCK_WAIT_LABELS,
   levelLabel,
   oldKeyCookies,
@@ -93,7 +94,7 @@ export class Meter {
     }
     try {
       const result = perform(call)
-      return result instanceof Promise ? result.then(onAnswer, onError) : onAnswer(result)
+      return isThenable(result) ? result.then(onAnswer, onError) : onAnswer(result)
     } catch (error) {
       return onError(error)
     }

@@ -2,7 +2,7 @@
  * Implements `Region.replicated`. It notes each shard's latest commit, and polls until all peers have stored that.
  * Later commits do not count, so the wait also ends in a region that keeps writing.
  */
-import { type Clock, isSojournError, pause, quotedList, SojournError, sleep } from '@sojourn/core/internal'
+import { type Clock, isSojournError, pause, quotedList, rejection, SojournError, sleep } from '@sojourn/core/internal'
 import type { ShardReplication } from './shard-calls.js'
 
 /** The pause between polls doubles, because each poll of another process opens a connection. */
@@ -55,9 +55,7 @@ export const waitForReplication = async (wait: ReplicationWait): Promise<void> =
   const poll = async () => {
     for (let pollMs = FIRST_POLL_MS; failure && !isOver; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
       // A shard without an owner, or a split, may be over before the timeout.
-      failure = await findFailure().catch((error) =>
-        isSojournError(error, 'UNAVAILABLE') ? error : Promise.reject(error),
-      )
+      failure = await findFailure().catch((error) => (isSojournError(error, 'UNAVAILABLE') ? error : rejection(error)))
       if (failure) await sleep(clock, pollMs)
     }
   }

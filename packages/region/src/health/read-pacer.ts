@@ -10,7 +10,15 @@
  * Otherwise, the app would work for nobody long after a rush, while each new request times out in the queue. Any other
  * request keeps its place, because it would overwrite the user's later writes.
  */
-import { andThen, type BlameClock, blameClockOf, type Call, type Clock, callAsPromise } from '@sojourn/core/internal'
+import {
+  andThen,
+  type BlameClock,
+  blameClockOf,
+  type Call,
+  type Clock,
+  callAsPromise,
+  isThenable,
+} from '@sojourn/core/internal'
 
 /** How long one turn of the event loop may spend on delivering answers. The rest wait for the next turn. */
 const SLICE_MS = 50
@@ -61,7 +69,7 @@ export class ReadPacer {
    */
   read(call: Call, keepsOrder = false): unknown {
     const answer = this.#options.perform(call)
-    const cautionMs = answer instanceof Promise ? CAUTION_MS : 0
+    const cautionMs = isThenable(answer) ? CAUTION_MS : 0
     const isCalm = this.#waiting.length === 0 && this.#blameClock.msSinceBlock > cautionMs
     if (isCalm || !this.#options.isNeeded()) return answer
     return andThen(answer, (found) => this.#enqueue(call, keepsOrder, found))

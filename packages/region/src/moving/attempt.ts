@@ -13,7 +13,7 @@
  *     freezing ──▶ frozen ──▶ over    the outcome is stored once, in the old location: see `decideOutcome`
  *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
  */
-import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { allSettled, deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
 import type { ReservedShards } from '../shards/shard-state.js'
 import type { Copies, Copy } from './copies.js'
 import type { Departure } from './move-metadata.js'
@@ -82,7 +82,7 @@ export class SwitchAttempt {
     // Runs one step for all copies. It waits for all even after a failure, so that none overlaps the next round.
     const forEachCopy = async (step: (copy: Copy) => Promise<unknown>) => {
       if (this.isOver) throw ATTEMPT_OVER_ERROR
-      const rejection = (await Promise.allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
+      const rejection = (await allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
       if (rejection) throw (rejection as PromiseRejectedResult).reason
       if (this.isOver) throw ATTEMPT_OVER_ERROR
     }

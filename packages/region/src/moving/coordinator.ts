@@ -3,7 +3,7 @@
  * Each step polls the progress of all processes. When every shard is copied, it runs the *switch*, a two-phase commit:
  * it asks the owners to freeze their shards, stores the decision in the old location, and announces it.
  */
-import { type Member, pause, SojournError } from '@sojourn/core/internal'
+import { allSettled, type Member, pause, rejection, SojournError } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import { isRestored } from '../restored-region.js'
 import { type ListedProcess, membersOf } from '../shards/fingerprints.js'
@@ -96,7 +96,7 @@ export class Coordinator {
     const request = { move: 'report', summary: this.summary } as const
     // Commands, such as `sojourn status`, copy nothing. They only receive the summary.
     for (const command of commands) this.#ask(command, request, REPORT_TIMEOUT_MS).catch(() => {})
-    const answers = await Promise.allSettled(
+    const answers = await allSettled(
       apps.map((app) => this.#ask(app, request, REPORT_TIMEOUT_MS) as Promise<ProgressReport>),
     )
     return answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined))
@@ -145,7 +145,7 @@ export class Coordinator {
     const { settings, current } = this.#context
     const isSelf = member.id === current.shards.member.id
     const timeout = pause(settings.clock, timeoutMs)
-    const rejectAsSilent = () => Promise.reject(new SojournError('TIMEOUT', `process ${member.id} does not answer`))
+    const rejectAsSilent = () => rejection(new SojournError('TIMEOUT', `process ${member.id} does not answer`))
     const answer = isSelf ? this.#answerLocally(request) : current.processes.askOnce(member, request)
     return Promise.race([answer, timeout.over.then(rejectAsSilent)]).finally(() => timeout.timer.cancel())
   }

@@ -6,7 +6,14 @@
  * fills the successors in *rounds*, a step for each shard. It then keeps them current, and leaves only the last few
  * changes to the switch (`attempt.ts`).
  */
-import { type OpenedStorage, type SharedStorage, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
+import {
+  allSettled,
+  type OpenedStorage,
+  type SharedStorage,
+  SojournError,
+  Task,
+  yieldToLoop,
+} from '@sojourn/core/internal'
 import { proveOwnership, ShardCopy } from '@sojourn/replica'
 import { wipe } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
@@ -207,7 +214,7 @@ export class Copies {
 
 /** Closes the storages of shards. It ignores errors, because a lease that cannot be released expires. */
 export const closeAll = (successors: Iterable<OpenedStorage>): Promise<unknown> =>
-  Promise.allSettled([...successors].map((shardStorage) => shardStorage.close()))
+  allSettled([...successors].map((shardStorage) => shardStorage.close()))
 
 /** Takes the leases of all given shards, or none: it returns undefined if another process has one of them. */
 const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {

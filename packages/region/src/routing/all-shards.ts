@@ -7,6 +7,7 @@
  */
 import {
   ASK_PEERS_FOR_WRITE,
+  allSettled,
   asUncertain,
   Call,
   checkCall,
@@ -109,7 +110,7 @@ export class AllShards {
 
   /** Makes the subject's later logins wait for `answer`. */
   #delayLoginsUntil<T>(subject: string, answer: Promise<T>): Promise<T> {
-    const tail = Promise.allSettled([this.#loginQueues.get(subject), answer]).then(() => {
+    const tail = allSettled([this.#loginQueues.get(subject), answer]).then(() => {
       if (this.#loginQueues.get(subject) === tail) this.#loginQueues.delete(subject)
     })
     this.#loginQueues.set(subject, tail)
@@ -122,7 +123,7 @@ export class AllShards {
    * @param isPartial given the results of the other shards, says whether a failure leaves a write partly applied
    */
   async #askAll<T>(ask: (shard: number) => unknown, isPartial = (_results: readonly T[]) => false): Promise<T[]> {
-    const outcomes = await Promise.allSettled(this.#shardNumbers.map(async (shard) => ask(shard) as T))
+    const outcomes = await allSettled(this.#shardNumbers.map(async (shard) => ask(shard) as T))
     const results = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value as T] : []))
     const errors: unknown[] = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []))
     if (errors.length === 0) return results

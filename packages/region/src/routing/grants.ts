@@ -9,7 +9,15 @@
  * A cache entry also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a generation
  * file is lost. In a database, there is no near cache (ADR 96).
  */
-import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
+import {
+  type Call,
+  type Clock,
+  deferred,
+  isThenable,
+  rejection,
+  type Session,
+  type SessionKey,
+} from '@sojourn/core/internal'
 import { Generations } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
@@ -50,7 +58,7 @@ export class Grants {
     } catch (error) {
       return this.#deliverError(shard, call, error)
     }
-    if (result instanceof Promise)
+    if (isThenable(result))
       return result.then(
         (value) => this.#deliverResult(shard, call, value, before),
         (error: unknown) => this.#deliverError(shard, call, error),
@@ -84,7 +92,7 @@ export class Grants {
   #deliverError(shard: ShardReplica, call: Call, error: unknown): Promise<never> {
     const consistent = this.#whenConsistent(shard, call, undefined)
     if (consistent === undefined) throw error
-    return consistent.then(() => Promise.reject(error))
+    return consistent.then(() => rejection(error))
   }
 
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
@@ -170,7 +178,7 @@ export class Grants {
 
   /** Resolves when no process can show a state from before the latest commits. Undefined if that is already so. */
   allRevoked(): Promise<unknown> | undefined {
-    return this.#untrackedExpiries.size === 0 ? undefined : Promise.all(this.#untrackedExpiries)
+    return this.#untrackedExpiries.size === 0 ? undefined : Promise.all([...this.#untrackedExpiries])
   }
 
   /** Invalidates all cache entries before a handover. Resolves when none is in use. */

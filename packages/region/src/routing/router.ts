@@ -20,6 +20,7 @@ import {
   type Clock,
   isLogout,
   isSojournError,
+  isThenable,
   pause,
   SojournError,
   Task,
@@ -121,7 +122,7 @@ export class Router {
     }
     const result = owner.perform(call)
     // A lease can expire during an asynchronous call, which must then be retried at the next owner.
-    const mayLoseLease = result instanceof Promise && this.#shards.hasExpiringLeases
+    const mayLoseLease = isThenable(result) && this.#shards.hasExpiringLeases
     return mayLoseLease ? this.#startRetries(toOrderedCall(shard, call), result) : result
   }
 

@@ -1,5 +1,5 @@
 /** Performs calls on a shard that this process runs, and finishes them before a handover. `Shards` keeps its state. */
-import { type Call, SojournError, WorkCounter } from '@sojourn/core/internal'
+import { type Call, isThenable, SojournError, WorkCounter } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
@@ -78,7 +78,7 @@ export class OwnShard {
   perform(call: Call): unknown {
     if (!this.isOpen) throw shardMovedError(this.number)
     const result = this.#grants.run(this.replica, call)
-    return result instanceof Promise ? this.#trackCall(result, call.declaration.changes) : result
+    return isThenable(result) ? this.#trackCall(result, call.declaration.changes) : result
   }
 
   async #trackCall(result: Promise<unknown>, isWrite: boolean): Promise<unknown> {

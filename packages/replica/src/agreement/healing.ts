@@ -4,7 +4,7 @@
  * 2. That answer may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have
  *    answered a read of it, which *confirms* it.
  */
-import { type SessionKey, Task } from '@sojourn/core/internal'
+import { allSettled, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import type { PeerLink } from '../peering/peer.js'
@@ -66,7 +66,7 @@ export class Healing {
     const keys = isFullyLinked() ? [...unverified.keys()] : []
     // A request that fails, for example with OVERLOADED, is retried in the next round.
     while (keys.length > 0 && !this.#confirmTask.isClosed && isFullyLinked())
-      await Promise.allSettled(keys.splice(-MAX_CONCURRENT_CONFIRMS).map(confirm))
+      await allSettled(keys.splice(-MAX_CONCURRENT_CONFIRMS).map(confirm))
   }
 
   /** Requests all missing records over a new link. */

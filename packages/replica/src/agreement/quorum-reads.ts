@@ -6,8 +6,17 @@
  * A record is *unverified* if it was corrupt and has been replaced by a peer's record that may be stale. Its region
  * counts toward the quorum only after all regions have responded, because only then can none have a newer state.
  */
-import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
-import { startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
+import {
+  allSettled,
+  isThenable,
+  type QuorumTally,
+  type SessionKey,
+  startTally,
+  type Timer,
+  verdictOf,
+  withAnswer,
+  withFailure,
+} from '@sojourn/core/internal'
 import type { RecordReply, Records, VersionReply } from '@sojourn/wire'
 import { tooManyWaiting } from '../options.js'
 import type { Peer } from '../peering/peer.js'
@@ -78,7 +87,7 @@ export class QuorumReads {
     const { clock, settings, store, links } = this.#context
     const { region, peers, limits } = settings
     const reading = store.journaled(key)
-    const localRecord = reading instanceof Promise ? await reading : reading
+    const localRecord = isThenable(reading) ? await reading : reading
     if (this.#questions.size >= limits.maxPendingQuorums)
       throw tooManyWaiting(limits, 'maxPendingQuorums', 'reads wait for other regions')
     const unanswered = new Set<Peer>()
@@ -143,7 +152,7 @@ export class QuorumReads {
     if (others.length === 0 || this.#forwarded.has(key)) return
     this.#forwarded.add(key)
     // Allow only half of the timeout, so that the peer is still waiting when we answer.
-    await Promise.allSettled(others.map((peer) => this.askRegions(key, peer, settings.timeoutMs / 2)))
+    await allSettled(others.map((peer) => this.askRegions(key, peer, settings.timeoutMs / 2)))
     this.#forwarded.delete(key)
   }
 

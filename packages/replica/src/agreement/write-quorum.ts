@@ -3,8 +3,18 @@
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
  * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
  */
-import type { QuorumTally, SessionKey, Timer } from '@sojourn/core/internal'
-import { withAnswer as addAnswer, quorumUnmet, type SojournError, startTally, verdictOf } from '@sojourn/core/internal'
+import {
+  withAnswer as addAnswer,
+  isThenable,
+  type QuorumTally,
+  quorumUnmet,
+  rejection,
+  type SessionKey,
+  type SojournError,
+  startTally,
+  type Timer,
+  verdictOf,
+} from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { tooManyWaiting } from '../options.js'
@@ -80,7 +90,7 @@ export class WriteQuorum {
     try {
       // Avoid an await if possible, so that the next write in this tick already sees these bytes counted.
       const committing = commit()
-      const committed = committing instanceof Promise ? await committing : committing
+      const committed = isThenable(committing) ? await committing : committing
       resultBytes = committed.bytes
       this.#pendingBytes += resultBytes
       const value = toResult(committed)
@@ -107,7 +117,7 @@ export class WriteQuorum {
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
-      return Promise.reject(quorumUnmet(tally, true, result))
+      return rejection(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
       const timer = clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
       timer.hold()

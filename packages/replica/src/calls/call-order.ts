@@ -3,8 +3,15 @@
  * example, `end(id)` must first read the record, but a `get(id)` right after it must not find the session.
  */
 
-import type { CallContext, MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
-import { deferred, withContext } from '@sojourn/core/internal'
+import {
+  type CallContext,
+  deferred,
+  isThenable,
+  type MaybePromise,
+  type SessionKey,
+  type SubjectHash,
+  withContext,
+} from '@sojourn/core/internal'
 import type { RecordRead, RecordStore } from '@sojourn/store'
 import { copyOptions } from './arguments.js'
 
@@ -20,7 +27,7 @@ const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<v
 export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): RecordRead | undefined => {
   try {
     const reading = store.read(key)
-    if (!(reading instanceof Promise)) return reading
+    if (!isThenable(reading)) return reading
     // Nobody awaits this read, so its failure must not become an unhandled rejection.
     reading.catch(() => {})
   } catch {
@@ -99,7 +106,7 @@ export class CallOrder {
     try {
       if (earlierEffects.size > 0) {
         options = copyOptions(options)
-        await Promise.all(earlierEffects)
+        await Promise.all([...earlierEffects])
       }
       return await call(withContext(options, { onCommitted }))
     } finally {

@@ -7,43 +7,43 @@
  * 3. Let the call *decide*: a pure function returns the next record, or a refusal.
  * 4. Commit the decision, and wait for as many regions as the consistency level requires.
  */
-import type {
-  DecisionOrRefusal,
-  EndReason,
-  LiveRecord,
-  LoginInfo,
-  MaybePromise,
-  Refusal,
-  Session,
-  SessionKey,
-  SessionRecord,
-  SessionSource,
-  UpdateOptions,
-  WriteOptions,
-} from '@sojourn/core/internal'
 import {
   andThen,
   contextOf,
+  type DecisionOrRefusal,
   deferred,
   documentOf,
   documentWithOrder,
+  type EndReason,
   endSession,
   formatWritePosition,
   isSojournError,
+  isThenable,
   isVisible,
   LazySession,
+  type LiveRecord,
   LOST_RECORD_TEXT,
+  type LoginInfo,
+  type MaybePromise,
   matchSecret,
   NO_SESSION,
   notFound,
   opensUntil,
+  type Refusal,
   type ResolvedId,
   regionsNeeded,
+  rejection,
   resolveId,
+  type Session,
+  type SessionKey,
+  type SessionRecord,
+  type SessionSource,
   SojournError,
   UNCHANGED,
   UNREADABLE_TEXT,
+  type UpdateOptions,
   type WriteId,
+  type WriteOptions,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead, TransactOptions } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
@@ -181,10 +181,10 @@ export class Commits {
       let isPending = true
       try {
         committed = store.transact(id.key, decideIfKnown, transactOptions)
-        if (!(committed instanceof Promise)) return committed
+        if (!isThenable(committed)) return committed
       } catch (error) {
         isPending = error === UNKNOWN_ID.refusal
-        committed = Promise.reject(error)
+        committed = rejection(error)
       }
       if (isPending) {
         const { timeout } = options
@@ -246,7 +246,7 @@ export class Commits {
     const journalWrite = store.whenJournaled(key)!
     const reading = store.read(key, 'call')
     // The session's cutoffs are still being read, so the pending state cannot be judged yet.
-    if (reading instanceof Promise) return reading.then(onRefused)
+    if (isThenable(reading)) return reading.then(onRefused)
     const result = toResult(reading)
     return journalWrite.then(() => result, onRefused)
   }
@@ -284,7 +284,7 @@ export class Commits {
     if (missed) return this.priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
     if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, contextOf(options).caller)
     const committing = commit()
-    return committing instanceof Promise
+    return isThenable(committing)
       ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))
       : resultOnceJournaled(committing, hookedToResult)
   }

@@ -2,13 +2,19 @@
  * Reads single sessions: from the local store, from a quorum of regions, or after a given write (the `after` option,
  * which provides read-your-writes across regions).
  */
-import type { FeedId, MaybePromise, QuorumTally, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import {
   ASK_PEERS_FOR_WRITE,
   contextOf,
+  type FeedId,
+  isThenable,
+  type MaybePromise,
   parseWritePosition,
+  type QuorumTally,
   quorumUnmet,
+  type ReadOptions,
   regionsNeeded,
+  type Session,
+  type SessionKey,
   UNKNOWN_WRITE,
   verdictOf,
 } from '@sojourn/core/internal'
@@ -49,7 +55,7 @@ export class Reads {
     }
     const session = order.runInOrder(resolved.key, () => this.#read<T>(id, resolved, options))
     // An asynchronous read leaves the record in memory, so the next read will cache the id.
-    if (cached === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
+    if (cached === undefined && session !== undefined && !isThenable(session)) ids.add(id, resolved)
     return session
   }
 

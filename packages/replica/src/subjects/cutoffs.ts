@@ -8,28 +8,27 @@
  * Decisions cannot wait for a database, though. So the store calls {@link Cutoffs.load} before it returns a live record.
  * That leaves a *verdict*, which lasts while the record is in memory, and is checked again after each new cutoff.
  */
-import type {
-  Authentication,
-  Cutoff,
-  CutoffEntry,
-  Identity,
-  LiveRecord,
-  MaybePromise,
-  ProviderSession,
-  SessionKey,
-  SubjectHash,
-} from '@sojourn/core/internal'
 import {
+  type Authentication,
   andThen,
+  type Cutoff,
+  type CutoffEntry,
   cutoffKey,
   cutoffThatEnds,
   decodeDetails,
   entryThatEnds,
   everyProviderSession,
+  type Identity,
   idEndKey,
   idEndThatEnds,
+  isThenable,
+  type LiveRecord,
+  type MaybePromise,
+  type ProviderSession,
   providerSessionOf,
   rejectOnThrow,
+  type SessionKey,
+  type SubjectHash,
   sameIdentity,
   secretsIn,
 } from '@sojourn/core/internal'
@@ -122,9 +121,7 @@ export class Cutoffs {
 
   #read(keys: readonly SessionKey[]): MaybePromise<readonly Cutoff[]> {
     const reads = keys.map((key) => rejectOnThrow(() => this.#store.readCutoff(key)))
-    const cutoffs = reads.some((read) => read instanceof Promise)
-      ? Promise.all(reads)
-      : (reads as (Cutoff | undefined)[])
+    const cutoffs = reads.some((read) => isThenable(read)) ? Promise.all(reads) : (reads as (Cutoff | undefined)[])
     return andThen(cutoffs, (found) => found.filter((cutoff) => cutoff !== undefined))
   }
 }

@@ -2,7 +2,7 @@
  * Lets a server query the admin API of the other regions, for the console's overview and for `verify`. It forwards the
  * caller's token, so the caller gets no more access than with the command line.
  */
-import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@sojourn/core/internal'
+import { type Clock, isSojournError, messageOf, rejection, SojournError, sleep } from '@sojourn/core/internal'
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
 import type { ServerSentEvent } from './answers.js'
@@ -39,7 +39,7 @@ const withPeerErrors = (region: string, client: AdminClient): RegionTarget['clie
 })
 
 const CLIENT_WITHOUT_ADDRESS = {
-  ask: () => Promise.reject(new SojournError('UNAVAILABLE', 'its admin address is not known here. Set admin.peers')),
+  ask: () => rejection(new SojournError('UNAVAILABLE', 'its admin address is not known here. Set admin.peers')),
 }
 
 /** Returns the status of a region, or the reason why it is unavailable. */
@@ -94,7 +94,7 @@ export const streamLiveUpdates = async function* (
       const poll = () => (signal.aborted ? { region: target.region } : fetchUpdate(target, after))
       pendingPolls.set(target.region, sleep(clock, delayMs).then(poll))
     }
-    const update = await Promise.race(pendingPolls.values())
+    const update = await Promise.race([...pendingPolls.values()])
     pendingPolls.delete(update.region)
     const lastSample = update.activity?.samples.at(-1)
     if (lastSample) lastSampleTimes.set(update.region, String(lastSample.at))

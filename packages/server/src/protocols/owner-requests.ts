@@ -2,6 +2,7 @@
  * Forwards requests of the Redis and Memcached listeners to the server that owns the key's shard. Each call to another
  * server opens a connection, so requests are batched: a shard has one call in flight, while the next batch fills.
  */
+import { allSettled } from '@sojourn/core/internal'
 import type { AskKeyOwner, OwnerRequest } from '@sojourn/protocols'
 import { shardOf } from '@sojourn/wire'
 import type { OpenedRegion } from '../context.js'
@@ -38,7 +39,7 @@ export const createOwnerRequester = ({ wholeRegion }: OpenedRegion): AskKeyOwner
       shardCount: wholeRegion.shardCount,
       freeBytes: MAX_BATCH_BYTES,
       // Send once the shard's previous batch has finished, even if it failed.
-      answers: Promise.allSettled([latestBatches.get(shard)?.answers]).then(send),
+      answers: allSettled([latestBatches.get(shard)?.answers]).then(send),
     }
     latestBatches.set(shard, batch)
     return batch

@@ -2,6 +2,7 @@
  * A world (one simulated run) that checks a client's choice of server, over WebSockets or `fetch`. Each seed plays one
  * situation, with random distances, shards and times. Every call must succeed, unless the situation says otherwise.
  */
+import { allSettled } from '@sojourn/core/internal'
 import type { UnplannedRunResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
@@ -129,7 +130,7 @@ const SITUATIONS = {
     await cluster.start({ consistency: cluster.random.pick(levels) })
     const { client } = cluster
     const heal = cluster.partition()
-    const mayFail = () => Promise.allSettled([client.create({}).then(({ id }) => client.get(id))])
+    const mayFail = () => allSettled([client.create({}).then(({ id }) => client.get(id))])
     await expectMove(cluster, 'us-1', PARTITION_NOTICED_MS, mayFail)
     const visit = visitsOf(cluster)
     await expectStay(cluster, 'us-1', FAILBACK_MS, visit)

@@ -2,8 +2,7 @@
  * Wraps an engine's rows with encryption. Each value is bound to its row key, so none can be swapped, moved or
  * altered unnoticed.
  */
-import type { Row, RowWrite } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { isThenable, type Row, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import { isDataKeyRow } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
@@ -42,7 +41,7 @@ export class EncryptedRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     if (isDataKeyRow(key)) return undefined
     const value = this.#rows.get(key)
-    return value instanceof Promise ? value.then((stored) => this.#decrypt(key, stored)) : this.#decrypt(key, value)
+    return isThenable(value) ? value.then((stored) => this.#decrypt(key, stored)) : this.#decrypt(key, value)
   }
 
   #decrypt(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {

@@ -2,7 +2,7 @@
  * Wraps a store's storage so that all writes can be blocked while its region decides whether to move to another
  * location. To the store, this looks like a disk that hangs.
  */
-import { type Deferred, deferred, WorkCounter } from '@sojourn/core/internal'
+import { allSettled, type Deferred, deferred, WorkCounter } from '@sojourn/core/internal'
 import { type CompleteStorage, withOverrides } from '../engines/complete.js'
 
 export class WriteGate {
@@ -40,7 +40,7 @@ export class WriteGate {
   async shut(): Promise<void> {
     this.#reopening ??= deferred()
     this.#reopening.promise.catch(() => {})
-    await Promise.allSettled([this.#appending, this.#writesInProgress.idle()])
+    await allSettled([this.#appending, this.#writesInProgress.idle()])
   }
 
   open(): void {

@@ -1,5 +1,5 @@
 /** Prefetches rows for scans and replays, so that a remote database needs one round trip for many rows. */
-import type { Rows, SessionKey } from '@sojourn/core/internal'
+import { isThenable, type Rows, type SessionKey } from '@sojourn/core/internal'
 import { recordRowKey } from './row.js'
 
 /** The maximum number of prefetched rows. Beyond it, the oldest is dropped, and read again when it is needed. */
@@ -27,7 +27,7 @@ export class ReadAhead {
   request(key: SessionKey, sequence: number): boolean {
     if (this.#requested.get(key)?.sequence === sequence) return true
     const value = this.#rows.get(recordRowKey(key))
-    if (!(value instanceof Promise)) return false
+    if (!isThenable(value)) return false
     // A call that awaits the row receives the error. A later one must ask the database again.
     value.catch(() => this.#requested.get(key)?.value === value && this.#requested.delete(key))
     if (this.#requested.size >= MAX_ROWS) this.#requested.delete(this.#requested.keys().next().value!)

@@ -6,8 +6,17 @@
  * 4. the cached rows, except for a scan, which must find damage;
  * 5. the engine's rows, which a remote database returns asynchronously.
  */
-import type { MaybePromise, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { Cache, decodeTrustedRecord, documentOf, encodeRecord, isSojournError } from '@sojourn/core/internal'
+import {
+  Cache,
+  decodeTrustedRecord,
+  documentOf,
+  encodeRecord,
+  isSojournError,
+  isThenable,
+  type MaybePromise,
+  type SessionKey,
+  type SessionRecord,
+} from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
 import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
@@ -62,7 +71,7 @@ export class RecordReader {
   read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const reading = this.#find(key, purpose, bookmark)
     if (purpose === 'memory') return reading
-    return reading instanceof Promise ? this.#latestAfter(key, reading) : this.#latestWithCutoffs(key, reading)
+    return isThenable(reading) ? this.#latestAfter(key, reading) : this.#latestWithCutoffs(key, reading)
   }
 
   /** Finishes an asynchronous read, during which a commit may have arrived. */
@@ -72,7 +81,7 @@ export class RecordReader {
 
   #latestWithCutoffs(key: SessionKey, reading: RecordRead): MaybePromise<RecordRead> {
     const loading = this.#withCutoffs(key, reading)
-    return loading instanceof Promise ? this.#latestAfter(key, loading) : loading
+    return isThenable(loading) ? this.#latestAfter(key, loading) : loading
   }
 
   /** Returns a reading once the cutoffs that can end its session are loaded, so that decisions need not wait. */
@@ -118,7 +127,7 @@ export class RecordReader {
     if (settled && purpose === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
     const reading = settled?.then(() => this.readStored(key, purpose)) ?? this.#find(key, purpose, bookmark)
-    return reading instanceof Promise
+    return isThenable(reading)
       ? reading.then((loaded) => this.#withCutoffs(key, loaded))
       : this.#withCutoffs(key, reading)
   }
@@ -168,7 +177,7 @@ export class RecordReader {
     let isAsync = false
     for (const key of keys) {
       const reading = this.#startRead(key, purpose)
-      isAsync ||= reading instanceof Promise
+      isAsync ||= isThenable(reading)
       readings.push(reading)
     }
     return isAsync ? this.finishLoad(keys, readings, run, purpose) : run(readings as RecordRead[])
@@ -185,7 +194,7 @@ export class RecordReader {
     const current = keys.map((key, index) =>
       this.#isLatest(key, loaded[index]!) ? loaded[index]! : this.#startRead(key, purpose),
     )
-    return current.some((reading) => reading instanceof Promise)
+    return current.some((reading) => isThenable(reading))
       ? this.finishLoad(keys, current, run, purpose)
       : run(current as RecordRead[])
   }
@@ -193,7 +202,7 @@ export class RecordReader {
   /** Starts one of several reads. If another fails first, nobody awaits this one, so its rejection is suppressed. */
   #startRead(key: SessionKey, purpose: ReadPurpose): MaybePromise<RecordRead> {
     const reading = this.read(key, purpose)
-    if (reading instanceof Promise) reading.catch(() => {})
+    if (isThenable(reading)) reading.catch(() => {})
     return reading
   }
 
@@ -226,7 +235,7 @@ export class RecordReader {
         if (stored?.sequence !== sequence) return undefined
         return this.#build(key, isCaching ? rowCache.keep(key, stored) : stored, fromRow)
       }
-      if (!(value instanceof Promise)) return buildIfIntact(value) ?? this.#reportCorrupt(key)
+      if (!isThenable(value)) return buildIfIntact(value) ?? this.#reportCorrupt(key)
       // If the record changed meanwhile, the row is out of date.
       const isOutdated = () => {
         this.#checkOwner()

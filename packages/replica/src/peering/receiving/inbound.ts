@@ -8,8 +8,14 @@
  *    and says instead that we need the feed of B through sequence 17.
  * 3. For each delta of a record that we lacked, the peer has supplied the whole record.
  */
-import type { FeedId, SessionKey, VectorEntry } from '@sojourn/core/internal'
-import { andThen, SojournError } from '@sojourn/core/internal'
+import {
+  andThen,
+  type FeedId,
+  isThenable,
+  type SessionKey,
+  SojournError,
+  type VectorEntry,
+} from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
 import type { LinkContext, LinkHost } from '../link-host.js'
 import type { PeerLink } from '../peer.js'
@@ -108,7 +114,7 @@ export class Inbound {
       arrival: segment.mode === 'catchup' || segment.mode === 'caughtup' ? 'scan' : 'feed',
     })
     const applied = andThen(committed, (result) => this.#afterCacheInvalidation(result))
-    if (!(applied instanceof Promise)) {
+    if (!isThenable(applied)) {
       this.#afterApply(segment, applied)
       return
     }

@@ -9,8 +9,7 @@
  * - `needs`: entries were left out because the peer gets them directly. It must have them before it acknowledges.
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
-import type { FeedId, Timer, VectorEntry } from '@sojourn/core/internal'
-import { yieldToLoop } from '@sojourn/core/internal'
+import { type FeedId, isThenable, type Timer, type VectorEntry, yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
 import type { LinkContext } from '../link-host.js'
@@ -394,7 +393,7 @@ export class Outbound {
       for (const [offset, key] of keys.entries()) {
         const sequence = records.sequenceAt(start + offset)
         const journaled = this.#tryLeaveOut(sequence, store.index.originOf(key)) ? undefined : store.journaled(key)
-        const stored = journaled instanceof Promise ? await journaled : journaled
+        const stored = isThenable(journaled) ? await journaled : journaled
         if (this.#state !== reading) return
         // Skip corrupt records. Once a peer has repaired them, they are committed and sent again.
         if (stored?.state === 'held') this.#addItem(recordItem(key, stored.encoded))
