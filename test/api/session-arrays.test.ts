@@ -122,6 +122,21 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
+    '[DOC-10] a line that two requests create with different times keeps its counter under %s',
+    async (app) => {
+      const browser = await APPS[app](await WAYS[way]!(), { cart: {} }, { counters: ['/cart/*/quantity'] })
+      const addAt = (addedAt: number) => (session: Draft) => {
+        session.cart.tea ??= { quantity: 0, addedAt }
+        session.cart.tea.quantity++
+      }
+      const doubleClick = await overlap(browser, addAt(1), addAt(2))
+      expect(doubleClick.cart).toEqual({ tea: { quantity: 1, addedAt: 2 } })
+      const nextClick = await overlap(browser, addAt(3))
+      expect(nextClick.cart).toEqual({ tea: { quantity: 2, addedAt: 2 } })
+    },
+  )
+
+  it.each(['middleware', 'SojournStore'] as const)(
     '[LIST-7] overlapping requests under %s merge their array edits exactly as a region does',
     async (app) => {
       const sessions = await WAYS[way]!()

@@ -17,6 +17,7 @@ export const GROUPS = [
     files: ofCore('later-write', 'objects', 'document-counter'),
   },
   { name: 'arrays', title: 'Arrays', files: ofCore('lists.ci') },
+  { name: 'overlaps', title: 'Overlapping requests', files: ofCore('overlaps.ci', 'declared-overlaps.ci') },
   { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
   { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
   {

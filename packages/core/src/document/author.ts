@@ -21,7 +21,7 @@ import {
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
-import { type Change, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { type Change, compareOpIds, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
 import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
 import {
@@ -41,7 +41,7 @@ import { FoldDraft } from './fold-draft.js'
 import { elementIdOf, tokenOf } from './identity.js'
 import { checkIncrementable, notIncrementable } from './increment.js'
 import { clampCount, formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
-import { childOf, type Pointer } from './pointer.js'
+import { childOf, keysOf, type Pointer, parentOf } from './pointer.js'
 import {
   asScalar,
   type Content,
@@ -63,6 +63,8 @@ export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'
   readonly prefersLists: boolean
   readonly maxKeyBytes: number | undefined
   readonly conflicts: ConflictSet | undefined
+  /** The maps that the write has created, by their pointers. The author adds to those of the write's earlier change. */
+  readonly createdMaps: Map<Pointer, OpId>
 }
 
 /** A key in an object, with the maps that form the object (`objects`) and the key's current content (`visible`). */
@@ -94,13 +96,15 @@ export class Author {
   /** Adds the operations for one edit. @param scope the list element that contains the edit, if any */
   write(edit: Edit, scope: EditScope = ROOT_SCOPE): void {
     const slot = fieldSlotOf(edit, this.#readRegisters, scope)
-    if (slot === undefined) {
+    const isInAtomic = slot !== undefined && slot.rest.length > 0
+    if (isInAtomic) this.#editAtomic(slot, edit)
+    else if (edit.isInitial) this.#initialize(slot, edit)
+    else if (slot === undefined) {
       // The edit's object is gone. That is a conflict, unless the edit deletes a field that does not exist any more.
       const isAlreadyDeleted =
         edit.kind === 'delete' && !fieldSlotOf({ ...edit, within: undefined }, this.#readRegisters, scope)?.visible
       if (!isAlreadyDeleted) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
-    } else if (slot.rest.length > 0) this.#editAtomic(slot, edit)
-    else if (edit.kind === 'set') this.#assign(slot, edit)
+    } else if (edit.kind === 'set') this.#assign(slot, edit, scope)
     else if (edit.kind === 'delete') this.#delete(slot.objects, slot.key)
     else if (edit.kind === 'increment') this.#increment(slot, edit)
     else if (edit.kind === 'list') this.#editList(slot, edit, scope)
@@ -137,27 +141,67 @@ export class Author {
     return { objects, key, visible: visibleAt(objects.map(this.#readRegisters), key) }
   }
 
-  #assign(field: Field, edit: SetEdit): void {
+  #assign(field: Field, edit: SetEdit, scope: EditScope): void {
     const { objects, key, visible } = field
     // If another writer has created the object since the read, overwrite nothing, so that the two can merge.
-    if (edit.isNew && canMergeWithNewMap(visible) && isContentMap(edit.value))
+    if (edit.isNew && canMergeWithNewMap(visible) && isContentMap(edit.value)) {
       this.#put(objects[0] && idOf(objects[0]), key, edit.value, NO_PREDS, edit)
-    else this.#set(field, edit.value, edit)
+      return
+    }
+    // A region that knows only some of an object's merged maps may delete those, and the others must not lack the field
+    // then. An element needs no copy of its value, because it disappears without one.
+    const isElement = edit.path === scope.path
+    this.#set(field, edit.value, edit, !isElement && isSmallScalar(edit.value))
   }
 
-  /** Sets a value in the map that holds the field, or in the first map, and deletes it in the other merged maps. */
-  #set(field: Field, content: Content, target?: ValueTarget): void {
+  /**
+   * Writes a field of an object that this write creates. The field goes into the write's own map, even if the path also
+   * leads to another writer's: the new object may win whole over that one, or outlive it, and must then be complete.
+   * @param field the result of following the path
+   */
+  #initialize(field: Field | undefined, edit: Edit): void {
+    const obj = this.#options.createdMaps.get(parentOf(edit.path))
+    // The edit that creates the object was dropped, and has been reported.
+    if (obj === undefined) return
+    const key = keysOf(edit.path).at(-1)!
+    // Whether the object merges with others is known only once the change that creates it is complete.
+    const isMerged = !this.#draft.isNew(obj) && field?.objects.some((map) => map && compareOpIds(map, obj) === 0)
+    const merged = isMerged ? field : undefined
+    if (edit.kind === 'increment') {
+      // The counters of merged maps add up if they start at the same value (visible.ts).
+      const start = merged?.visible?.winner.value
+      this.#createCounter(obj, key, isInteger(start) ? start : 0, edit.by)
+    } else if (edit.kind === 'set') {
+      const canMerge = canMergeWithNewMap(merged?.visible) && isContentMap(edit.value)
+      if (merged && !canMerge) this.#delete(merged.objects, key)
+      this.#put(obj, key, edit.value, NO_PREDS, edit)
+    }
+  }
+
+  /**
+   * Sets a value in the map that holds the field, or in the first map, and deletes it in the other merged maps.
+   * @param isCopied true to write the value to the other maps that have the field, too
+   */
+  #set(field: Field, content: Content, target?: ValueTarget, isCopied = false): void {
     const { objects, key } = field
     const container = containingMapOf(field, this.#readRegisters)
-    const preds = this.#registerAt(container, key).map(idOf)
-    for (const map of objects) if (map !== container) this.#deleteIn(map, key)
-    this.#put(container && idOf(container), key, content, preds, target)
+    for (const map of objects) {
+      if (map === container) continue
+      if (isCopied && this.#registerAt(map, key).length > 0) this.#overwriteIn(map, key, content)
+      else this.#deleteIn(map, key)
+    }
+    this.#overwriteIn(container, key, content, target)
+  }
+
+  #overwriteIn(map: LiveMap | undefined, key: string, content: Content, target?: ValueTarget): void {
+    this.#put(map && idOf(map), key, content, this.#registerAt(map, key).map(idOf), target)
   }
 
   /** Emits the operations for a value, recursively. @param target undefined to store each array as one value */
   #put(obj: OpId | undefined, key: string, content: Content, pred: readonly OpId[], target?: ValueTarget): void {
     if (isContentMap(content)) {
       const createdId = this.#emit({ action: 'make', obj, key, pred })
+      if (target) this.#options.createdMaps.set(target.path, createdId)
       for (const [name, value] of content)
         this.#put(createdId, name, value, NO_PREDS, target && { path: childOf(target.path, name), joins: target.joins })
       return
@@ -204,7 +248,7 @@ export class Author {
     // It is a conflict if the field holds neither the array that was read nor the one that is being written.
     if (![undefined, edit.was, fromScalar(setEdit.value as Scalar)].some((value) => sameValue(current, value)))
       this.#options.conflicts?.add(patternOf(edit, scope), 'overwritten')
-    this.#assign(field, setEdit)
+    this.#assign(field, setEdit, scope)
   }
 
   /** Applies an array edit element by element. Returns false if the array must be written as one value. */
@@ -309,15 +353,19 @@ export class Author {
     })
   }
 
+  #createCounter(obj: OpId, key: string, start: number, by: number): void {
+    const createdId = this.#emit({ action: 'set', obj, key, value: start, pred: NO_PREDS })
+    if (by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [createdId] })
+  }
+
   #increment(field: Field, { path, by }: Increment): void {
     const { objects, key, visible } = field
     if (visible === undefined) {
       const obj = objects[0] && idOf(objects[0])
       // The counter does not exist. In a map that this change creates, no other region can create it too, so it starts
       // at 0. In an older map, first-increment.ts could not create it, so the increment is written as a plain value.
-      const isNewMap = obj !== undefined && this.#draft.isNew(obj)
-      const createdId = this.#emit({ action: 'set', obj, key, value: isNewMap ? 0 : by, pred: NO_PREDS })
-      if (isNewMap && by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [createdId] })
+      if (obj !== undefined && this.#draft.isNew(obj)) this.#createCounter(obj, key, 0, by)
+      else this.#emit({ action: 'set', obj, key, value: by, pred: NO_PREDS })
       return
     }
     const { winner, maps } = visible
@@ -339,6 +387,15 @@ export class Author {
  */
 const canMergeWithNewMap = (visible: VisibleContent | undefined): boolean =>
   visible?.maps?.every((map) => map.value.isFresh && !isList(map)) === true && visible.live.length < MAX_MERGED_MAPS
+
+/** The longest value that is copied to each of an object's merged maps, in characters or bytes. */
+const MAX_COPIED_LENGTH = 1_024
+
+const isSmallScalar = (content: Content): boolean => {
+  if (isContentMap(content)) return false
+  const hasLength = typeof content === 'string' || content instanceof Uint8Array
+  return !hasLength || content.length <= MAX_COPIED_LENGTH
+}
 
 /** Returns the new value of an atomic object after an edit inside it. */
 export const applyEditToData = (data: Data, [segment, ...rest]: readonly string[], edit: Edit): Data => {

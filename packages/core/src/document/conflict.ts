@@ -12,7 +12,7 @@ import { type FoldedDocument, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
-import { contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
+import { type Content, contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
 import { valueIn } from './view.js'
 import { MAX_MERGED_MAPS, type VisibleContent, visibleAt } from './visible.js'
 
@@ -146,19 +146,24 @@ const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, 
   if (edit.kind === 'whole') return !sameValue(appFieldsOf(current), appFieldsOf(edit.was))
   if (sameValue(current, edit.was)) return false
   if (edit.kind === 'delete') return edit.was !== undefined && current !== undefined
-  const value = contentToValue(edit.value)
-  if (edit.isNew) return !areBothKept(current, value, edit.path, edit.joins)
-  return edit.was !== undefined && !sameValue(current, value)
+  if (edit.isNew) return !areBothKept(current, edit.value, edit.path, edit.joins)
+  return edit.was !== undefined && !sameValue(current, contentToValue(edit.value))
 }
 
 const appFieldsOf = (data: unknown): object =>
   Object.fromEntries(Object.entries(data ?? {}).filter(([key]) => !isMiddlewareField(childOf('', key))))
 
-/** True if two values that were created concurrently are both kept. */
-const areBothKept = (a: unknown, b: unknown, path: Pointer, joins: SetEdit['joins']): boolean => {
-  if (Array.isArray(a) && Array.isArray(b) && joins?.(path)) return true
-  if (!isPlainObject(a) || !isPlainObject(b)) return sameValue(a, b)
-  return Object.keys(b).every((key) => !Object.hasOwn(a, key) || areBothKept(a[key], b[key], childOf(path, key), joins))
+/** True if two values that were created concurrently are both kept. An atomic object is no map, and so never merges. */
+const areBothKept = (current: unknown, created: Content, path: Pointer, joins: SetEdit['joins']): boolean => {
+  if (!isContentMap(created)) {
+    const value = contentToValue(created)
+    const areJoined = Array.isArray(current) && Array.isArray(value) && joins?.(path) === true
+    return areJoined || sameValue(current, value)
+  }
+  if (!isPlainObject(current)) return false
+  return [...created].every(
+    ([key, child]) => !Object.hasOwn(current, key) || areBothKept(current[key], child, childOf(path, key), joins),
+  )
 }
 
 /** True if the merge put a new value beside an existing one, and one of the two is hidden by a different value. */

@@ -165,19 +165,24 @@ const diffValues = (field: ChangedField, options: DiffContext, edits: Edit[]): v
 const pushSet = ({ was, value, path, maxDepth, within }: ChangedField, options: DiffContext, edits: Edit[]): void => {
   const { maxKeyBytes, allowance, counters, atomic, merge } = options
   const followUps: Edit[] = []
+  const isNew = was === undefined
   // True if the object is created in two changes: first its arrays, then its other fields.
-  const isSplit = was === undefined && !options.isInItem && isInMerge(options, path) && containsArray(value, maxDepth)
+  const isSplit = isNew && !options.isInItem && isInMerge(options, path) && containsArray(value, maxDepth)
   // Takes such a field out of the object's content (by returning true), and queues its own edit.
   const skips = (at: Pointer, item: unknown, depth: number): boolean => {
-    if (isInteger(item) && counters?.has(at)) return followUps.push({ kind: 'increment', path: at, by: item }) > 0
+    if (isInteger(item) && counters?.has(at)) {
+      followUps.push({ kind: 'increment', path: at, by: item, isNew, isInitial: true })
+      return true
+    }
     if (!isSplit || containsArray(item, depth)) return false
     const lateEdits: Edit[] = []
     pushSet({ was: undefined, value: item, path: at, maxDepth: depth, within: undefined }, options, lateEdits)
-    return followUps.push(...lateEdits.map((edit) => ({ ...edit, isLate: true }))) > 0
+    for (const edit of lateEdits) followUps.push({ ...edit, isInitial: true, isLate: true })
+    return true
   }
   const content = contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips })
   const joins = merge && isContentMap(content) ? (at: Pointer) => isInMerge(options, at) : undefined
-  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...followUps)
+  edits.push({ kind: 'set', path, value: content, within, was, isNew, joins }, ...followUps)
 }
 
 const containsArray = (value: unknown, depth: number): boolean =>

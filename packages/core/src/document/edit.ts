@@ -17,6 +17,10 @@ interface EditBase {
   readonly within?: ObjectIdentity | undefined
   /** The value that was read, used to detect that the edit overwrites a concurrent one. */
   readonly was?: unknown
+  /** True if the field did not exist when it was read. For a field of a new object: if that object did not exist. */
+  readonly isNew?: boolean | undefined
+  /** True if the field belongs to an object that an earlier edit of the same write creates (see diff.ts). */
+  readonly isInitial?: boolean
   /** True if the edit goes into a second change, so that it cannot keep a new object from merging (see diff.ts). */
   readonly isLate?: boolean
 }
@@ -24,8 +28,6 @@ interface EditBase {
 export interface SetEdit extends EditBase {
   readonly kind: 'set'
   readonly value: Content
-  /** True if the field did not exist when it was read. */
-  readonly isNew?: boolean | undefined
   /** Returns true for the arrays in the value that merge with concurrently created ones. */
   readonly joins?: ((path: Pointer) => boolean) | undefined
 }

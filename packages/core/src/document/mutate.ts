@@ -8,7 +8,7 @@ import { conversionOf, elementsOf, fitsList } from './arrays/list.js'
 import { elementsRead } from './arrays/list-order.js'
 import { Author, applyEditToData } from './author.js'
 import { encodeChange } from './automerge/change.js'
-import { type ActorId, type Change, MAX_COUNTER, type Scalar } from './automerge/op.js'
+import { type ActorId, type Change, isInteger, MAX_COUNTER, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
 import type { Edit } from './edit.js'
 import {
@@ -23,7 +23,7 @@ import {
 import { counterCreationFor } from './first-increment.js'
 import { applyChange, type ChangeContext, type FoldedDocument, maxOpOf } from './fold.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
-import { keysOf } from './pointer.js'
+import { keysOf, type Pointer } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
 
 /**
@@ -56,7 +56,7 @@ export interface MutateOptions {
 }
 
 /**
- * Writes edits as a change by `actor` (a writer id). Edits that are marked `isLate` go into a second change.
+ * Writes edits as a change by `actor` (a writer id). Late edits go into a second change.
  * @returns undefined if the edits change nothing
  * @throws INVALID_DATA if an increment applies to a value that is not an integer
  */
@@ -66,11 +66,24 @@ export const mutate = (
   edits: readonly Edit[],
   options: MutateOptions = {},
 ): Mutation | undefined => {
-  const earlyEdits = edits.filter(({ isLate }) => !isLate)
-  const lateEdits = edits.filter(({ isLate }) => isLate)
-  const first = writeChange(fold, actor, earlyEdits, options)
-  const second = first && lateEdits.length > 0 && writeChange(first.fold, actor, lateEdits, options)
+  const isLate = (edit: Edit) => edit.isLate || meetsAssignedCounter(fold, edit)
+  const earlyEdits = edits.filter((edit) => !isLate(edit))
+  const lateEdits = edits.filter(isLate)
+  const createdMaps = new Map<Pointer, OpId>()
+  const first = writeChange(fold, actor, earlyEdits, createdMaps, options)
+  const second = first && lateEdits.length > 0 && writeChange(first.fold, actor, lateEdits, createdMaps, options)
   return second ? { fold: second.fold, changes: [...first.changes, ...second.changes] } : first
+}
+
+/**
+ * True for the counter of a new object, if another writer has created that object too, and has assigned a number to the
+ * counter. A start at 0 would contradict that number, and keep the objects from merging. So the counter is written late.
+ */
+const meetsAssignedCounter = (fold: FoldedDocument, edit: Edit): boolean => {
+  if (edit.kind !== 'increment' || !edit.isNew) return false
+  const slot = fieldSlotOf(edit, readerOf(fold.registers), ROOT_SCOPE)
+  const start = slot?.visible?.winner.value
+  return isInteger(start) && start !== 0
 }
 
 /**
@@ -81,6 +94,7 @@ const writeChange = (
   fold: FoldedDocument,
   actor: ActorId,
   edits: readonly Edit[],
+  createdMaps: Map<Pointer, OpId>,
   options: MutateOptions,
 ): Mutation | undefined => {
   const { timeAfter, maxKeyBytes, conflicts, isCrowded } = options
@@ -94,7 +108,8 @@ const writeChange = (
   }
   const wholeData = wholeDataAfter(fold, edits)
   for (const edit of wholeData ? [] : edits) {
-    const creation = edit.kind === 'increment' && counterCreationFor(current, edit, options.deletedCounterBytes)
+    if (edit.kind !== 'increment' || edit.isInitial) continue
+    const creation = counterCreationFor(current, edit, options.deletedCounterBytes)
     if (creation) addChange(creation)
   }
   for (let remaining = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; remaining > 0; remaining--) {
@@ -105,7 +120,7 @@ const writeChange = (
   const maxOp = maxOpOf(current)
   const header = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
   const prefersLists = timeAfter !== undefined && !isCrowded && hasMaxConversions(current.seen.keys())
-  const author = new Author(current.registers, { ...header, prefersLists, maxKeyBytes, conflicts })
+  const author = new Author(current.registers, { ...header, prefersLists, maxKeyBytes, conflicts, createdMaps })
   if (wholeData) author.writeAll(wholeData, timeAfter !== undefined || singleValueIn(fold.registers) !== undefined)
   else for (const edit of edits) author.write(edit)
   const registers = author.finish()

@@ -22,6 +22,8 @@ const escapeSegment = (segment: string): string =>
 
 export const childOf = (parent: Pointer, segment: string): Pointer => `${parent}/${escapeSegment(segment)}`
 
+export const parentOf = (pointer: Pointer): Pointer => pointer.slice(0, pointer.lastIndexOf('/'))
+
 const unescapeSegment = (raw: string): string =>
   raw.includes('~') ? raw.replaceAll('~1', '/').replaceAll('~0', '~') : raw
 
@@ -55,7 +57,7 @@ export const pointerSet = (pointers: readonly Pointer[] = []): PointerSet | unde
 
 /** True if the set has the pointer, or that of an enclosing object or array. */
 export const isAtOrBelow = (set: PointerSet, pointer: Pointer): boolean =>
-  set.has(pointer) || (pointer !== '' && isAtOrBelow(set, pointer.slice(0, pointer.lastIndexOf('/'))))
+  set.has(pointer) || (pointer !== '' && isAtOrBelow(set, parentOf(pointer)))
 
 /** A server would refuse longer pointers. */
 export const MAX_POINTER_BYTES = 64 * 1_024

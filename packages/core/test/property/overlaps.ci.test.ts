@@ -43,13 +43,13 @@ const overlap = ({ below }: Seeded, data: Draft, handlers: readonly Handler[], r
 }
 
 describe.each([
-  [2, 1],
-  [2, 2],
-  [3, 1],
-  [3, 2],
-  [3, 3],
-])('%i overlapping requests in %i regions', (requestCount, regionCount) => {
-  test('[LIST-7] [CONFLICT-1] overlapping requests act like some of them in sequence, and each lost edit is reported', () =>
+  ['two requests in one region', 2, 1],
+  ['two requests in two regions', 2, 2],
+  ['three requests in one region', 3, 1],
+  ['three requests in two regions', 3, 2],
+  ['three requests in three regions', 3, 3],
+])('with the default options', (requests, requestCount, regionCount) => {
+  test(`[LIST-7] [CONFLICT-1] ${requests} act like some of them in sequence, and each lost edit is reported`, () =>
     fc.assert(
       fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
         const random = seeded(seed)
