@@ -43,6 +43,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: routes of the login app': ['js'],
   'run: test of an app': ['js'],
   'run: task': ['js'],
+  'run: cart': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
   'run: secret of the first shop': ['sh'],
