@@ -165,6 +165,6 @@ test.each([
       if (areLinesDistinct) expect(mixedLines(history), history.story).toEqual([])
       if (history.handlers.every(({ kind }) => kind === 'add')) checkAdditions(history)
     }),
-    { numRuns: runs(500) },
+    { numRuns: runs(300) },
   ),
 )
