@@ -217,8 +217,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
 
     it("[WEB-57] a user's page is private without a cookie, and a visitor's is not", async () => {
       const browser = await loggedIn()
-      // The first use after the login's millisecond renews the cookie.
-      clock.advance(1)
+      // The first use renews the cookie.
       await get(browser, '/')
       const { headers } = await browser.request('GET', app.url)
       expect([headers.has('set-cookie'), headers.get('cache-control')]).toEqual([

@@ -10,19 +10,39 @@ import { until as untilInRealTime } from '../until.js'
 import { door } from './entry-point.js'
 
 /**
- * A clock that a test can advance, both the wall clock and the monotonic one. Timers are not affected; expiry is
- * checked at each read and needs none.
+ * A clock that stands still until the test advances it, so that no timestamp or deadline depends on the speed of the
+ * machine. `advance` moves the monotonic clock, too, but fires no timer; expiry is checked at each read and needs none.
  */
 export interface SteppedClock extends Clock {
-  /** The system's clock, or that of the {@link Wires}. */
+  /** The clock that `advance` adds to. {@link Wires} in virtual time put theirs here, so that it moves with them. */
   base: Clock
   advance(ms: number): void
+}
+
+/** Shorter timers pace heartbeats and batches. The step of a longer one would look like a jump of the wall clock. */
+const MAX_PACING_MS = 1_000
+
+/**
+ * The system's timers, with a wall clock that stays at the beginning of this second, to which cookies and tokens round.
+ * A short timer that fires moves the monotonic clock to its due time. Otherwise, a link would never send its batch.
+ */
+const stoppedClock = (): Clock => {
+  const now = 1_000 * Math.floor(systemClock.now() / 1_000)
+  let monotonic = 1_000
+  const after: Clock['after'] = (delayMs, callback) => {
+    const dueAt = monotonic + delayMs
+    return systemClock.after(delayMs, () => {
+      if (delayMs < MAX_PACING_MS) monotonic = Math.max(monotonic, dueAt)
+      callback()
+    })
+  }
+  return { ...systemClock, now: () => now, monotonic: () => monotonic, after }
 }
 
 export const steppedClock = (): SteppedClock => {
   let offset = 0
   const clock: SteppedClock = {
-    base: systemClock,
+    base: stoppedClock(),
     now: () => clock.base.now() + offset,
     monotonic: () => clock.base.monotonic() + offset,
     after: (delayMs, callback) => clock.base.after(delayMs, callback),

@@ -251,11 +251,13 @@ describe('[KEYS-3] deleted keys', () => {
   it.each(['expired', 'unknown'])(
     'a keyspace.final key can be set again after it expired, but not after a deletion (first session: %s)',
     async (state) => {
-      const { a, b, server } = await oneServer({ ...FINAL, purgeGrace: state === 'expired' ? '1d' : '1s' })
+      const { a, b, server, clock } = await oneServer({ ...FINAL, purgeGrace: state === 'expired' ? '1d' : '1s' })
       const inspect = () => server.ask('/inspect', { token: TOKENS.admin, body: { handle: sessionKey('key:0:k') } })
       await a.call('SET', 'k', ADA, 'PX', 1)
-      await until(async () => (await load(a)) === null, 'the expiry')
+      clock.advance(2)
+      expect(await load(a)).toBeNull()
       await save(a, BOB)
+      clock.advance(2_000)
       await until(async () => (await (await inspect()).text()).includes(`"${state}"`), state)
       expect([await load(b), await b.call('DEL', 'k')]).toEqual([BOB, ':1'])
       expect([await save(a, BOB), await load(b)]).toEqual(['+OK', null])
