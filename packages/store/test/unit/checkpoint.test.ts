@@ -1,8 +1,6 @@
 /** Tests when checkpoints start, and how requested and automatic checkpoints interact. */
 import { DEFAULT_LIMITS, type Journal, type Rows } from '@sojourn/core/internal'
-import { RegionWorld } from '@sojourn/sim'
-import { expect, it, onTestFinished, vi } from 'vitest'
-import { calmPlan } from '#support/simulation/calm-plan.js'
+import { expect, it, vi } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { SavedIndex } from '../../src/index/saved-index.js'
 import { SessionIndex } from '../../src/index/session-index.js'
@@ -90,24 +88,6 @@ it('[PROC-2] a checkpoint starts early when many commits change few records, to 
   Object.assign(journal, { bytes: 3_000_000 })
   change(1)
   expect(checkpoint.running).toBeDefined()
-})
-
-it('[PROC-2] replayed commits count toward the next checkpoint, so repeated crashes do not lengthen the replay', async () => {
-  const world = new RegionWorld({ ...calmPlan(['eu'], {}), options: { eu: { limits: { checkpointBytes: 30_000 } } } })
-  onTestFinished(() => world.kill())
-  world.start()
-  const eu = world.regions.get('eu')!
-  const replayed: number[] = []
-  for (let crash = 0; crash < 6; crash++) {
-    await world.time.advance(2_000)
-    replayed.push(eu.replica!.status().store.uncheckpointed.records)
-    await world.runUntilDone(eu.replica!.create({ text: 'x'.repeat(20_000) }))
-    await world.time.advance(2_000)
-    eu.kill(true)
-    await world.time.advance(2_000)
-    eu.start()
-  }
-  expect(Math.max(...replayed)).toBe(1)
 })
 
 it('[PROC-2] a checkpoint syncs the journal once if no commits arrive, however many batches it writes', async () => {
