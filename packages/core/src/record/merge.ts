@@ -15,7 +15,7 @@ import { scalarFault } from '../document/value.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
 import { compareAuthentications, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf } from '../logins/provider-session.js'
-import type { RecordLimits } from './codec.js'
+import { decodeRecord, type RecordLimits } from './codec.js'
 import {
   CompactRecord,
   decodeCompactRecord,
@@ -58,21 +58,51 @@ export const applyItem = (
   hasView = true,
 ): Decision => {
   if (item.type === 'record') {
-    if (item.record.length > limits.maxRecordBytes) return REFUSED
-    return mergeRecord(current, decodeCompactRecord(item.record, limits), now, item)
+    const theirs = decodeWithin(limits, item.record, decodeCompactRecord)
+    return theirs ? mergeRecord(current, theirs, now, item) : REFUSED
   }
   if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, now, item)
   if (item.idle && isFarAhead(item.idle, now)) return REFUSED
   if (current === undefined) return MISSING
   if (current.kind === 'ended') return UNCHANGED
-  const merged = item.type === 'changes' ? mergeChanges(current, item.changes, limits, hasView) : { record: current }
-  if (merged === undefined) return MISSING
+  const merged: MergedChanges =
+    item.type === 'changes' ? mergeChanges(current, item.changes, limits, hasView) : { record: current }
+  if (merged === 'missing') return MISSING
+  if (merged === 'refused') return REFUSED
   const { sets, conflicts, change, event } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
   if (record === current && idle === record.idle) return UNCHANGED
   return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts, change, event })
 }
+
+/**
+ * Decodes a peer's record or change. Returns undefined if it is too large, or has a key that is too long. The peer may
+ * just have higher limits, as during a rolling deploy. An error would close the link, and each new link would begin with
+ * the same item, so no other session would arrive either.
+ * @throws the error of `decode`, if the bytes are invalid for another reason
+ */
+const decodeWithin = <T>(
+  limits: RecordLimits,
+  bytes: Uint8Array,
+  decode: (bytes: Uint8Array, limits: RecordLimits) => T,
+): T | undefined => {
+  const { maxRecordBytes } = limits
+  if (bytes.length > maxRecordBytes) return undefined
+  try {
+    return decode(bytes, limits)
+  } catch {
+    // This throws again, unless the length of a key was the only fault.
+    decode(bytes, { maxRecordBytes, maxKeyBytes: maxRecordBytes })
+    return undefined
+  }
+}
+
+/** Decodes a peer's record. Returns undefined if it exceeds the limits. @throws RECORD_INVALID */
+export const decodePeerRecord = (bytes: Uint8Array, limits: RecordLimits): SessionRecord | undefined =>
+  decodeWithin(limits, bytes, decodeRecord)
+
+const decodePeerChange = (bytes: Uint8Array, limits: RecordLimits) => decodeChange(bytes, changeLimits(limits))
 
 /** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
 export const applyRecord = (
@@ -144,14 +174,18 @@ type ChangedRecord = { readonly record: LiveRecord } & Partial<
   Pick<Decision, 'sets' | 'conflicts' | 'change' | 'event'>
 >
 
-/** Applies changes. Returns the same record if all are known, and undefined if one depends on missing changes. */
+/** `missing`: a change depends on changes that the record lacks. `refused`: a change exceeds the limits. */
+type MergedChanges = ChangedRecord | 'missing' | 'refused'
+
+/** Applies changes. Returns the same record if all are known. */
 const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
   limits: RecordLimits,
   hasView: boolean,
-): ChangedRecord | undefined => {
-  const decoded = changes.map(({ bytes }) => decodeChange(bytes, changeLimits(limits)))
+): MergedChanges => {
+  const decoded = changes.map(({ bytes }) => decodeWithin(limits, bytes, decodePeerChange))
+  if (!decoded.every((change) => change !== undefined)) return 'refused'
   // Fast path: apply a single simple change to the encoded document.
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
@@ -171,7 +205,7 @@ const mergeChanges = (
   const conflictSet = new ConflictSet()
   for (const [index, { change, hash }] of decoded.entries()) {
     const readiness = readinessOf(document, change, changes[index]!.context)
-    if (readiness === 'missing') return undefined
+    if (readiness === 'missing') return 'missing'
     if (readiness === 'known') continue
     const fault = changeFault(document, change) ?? contentFault(change)
     if (fault) throw new SojournError('CHANGE_INVALID', fault)
@@ -187,7 +221,7 @@ const mergeChanges = (
 /** True if a receiver with these limits accepts the encoded change. */
 export const isChangeAccepted = (change: Uint8Array, limits: RecordLimits): boolean => {
   try {
-    return contentFault(decodeChange(change, changeLimits(limits)).change) === undefined
+    return contentFault(decodePeerChange(change, limits).change) === undefined
   } catch (error) {
     if (isSojournError(error, 'CHANGE_INVALID')) return false
     throw error

@@ -8,6 +8,7 @@
  */
 import {
   allSettled,
+  decodePeerRecord,
   isThenable,
   type QuorumTally,
   type SessionKey,
@@ -180,17 +181,16 @@ export class QuorumReads {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
-    if (reply.record !== undefined && reply.record.length > this.#context.settings.limits.maxRecordBytes) {
-      this.#updateTally(reply.request, question, withFailure(question.tally, region))
-      return undefined
-    }
     let updateTally = withFailure
     question.mergesInFlight++
     try {
+      const theirs = reply.record && decodePeerRecord(reply.record, this.#context.settings.limits)
+      // A record beyond the limits counts as a failure of that region.
+      if (reply.record && theirs === undefined) return undefined
       // A peer that answers `corrupt` and still sends a record has not verified it yet.
       const state = reply.type === 'copy' || reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
-        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)
+        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply, theirs)
       question.responses.set(region, state)
       updateTally = TALLY_UPDATES[state]
       // Only a quorum read repairs the peer. Otherwise, the small deltas that it lacks are already on their way.

@@ -7,7 +7,7 @@ import {
   applyItem,
   applyRecord,
   decodeItem,
-  decodeRecord,
+  decodePeerRecord,
   frontierOf,
   restoreIdleTimeout,
   SojournError,
@@ -102,7 +102,7 @@ export class Intake {
 
   /**
    * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
-   * nothing. An item that is too large or too far in the future is skipped, but counts as received: anti-entropy
+   * nothing. An item that exceeds the limits or is too far in the future is skipped, but counts as received: anti-entropy
    * (`Digests`) fetches the record later.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
@@ -168,7 +168,7 @@ export class Intake {
 
   #reportRefusedItems(region: string, count: number): void {
     this.#context.totals.refusedItems += count
-    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
+    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes, or have a key longer than limits.maxKeyBytes. The replica ignored them`
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
   }
 
@@ -223,9 +223,11 @@ export class Intake {
   async mergeRecords(records: Records['records'], region: string): Promise<void> {
     const { store } = this.#context
     const { limits } = this.#context.settings
-    const accepted = records.filter(({ record }) => record.length <= limits.maxRecordBytes)
-    const decoded = accepted.map(({ key, record }) => ({ key, theirs: decodeRecord(record, limits) }))
-    let refusedCount = records.length - accepted.length
+    const decoded = records.flatMap(({ key, record }) => {
+      const theirs = decodePeerRecord(record, limits)
+      return theirs ? { key, theirs } : []
+    })
+    let refusedCount = records.length - decoded.length
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const mergeOptions = this.#mergeOptions

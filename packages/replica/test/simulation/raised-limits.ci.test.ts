@@ -1,0 +1,54 @@
+/** A limit is raised region by region. A session that uses the new room must not keep other sessions from a peer. */
+import { describe, expect, it } from 'vitest'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+
+const LOW = { maxKeyBytes: 100, maxSessionBytes: 4_096, maxRecordBytes: 8_192 }
+const HIGH = { maxKeyBytes: 400, maxSessionBytes: 40_000, maxRecordBytes: 80_000 }
+
+const text = (length: number) =>
+  Array.from({ length }, (_, index) => index)
+    .join('')
+    .slice(0, length)
+
+const openMixed = async () => {
+  const regions = await openRegions(['eu', 'us'], { limits: LOW, links: { digestInterval: '1s' } })
+  await regions.shut('eu')
+  await regions.reopen('eu', { limits: HIGH })
+  return regions
+}
+
+describe.each([
+  ['a key at the higher limit', { visited: { [text(HIGH.maxKeyBytes)]: true } }],
+  ['a key just above the lower limit', { [text(LOW.maxKeyBytes + 1)]: true }],
+  ['a large value', { draft: text(20_000) }],
+])('[DATA-3] %s', (_, large) => {
+  it.each(['create', 'update'])('in %s is skipped and reported, and arrives once the limit is raised', async (call) => {
+    await using regions = await openMixed()
+    const all = { write: 'all' } as const
+    const { id } = await regions.eu.create(call === 'create' ? large : {}, all)
+    const failures = regions.us.status().links.eu!.failures
+    await regions.eu.update(id, large)
+    // The peer lacks the base of this change, and asks for the whole record.
+    await regions.eu.update(id, { later: true }, all)
+    const login = await regions.eu.create({ user: 'ada' }, all)
+    expect(await regions.us.get(login.id)).toBeDefined()
+    await expect(regions.us.get(id, { read: 'all' })).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+    // Anti-entropy keeps finding the difference, and must not close the link either.
+    await regions.until(() => regions.us.status().totals.refusedItems > 4, 'more reports')
+    expect(regions.us.status().links.eu!.failures).toEqual(failures)
+    expect(regions.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
+
+    await regions.shut('us')
+    await regions.reopen('us', { limits: HIGH })
+    await regions.until(async () => (await regions.us.get(id))?.data.later === true, 'anti-entropy')
+    expect((await regions.us.get(id))?.data).toEqual({ ...large, later: true })
+  })
+
+  it('does not keep its own logout from the peer', async () => {
+    await using regions = await openMixed()
+    const { id } = await regions.eu.create({}, { write: 'all' })
+    await regions.eu.update(id, large)
+    await regions.eu.end(id, { write: 'all' })
+    expect(await regions.us.get(id)).toBeUndefined()
+  })
+})
