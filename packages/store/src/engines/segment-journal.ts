@@ -89,6 +89,7 @@ export class SegmentJournal implements Required<Journal> {
         .map((name): Segment => ({ first: Number.parseInt(name, 10), path: join(directory, name), bytes: 0 }))
       if (segments.length === 0) segments.push(newSegment(directory, 1))
       for (const segment of segments) segment.bytes = statSync(segment.path).size
+      removeSegmentAfterTornTail(segments)
       const last = segments.at(-1)!
       const { entries, end, hasHeader } = readSegment(last)
       const head = entries.at(-1)?.number ?? last.first - 1
@@ -298,6 +299,21 @@ const newSegment = (directory: string, first: number): Segment => {
     closeSync(file)
   }
   return { first, path, bytes: FILE_HEADER.length }
+}
+
+/**
+ * Deletes the last segment if it has no entries, and the previous one ends early. A power cut leaves that just after a
+ * segment was begun: the new file's name has reached the disk, but the latest entries before it have not. That is a torn
+ * tail, although the name would make it look like a gap. If later entries exist, the gap is reported.
+ */
+const removeSegmentAfterTornTail = (segments: Segment[]): void => {
+  const previous = segments.at(-2)
+  const last = segments.at(-1)!
+  if (previous === undefined || readSegment(last).entries.length > 0) return
+  const { entries, hasHeader } = readSegment(previous)
+  if (!hasHeader || previous.first + entries.length >= last.first) return
+  unlinkSync(last.path)
+  segments.pop()
 }
 
 /** Reads a whole segment file. @throws STORE_FORMAT if it is from another version */

@@ -138,6 +138,22 @@ describe('[STORE-2] torn writes', () => {
     )
   })
 
+  test('a tear just after the journal has begun a segment is a torn tail, not a gap', async () => {
+    const list = Array.from({ length: 3 }, (_, index) => Buffer.alloc(10, index))
+    const bytes = await written(list)
+    const bounds = boundsOf(list)
+    const header = bytes.subarray(0, HEADER_BYTES)
+    const beginnings = [Buffer.alloc(0), header, Buffer.alloc(60), bytes.subarray(0, HEADER_BYTES + 5)]
+    for (let length = HEADER_BYTES; length <= bytes.length; length++)
+      for (const beginning of beginnings) {
+        const place = holding(bytes.subarray(0, length))
+        writeFileSync(join(place, '0000000000000004.journal'), beginning)
+        const whole = bounds.filter((bound) => bound <= length).length - 1
+        await using(place, (journal) => journal.append(whole, NEXT))
+        expect(await using(place, entriesOf)).toEqual(numbered([...list.slice(0, whole), NEXT]))
+      }
+  })
+
   test('the journal ignores zeros or stale bytes that a power loss left after its last entry', async () => {
     await fc.assert(
       fc.asyncProperty(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
