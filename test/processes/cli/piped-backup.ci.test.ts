@@ -1,7 +1,7 @@
 /** `sojourn backup -` and `sojourn restore -` in the pipelines of a shell. */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { readdirSync, writeFileSync } from 'node:fs'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
@@ -40,6 +40,33 @@ describe('[BACKUP-4] a backup in a pipe', () => {
     const restored = await openRegion({ region: 'eu', location: join(cwd, 'new') })
     const found = await Promise.all(sessions.map(({ id }) => restored.get(id))).finally(() => restored.close())
     expect(found.map((session) => session?.data)).toEqual(sessions.map(({ data }) => data))
+  })
+
+  test.each(['sojourn backup - --location eu > file 2>&1', 'sojourn backup - --location eu --json 2>&1 | gzip > file'])(
+    'is restored from the file of: %s',
+    async (line) => {
+      const { cwd, sessions, shell } = await prepare()
+      const ended = await shell(`${line} && sojourn restore file --location new --dangerously-serve-at-once`)
+      expect(ended).toMatchObject({ code: 0 })
+      await using restored = await openRegion({ region: 'eu', location: join(cwd, 'new') })
+      expect(await restored.count()).toBe(sessions.length)
+    },
+  )
+
+  test('fails if a warning has gone into the backup', async () => {
+    const { shell } = await prepare()
+    const ended = await shell('rm eu/rows/*.ldb; sojourn backup - --location eu 2>&1 | tail -c 300')
+    expect(ended).toMatchObject({ code: 2, stdout: expect.stringContaining('Leave out 2>&1') })
+  })
+
+  test('restores nothing from a truncated gzip stream, and names the bytes to keep of a file with a summary', async () => {
+    const { cwd, shell } = await prepare()
+    await shell('sojourn backup - --location eu > file')
+    const cut = await shell('gzip < file | head -c -4 | sojourn restore - --location new')
+    expect(cut).toMatchObject({ code: 3, stderr: expect.stringContaining('the backup is damaged: gzip reports') })
+    const long = await shell('(cat file; echo summary) | sojourn restore - --location new')
+    expect(long.stderr).toContain(`keep only the first ${statSync(join(cwd, 'file')).size} bytes`)
+    expect(readdirSync(cwd).sort()).toEqual(['eu', 'file'])
   })
 
   test('fails at both ends if the pipe breaks, and restores nothing', async () => {

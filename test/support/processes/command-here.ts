@@ -16,6 +16,8 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
     text: writing('stdout'),
     json: (value) => out.text(JSON.stringify(value)),
     notice: writing('stderr'),
+    isMerged: false,
+    hasPrintedNotice: () => ran.stderr !== '',
     isRedrawable: false,
     isTerminal: false,
     paint: (_, text) => text,

@@ -8,27 +8,39 @@ import { tryOrUndefined } from '@sojourn/store'
 import type { Invocation } from '../commands/command.js'
 import { usageError } from '../flags/flags.js'
 import { rethrowIoError } from '../terminal/counted.js'
+import { gunzip, isGzip } from './gzip.js'
 
 const CHUNK_BYTES = 64 * 1024
 
 export interface BackupSource {
   readonly name: string
   readonly bytes: number
-  /** Reads from the start. */
-  read(): AsyncIterable<Uint8Array>
+  /** Reads from the start, and undoes a compression by gzip. `onRead` gets the position in the file. */
+  read(onRead?: (bytes: number) => void): AsyncIterable<Uint8Array>
   close(): Promise<void>
+}
+
+const chunkAt = async (file: FileHandle, position: number): Promise<Uint8Array> => {
+  const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position)
+  return buffer.subarray(0, bytesRead)
+}
+
+const chunksOf = async function* (file: FileHandle, onRead?: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ; ) {
+    const chunk = await chunkAt(file, position)
+    if (chunk.length === 0) return
+    position += chunk.length
+    onRead?.(position)
+    yield chunk
+  }
 }
 
 const sourceOf = async (name: string, file: FileHandle): Promise<BackupSource> => ({
   name,
   bytes: (await file.stat()).size,
-  async *read() {
-    for (let position = 0; ; ) {
-      const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position)
-      if (bytesRead === 0) return
-      position += bytesRead
-      yield buffer.subarray(0, bytesRead)
-    }
+  async *read(onRead) {
+    const chunks = chunksOf(file, onRead)
+    yield* isGzip(await chunkAt(file, 0)) ? gunzip(chunks) : chunks
   },
   close: () => file.close(),
 })

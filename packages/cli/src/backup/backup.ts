@@ -13,6 +13,7 @@ import type { AdminClient } from '../admin/admin-client.js'
 import { usageError } from '../flags/flags.js'
 import { countBytes, formatMegabytes, formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
+import { NO_PROGRESS } from '../terminal/progress.js'
 import type { AgeRecipients } from './age.js'
 import { ageEncoding, type BackupEncoding, type BackupSummary, plainEncoding } from './backup-encoding.js'
 
@@ -107,7 +108,7 @@ const writeToFile: BackupWriter = async (client, options, encoding, out) => {
 const writeToStdout: BackupWriter = async (client, options, encoding, out) => {
   const { binary } = out
   if (!binary) throw usageError('file', 'standard output is a terminal. Pipe the backup to a program, or give a file')
-  const progress = out.progress()
+  const progress = out.isMerged ? NO_PROGRESS : out.progress()
   const onCopied = (copied: number) => progress.report(() => `${STDOUT_NAME}: ${formatMegabytes(copied)} copied`)
   const content = await requestContent(client, options, encoding, onCopied)
   let bytes = 0
@@ -122,13 +123,28 @@ const writeToStdout: BackupWriter = async (client, options, encoding, out) => {
   return { ...summary, bytes, corrupt: options.skipsCorrupt ? await countCorrupt(client) : 0 }
 }
 
-/** Backs up a region, and prints a summary: to standard error, if standard output has the backup. */
+/** Checks that no warning has become a part of a backup whose stream is also standard error. @throws INVALID_OPTION */
+const checkNoNotice = (out: Output): void => {
+  if (!out.hasPrintedNotice()) return
+  const problem = `a warning has damaged the backup, because standard error goes to ${STDOUT_NAME}, too`
+  throw usageError('file', `${problem}. Leave out 2>&1, and back up again`)
+}
+
+/**
+ * Backs up a region, and prints a summary: to standard error, if standard output has the backup. If both are one stream,
+ * it prints none, because that would become a part of the backup.
+ */
 export const backUp = async (client: AdminClient, options: BackupOptions, out: Output): Promise<void> => {
   const { file, recipients } = options
   const isPiped = file === '-'
   const encoding = recipients ? ageEncoding(recipients) : plainEncoding
   const { header, rows, bytes, corrupt } = await (isPiped ? writeToStdout : writeToFile)(client, options, encoding, out)
   if (corrupt > 0) out.notice(`the backup lacks corrupt records: ${corrupt}`)
+  if (isPiped && out.isMerged) {
+    // Leaving a region's directory can still cause a warning.
+    await client.close()
+    return checkNoNotice(out)
+  }
   const ringNote = header.sealed ? `, encrypted with key ${header.sealed.key}` : ''
   const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
   const fields = { file, ...header, rows, bytes, ...(recipients && { recipients: recipients.count }) }

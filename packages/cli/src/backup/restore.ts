@@ -21,7 +21,7 @@ import {
 import { actAsCreator } from '../admin/directory-owner.js'
 import { usageError } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
-import { countBytes, formatPercent, rethrowIoError } from '../terminal/counted.js'
+import { formatPercent, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
 import { type AgeIdentities, decryptIfAge } from './age.js'
 import type { BackupSource } from './backup-source.js'
@@ -61,7 +61,7 @@ export const restore = async (
   const progress = out.progress()
   const readBackup = (phase: string) =>
     decryptIfAge(
-      countBytes(read(), (bytes) => progress.report(() => `${name}: ${formatPercent(bytes, size)} ${phase}`)),
+      read((bytes) => progress.report(() => `${name}: ${formatPercent(bytes, size)} ${phase}`)),
       identities,
     )
   const { header, rows } = await checkBackup(readBackup('checked'), keys).catch(

@@ -42,7 +42,7 @@ export const restoreCommand = command({
   arguments: [
     {
       name: 'file',
-      about: 'A file written by `sojourn backup`, or - for standard input',
+      about: 'A file written by `sojourn backup`, also after gzip, or - for standard input',
       files: 'file',
       isOptional: true,
     },

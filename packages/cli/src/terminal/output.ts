@@ -13,6 +13,10 @@ export interface ProcessOutput {
   json(value: unknown): void
   /** Writes binary data, and resolves when the reader has taken it. Missing if standard output is a terminal. */
   readonly binary?: ((bytes: Uint8Array) => Promise<void>) | undefined
+  /** True if standard error goes to the file or pipe of standard output, as with `2>&1`. */
+  readonly isMerged: boolean
+  /** Returns true if a notice or a warning of the process has been written to standard error. */
+  hasPrintedNotice(): boolean
   /** Writes a hint or warning to standard error. */
   notice(text: string): void
   /** True for a terminal whose lines can be overwritten. */
@@ -47,10 +51,16 @@ export const outputFor = (out: ProcessOutput, { json, quiet }: { readonly [flag:
 })
 
 const DEFAULT_COLUMNS = 80
+const STDOUT_FD = 1
+const STDERR_FD = 2
 const exit = (): void => process.exit()
 let onPipeClosed = exit
 /** True for a log, which is expendable, and for binary data, whose writer gets each error itself. */
 let ignoresWriteErrors = false
+let hasPrintedNotice = false
+const onNoticePrinted = (): void => {
+  hasPrintedNotice = true
+}
 
 /** Characters that control a terminal, reorder a line or are invisible. The joiners of words and emoji pass. */
 const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
@@ -66,6 +76,13 @@ const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toStri
  */
 const toSafeLine = (text: string): string =>
   `${text.replace(UNPRINTABLE, (char) => (char < ' ' ? char : char.split('').map(escapeCodeUnit).join('')))}\n`
+
+/** True if two descriptors lead to one file or pipe. Windows gives pipes no inode, so they never count there. */
+const isSameFile = (first: number, second: number): boolean => {
+  const a = fstatSync(first, { bigint: true })
+  const b = fstatSync(second, { bigint: true })
+  return !a.isCharacterDevice() && a.ino !== 0n && a.ino === b.ino && a.dev === b.dev
+}
 
 export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
   const { stdout, stderr } = process
@@ -85,7 +102,12 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
     text: (text) => print(stdout, text),
     json: (value) => print(stdout, JSON.stringify(value)),
     binary: stdout.isTTY ? undefined : binary,
-    notice: (text) => print(stderr, text),
+    isMerged: isSameFile(STDOUT_FD, STDERR_FD),
+    hasPrintedNotice: () => hasPrintedNotice,
+    notice: (text) => {
+      onNoticePrinted()
+      print(stderr, text)
+    },
     isRedrawable: isRedrawable(stdout, env),
     isTerminal: stdout.isTTY === true && stderr.isTTY === true,
     paint: paintFor(stdout, env),
@@ -109,7 +131,7 @@ export const createProcessOutput = (env: NodeJS.ProcessEnv): ProcessOutput => {
 
 /**
  * Makes the command exit successfully when the reader closes the pipe, as in `sojourn top | head`. Other write errors,
- * such as a full disk, are thrown.
+ * such as a full disk, are thrown. It also notes warnings for `hasPrintedNotice`.
  * @returns a function that waits until everything is written, and removes the listeners
  */
 export const exitOnClosedPipe = (): (() => Promise<void>) => {
@@ -125,12 +147,15 @@ export const exitOnClosedPipe = (): (() => Promise<void>) => {
   }
   stdout.on('error', onStdoutError)
   stderr.on('error', onStderrError)
+  process.on('warning', onNoticePrinted)
   return async () => {
     await Promise.all([stdout, stderr].map(waitForFlush))
     stdout.off('error', onStdoutError)
     stderr.off('error', onStderrError)
+    process.off('warning', onNoticePrinted)
     onPipeClosed = exit
     ignoresWriteErrors = false
+    hasPrintedNotice = false
   }
 }
 

@@ -139,6 +139,9 @@ export class AdminClient {
 
 /** Returns advice for a connection or TLS error, given its Node.js code, or an empty string. */
 const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string => {
+  if (code === 'CERT_HAS_EXPIRED')
+    return ". Its certificate, or that of its authority, has expired: renew it, or check this machine's clock"
+  if (code === 'CERT_NOT_YET_VALID') return ". Its certificate is not valid yet: check this machine's clock"
   if (/^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_)/.test(code))
     return `. Its certificate is not trusted here: give ${names.authorities}`
   if (code === 'ECONNREFUSED' && names.noServerAdvice) return `. ${names.noServerAdvice}`

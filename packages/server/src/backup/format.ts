@@ -101,6 +101,8 @@ class StreamReader {
   readonly #stream: AsyncIterator<Uint8Array>
   readonly #checksum = createHash('sha256')
   #buffered = Buffer.alloc(0)
+  /** The number of bytes that have been taken. */
+  offset = 0
 
   constructor(stream: AsyncIterable<Uint8Array>) {
     this.#stream = stream[Symbol.asyncIterator]()
@@ -119,6 +121,7 @@ class StreamReader {
     this.#buffered = joined.subarray(byteCount)
     const taken = joined.subarray(0, byteCount)
     this.#checksum.update(taken)
+    this.offset += byteCount
     return taken
   }
 
@@ -190,7 +193,8 @@ const readRows = async function* (
   if (trailer) decryptor?.verifyTrailer(declaredRowCount, trailer)
   const checksum = reader.digest()
   if (!(await reader.take(DIGEST_BYTES)).equals(checksum)) throwDamaged('checksum mismatch')
-  if (!(await reader.isAtEnd())) throwDamaged('bytes follow its end')
+  if (!(await reader.isAtEnd()))
+    throwDamaged(`bytes follow its end. If 2>&1 has appended a message, keep only the first ${reader.offset} bytes`)
   return declaredRowCount
 }
 
