@@ -42,7 +42,7 @@ const digestOf = (token: string): Buffer => hash('sha256', token, 'buffer')
 /**
  * Parses `name:scope:token` entries, separated by white space or commas. A `#` at the start of a line or after a space
  * begins a comment up to the end of the line; elsewhere it is part of the token. Errors name only the position of an
- * entry, because the text is secret.
+ * entry, because the text is secret. A name may have several tokens, as it does during a rotation.
  * @example
  * parseTokens('shop:write:a-long-random-text, ops:admin:another-long-text')
  * @throws INVALID_OPTION
@@ -51,7 +51,7 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
   const fail = (index: number, reason: string): never => {
     throw new SojournError('INVALID_OPTION', `${option}: entry ${index + 1} ${reason}`, { option })
   }
-  const entries = text
+  return text
     .replace(COMMENT, '')
     .split(/[\s,]+/)
     .filter((entry) => entry !== '')
@@ -67,12 +67,6 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
         fail(index, `has a token of fewer than ${MIN_TOKEN_CHARS} characters`)
       return { name, scope, digest: digestMatch ? Buffer.from(digestMatch[1]!, 'hex') : digestOf(token) }
     })
-  const names = new Set<string>()
-  for (const [index, { name }] of entries.entries()) {
-    if (names.has(name)) fail(index, 'has the name of another entry')
-    names.add(name)
-  }
-  return entries
 }
 
 export const isTokenList = (text: string): boolean => {

@@ -76,7 +76,7 @@ export {
 } from './request/app-session.js'
 export type { RequestSession } from './request/request-session.js'
 export { hasSentHeaders } from './responses/call-queue.js'
-export { withOutageStatus, withStatus } from './responses/error-status.js'
+export { withOutageStatus, withStatus, withTokenStatus } from './responses/error-status.js'
 export { refusal, respond, withCookies } from './responses/fetch-response.js'
 export { addCookies, answerFailure, headersOf, holdResponse } from './responses/held-response.js'
 export { savingAtEnd, warnNoLateSave, warnNoSaveInAfter } from './responses/late-saves.js'

@@ -12,6 +12,7 @@ import {
   Task,
   type Timer,
 } from '@sojourn/core/internal'
+import { withTokenStatus } from '@sojourn/middleware'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -42,6 +43,10 @@ const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T
   } catch (thrown) {
     callback(thrown)
   }
+}
+
+const rethrowWithTokenStatus = (error: unknown): never => {
+  throw withTokenStatus(error)
 }
 
 export class ResultDelivery {
@@ -79,7 +84,7 @@ export class ResultDelivery {
       return Promise.resolve(result)
     }
     if (callback) waits?.()
-    const outcome = isTimed ? this.#withTimeout(result, progress) : result
+    const outcome = isTimed ? this.#withTimeout(result, progress) : result.catch(rethrowWithTokenStatus)
     if (failed) outcome.catch((error: unknown) => this.#soon(() => failed(error)))
     if (!callback) return outcome
     return outcome.then(
@@ -137,7 +142,7 @@ export class ResultDelivery {
         },
         (error: unknown) => {
           timer.cancel()
-          reject(error)
+          reject(withTokenStatus(error))
         },
       )
     })

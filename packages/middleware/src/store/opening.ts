@@ -19,7 +19,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { watchRequests } from '../frameworks/framework-server.js'
-import { statusOf, withStatus } from '../responses/error-status.js'
+import { statusOf, withStatus, withTokenStatus } from '../responses/error-status.js'
 import type { OpenSessions, ResilientSessions } from './store-calls.js'
 import { type StoppableStore, StoreUse } from './store-use.js'
 
@@ -92,9 +92,9 @@ const startUnopened = ({ request }: { readonly request: { readonly headers: obje
   if (unopened.size > 0 && !(PRERENDER_HEADER in request.headers)) for (const source of unopened) source.start()
 }
 
-/** Gives an error of opening the status 500 or above. It is never the visitor's fault, not even with a wrong token. */
+/** Gives an error of opening the status 500 or above. It is never the visitor's fault. */
 const asServerError = (error: unknown): never => {
-  throw error instanceof SojournError && statusOf(error) < 500 ? withStatus(error, 500) : error
+  throw error instanceof SojournError && statusOf(error) < 500 ? withStatus(error, 500) : withTokenStatus(error)
 }
 
 /** Opens a store once, and closes it. A failure to open is not cached. */

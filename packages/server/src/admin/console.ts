@@ -89,7 +89,7 @@ export const consoleRoutes = (
           'read',
         )
         onAudit({ call: 'signIn', by: bearer.name, address: socket.remoteAddress })
-        return { json: {}, headers: { 'set-cookie': signIns.signIn(headers, token, bearer.name) } }
+        return { json: {}, headers: { 'set-cookie': signIns.signIn(headers, token) } }
       },
     },
     '/sign-out': {

@@ -12,7 +12,6 @@ const ID_BYTES = 32
 interface SignIn {
   /** Checked again on each request, and presented to the other regions. */
   readonly token: string
-  readonly name: string
   /** The expiry, on the monotonic clock. */
   readonly expiresAt: number
 }
@@ -37,13 +36,13 @@ export class SignIns {
   }
 
   /** Signs a browser in, replacing its previous sign-in. @returns the `Set-Cookie` header */
-  signIn(headers: IncomingHttpHeaders, token: string, name: string): string {
+  signIn(headers: IncomingHttpHeaders, token: string): string {
     const { signInLifetime, maxSignInsPerToken } = this.#settings
     this.signOut(headers)
-    const sameTokenSignIns = [...this.#signIns].filter(([, signIn]) => signIn.name === name)
+    const sameTokenSignIns = [...this.#signIns].filter(([, signIn]) => hashId(signIn.token) === hashId(token))
     if (sameTokenSignIns.length >= maxSignInsPerToken) this.#signIns.delete(sameTokenSignIns[0]![0])
     const id = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
-    this.#signIns.set(hashId(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
+    this.#signIns.set(hashId(id), { token, expiresAt: this.#clock.monotonic() + signInLifetime })
     return this.#formatSetCookie(headers, id, signInLifetime)
   }
 

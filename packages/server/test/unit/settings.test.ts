@@ -407,13 +407,18 @@ describe('[TOKEN-1] tokens', () => {
     expect(tokens.check(`${TOKEN}-new`)).toBeDefined()
   })
 
+  it('a name may have several tokens, each with its own scope', () => {
+    const tokens = new Tokens(parseTokens(`a:read:${TOKEN} a:write:${TOKEN}2`))
+    expect(tokens.check(TOKEN)).toEqual({ name: 'a', scope: 'read' })
+    expect(tokens.check(`${TOKEN}2`)).toEqual({ name: 'a', scope: 'write' })
+  })
+
   it.each([
     ['no scope', `a:${TOKEN}`, /entry 1 is not name:scope:token/],
     ['an unknown scope', `ok:read:${TOKEN} a:root:${TOKEN}`, /entry 2 has a scope that is not read, write, admin/],
     ['a bad name', `ä:read:${TOKEN}`, /entry 1 has a name/],
     ['a short token', 'a:read:short', /entry 1 has a token of fewer than 16 characters/],
     ['a malformed hash', `a:read:sha256:${TOKEN}`, /entry 1 has a hash/],
-    ['a duplicate name', `a:read:${TOKEN} a:write:${TOKEN}2`, /entry 2 has the name of another entry/],
   ])('a token list with %s is rejected, and the error does not show the token', (_, text, says) => {
     expect(() => parseTokens(text)).toThrow(says)
     expect(() => parseTokens(text)).not.toThrow(TOKEN)
