@@ -65,6 +65,8 @@ export class Runtime implements ReplicaContext {
   readonly totals = newTotals()
   /** Messages about data that was lost before the store was opened, and that no other region has. */
   losses: readonly string[] = []
+  /** The time of the opening, if that has found a part of the store lost. */
+  lossFoundAt: number | undefined
   /** The peers whose link was refused because of clock skew. */
   readonly #skewedPeers = new Set<string>()
   #isClosing = false
@@ -265,6 +267,7 @@ export class Runtime implements ReplicaContext {
     const isAlone = this.settings.peers.size === 0
     const losses = describeLosses(this.store, isAlone)
     if (isAlone) this.losses = losses
+    if (losses.length > 0) this.lossFoundAt = this.clock.now()
     // A command prints no faults.
     if (this.settings.host?.visit && this.store.recovered.rowLoss)
       warnOnceAbout(

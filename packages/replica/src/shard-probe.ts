@@ -6,7 +6,7 @@ import {
   parseWritePosition,
   regionsNeeded,
 } from '@sojourn/core/internal'
-import { isOnlyFull, markOnlyFull, type Probe } from '@sojourn/wire'
+import { type Impairment, isOnlyFull, markOnlyFull, type Probe, type ReplicaStatus } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
 /**
@@ -54,22 +54,42 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
   (settings.peers.size === 0 || !syncTracker.isAlone || syncTracker.sinceFullAtLinkLossMs < FULL_HOLD_MS)
 
 /**
- * A shard that has started without a link is stale if its store has begun empty, or lost rows. Any other one has only
- * restarted during a partition, and leaving it could undo logouts. The answer must not depend on later writes: apps that
- * have left would not return, while new ones would stay.
+ * Returns the reason why a shard that has started without a link is stale: all peers have refused it, or its store has
+ * lost rows, or begun empty. Any other one has only restarted during a partition, and leaving it could undo logouts. The
+ * answer must not depend on later writes: apps that have left would not return, while new ones would stay.
  */
-const unlinkedStateOf = ({ store, links }: Runtime): ShardReport['unlinked'] => {
+const stalenessOf = ({ store, links }: Runtime): Impairment | undefined => {
+  if (links.syncTracker.startRefusals.areFromAll) return 'refused'
   if (!links.syncTracker.hasStartedAlone) return undefined
   const { head, rowLoss } = store.recovered
-  return head === 0 || rowLoss || links.knownStores.hasBegunAlone ? 'stale' : 'ahead'
+  if (rowLoss) return 'lost-rows'
+  return head === 0 || links.knownStores.hasBegunAlone ? 'empty' : undefined
 }
 
-const isStale = (runtime: Runtime): boolean => unlinkedStateOf(runtime) === 'stale'
+const isStale = (runtime: Runtime): boolean => stalenessOf(runtime) !== undefined
+
+const unlinkedStateOf = (runtime: Runtime): ShardReport['unlinked'] => {
+  if (isStale(runtime)) return 'stale'
+  return runtime.links.syncTracker.hasStartedAlone ? 'ahead' : undefined
+}
 
 const failsCalls = (runtime: Runtime): boolean => !meetsLevels(runtime) || lacksSpace(runtime)
 
 /** True if clients should look for another server: this shard misses its quorums, has no space for logins, or is stale. */
 export const isImpaired = (runtime: Runtime): boolean => failsCalls(runtime) || isStale(runtime)
+
+/** Returns the fields of the status that explain {@link isImpaired}. */
+export const impairmentStatus = (runtime: Runtime): Pick<ReplicaStatus, 'impairments' | 'hasRestartedAlone'> => {
+  const impairments: Impairment[] = []
+  const staleness = stalenessOf(runtime)
+  if (staleness) impairments.push(staleness)
+  if (!meetsLevels(runtime)) impairments.push('quorum')
+  if (lacksSpace(runtime)) impairments.push('full')
+  return {
+    impairments: impairments.length > 0 ? impairments : undefined,
+    hasRestartedAlone: unlinkedStateOf(runtime) === 'ahead' || undefined,
+  }
+}
 
 /**
  * True if the shard lacks space, but still reads and ends its clients' sessions. The exception is a shard that has lost

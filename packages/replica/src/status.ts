@@ -2,6 +2,7 @@
 import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
 import { newTotals } from './context.js'
 import type { Runtime } from './runtime.js'
+import { impairmentStatus } from './shard-probe.js'
 
 const NO_LINK = {
   rtt: undefined,
@@ -65,6 +66,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
     isolated: links.isIsolated,
     ...links.syncTracker.status,
     isRefusingWrites: store.isRefusing || undefined,
+    ...impairmentStatus(runtime),
     takenAt: links.peersRefusingOurName,
     ...store.counts,
     cutoffs: store.index.cutoffCount,
@@ -76,6 +78,7 @@ export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns'> => {
     recentBytes: store.tail.bytes,
     store: store.figures,
     losses: runtime.losses.length > 0 ? [...runtime.losses] : undefined,
+    lossFoundAt: runtime.lossFoundAt,
     format: links.format.status,
     conflicts: runtime.conflicts.byPointer,
     events: runtime.outbox.status,

@@ -5,6 +5,7 @@ import {
   conditionOf,
   conditionText,
   connectionsOf,
+  impairmentText,
   isCutOff,
   isLinkOpen,
   moveText,
@@ -205,6 +206,14 @@ const cutOffLines: RegionLines = (region, { replica }, paint) =>
     ? [paint('red', `${region} is cut off: it exchanges no writes or logouts with any other region`)]
     : []
 
+/** Says why the clients of a region's servers use another region. An app without a listener has no clients. */
+const impairmentLines: RegionLines = (region, status, paint) => {
+  const { impairments = [] } = status.replica
+  if (status.clients === undefined && !status.servers?.some(({ clients }) => clients !== undefined)) return []
+  const prefix = `${region} sends its clients to another server, if they reach a better one`
+  return impairments.map((impairment) => paint('red', `${prefix}: ${sanitize(impairmentText(impairment))}`))
+}
+
 /** Lists a region's permanent data losses. */
 const lossLines: RegionLines = (region, { replica: { losses = [] } }, paint) =>
   losses.map((loss) => paint('red', `${region}: ${sanitize(loss)}`))
@@ -238,6 +247,7 @@ const statusText = (reports: readonly RegionReport[], { paint }: Output): string
     sectionOf(unownedShardLines),
     linkTable(reports, paint),
     sectionOf(cutOffLines),
+    sectionOf(impairmentLines),
     sinkText(reports, paint),
     encryptionTable(reports, paint),
     ...[differenceLines, oldFormatLines, moveLines, lossLines].map(sectionOf),

@@ -128,3 +128,12 @@ it.each([
   const { aside } = await show({ ...statusOf(['eu']), ...fault }, { isCheck: true, code: 1 })
   expect(aside.split('\n').at(-1)).toBe(`sojourn: check failed: ${reason}`)
 })
+
+it('[CLI-1] `sojourn status` says why a server sends its clients away, and nothing of an app without clients', async () => {
+  const app = statusOf(['eu'])
+  const replica = { ...app.replica, impairments: ['refused', 'of-a-later-version'] }
+  const { text } = await show({ ...app, replica, clients: { connections: 0 } })
+  expect(text).toMatch(/eu sends its clients to another server.*: all its peers have refused it/)
+  expect(text).toMatch(/eu sends its clients to another server.*: of-a-later-version/)
+  expect((await show({ ...app, replica })).text).not.toContain('sends its clients')
+})

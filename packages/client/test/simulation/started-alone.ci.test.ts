@@ -38,6 +38,7 @@ it('[NET-24] a client leaves a replaced server without links, also after that ha
   await cluster.restartServer('eu-1')
   expect(await regionOfNewClient(cluster)).toBe('us')
   expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
+  expect(cluster.statusOf('eu-1').impairments).toEqual(['empty'])
 })
 
 it.each([1, 4])(
@@ -50,6 +51,7 @@ it.each([1, 4])(
     for (const _ of ['the first restart', 'the second']) {
       await cluster.restartServer('eu-1')
       expect(await regionOfNewClient(cluster)).toBe('eu')
+      expect(cluster.statusOf('eu-1').impairments).toBeUndefined()
     }
   },
 )

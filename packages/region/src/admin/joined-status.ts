@@ -1,7 +1,7 @@
 /** Merges the statuses of several shards into one, so that status pages and metrics can treat them as one replica. */
 import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import { emptyStatus } from '@sojourn/replica'
-import { conditionOf, type LinkStatus, type ReplicaStatus } from '@sojourn/wire'
+import { conditionOf, isStaleness, type LinkStatus, type ReplicaStatus } from '@sojourn/wire'
 
 /** How the values of a field merge, if they do not add up. `*` stands for any key, such as the name of a peer. */
 type Rule = ((values: never[]) => unknown) | { readonly [field: string]: Rule }
@@ -65,16 +65,24 @@ const joinConflicts = (parts: readonly Record<string, number>[]) => {
 const STATUS_RULE: Rule = {
   replica: (ids: string[]) => ids.join(' '),
   isolated: some,
+  impairments: union,
   takenAt: union,
   vector: { '*': max },
   links: { '*': joinLinks },
   clock: { isTrusted: (flags: boolean[]) => !flags.includes(false), offBy: farthestFromZero },
   losses: union,
+  lossFoundAt: max,
   format: { current: min, reasons: union },
   conflicts: joinConflicts,
   events: { sinks: { '*': { lagMs: max } }, archive: { purgeDelayMs: max, maxPurgeDelayMs: max } },
   encryption: { ringKeys: union, isRekeying: some },
   certificateExpiresAt: min,
+}
+
+/** One shard that may have unsent logouts keeps the clients, although others are stale (`gateway/prober.ts`). */
+const effectiveImpairments = ({ impairments = [], hasRestartedAlone }: ReplicaStatus): ReplicaStatus['impairments'] => {
+  const effective = hasRestartedAlone ? impairments.filter((each) => !isStaleness(each)) : impairments
+  return effective.length > 0 ? effective : undefined
 }
 
 /** Counts the tombstones of sessions. The other tombstones are *cutoffs*, which end all earlier sessions of a user. */
@@ -99,6 +107,7 @@ export const joinStatuses = (region: string, parts: readonly ReplicaStatus[]): R
   return {
     ...joined,
     links: Object.fromEntries(Object.entries(joined.links).map(linkOf)),
+    impairments: effectiveImpairments(joined),
     cutoffs,
     tombstones,
     isCaughtUp,

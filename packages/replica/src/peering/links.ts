@@ -402,7 +402,7 @@ export class Links implements LinkHost<Link> {
         new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
       )
     const failure = this.#recordFailure({ region, code: failureCode, fault, why })
-    this.syncTracker.onHandshakeFailed(region)
+    this.syncTracker.onHandshakeFailed(region, isDialed)
     this.#onChange({ region, state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
   }
 

@@ -1,6 +1,7 @@
 /** The servers of the failover worlds, and an app whose clients have their addresses and the default options. */
 import { type Client, connect, type Dial } from '@sojourn/client'
 import type { RegionOptions } from '@sojourn/region'
+import { joinStatuses } from '@sojourn/region/admin'
 import { type ClientListener, listenForClients } from '@sojourn/server'
 import { SimulatedProcess } from '../machine/host.js'
 import { splitWay, waysBetween } from '../machine/network.js'
@@ -50,6 +51,8 @@ export class FailoverCluster extends Deployment {
   /** The WebSockets up to this number carry nothing. */
   #droppedThrough = 0
   #options: ClusterOptions = {}
+  /** The secrets of the regions that do not have the usual one, from their next start on. */
+  readonly secrets = new Map<string, string>()
   readonly #listeners = new Map<string, ClientListener>()
 
   constructor(seed: number, setting: ClusterSetting) {
@@ -66,7 +69,7 @@ export class FailoverCluster extends Deployment {
     const { network } = this
     this.#options = options
     for (const name of new Set([...(siblingRuns === 'none' ? [] : ['eu-2']), ...SERVERS, ...servers])) {
-      await this.#openProcess(name)
+      await this.openProcess(name)
       const wire = { ...network.wire(name, name), latencyMs: regionOf(name) === 'eu' ? 1 : farMs }
       for (const way of waysBetween(['app'], [name])) network.setWire(...splitWay(way), wire)
     }
@@ -94,10 +97,11 @@ export class FailoverCluster extends Deployment {
     )
   }
 
-  #openProcess(name: string): Promise<Running> {
+  openProcess(name: string): Promise<Running> {
     const { consistency = {}, hasPeers = true } = this.#options
     const { shards, siblingRuns } = this.setting
-    const { secret, peers } = linkOptions(regionOf(name), SERVERS.map(regionOf))
+    const { secret: usualSecret, peers } = linkOptions(regionOf(name), SERVERS.map(regionOf))
+    const secret = this.secrets.get(regionOf(name)) ?? usualSecret
     const role =
       name === 'eu-1' && siblingRuns === 'all'
         ? { processes: { runsShards: false } }
@@ -121,6 +125,12 @@ export class FailoverCluster extends Deployment {
 
   server(name: string): Running {
     return [...this.running].find((running) => running.name === name)!
+  }
+
+  /** Returns the status of a server's shards, as `sojourn status` joins it. */
+  statusOf(name: string): ReturnType<typeof joinStatuses> {
+    const shards = [...this.server(name).region.replicas.values()].map((replica) => replica.status())
+    return joinStatuses(regionOf(name), shards)
   }
 
   async listen(name: string): Promise<void> {
@@ -149,7 +159,7 @@ export class FailoverCluster extends Deployment {
     else await this.stop(this.server(name))
     if (isEmpty) this.places.delete(locationOf(name))
     await this.after(this.random.between(1_000, 4_000))
-    const { region } = await this.#openProcess(name)
+    const { region } = await this.openProcess(name)
     await this.until(() => region.readiness.mayOpen)
     await this.listen(name)
   }

@@ -144,6 +144,13 @@ const replica = struct({
   isFilling: maybe(flag),
   /** True if the storage has refused the latest write. Undefined otherwise, and for earlier versions. */
   isRefusingWrites: maybe(flag),
+  /**
+   * The reasons why clients prefer another server, even if this one is ready: `refused`, `empty`, `lost-rows`, `quorum`
+   * or `full`. Undefined if there is none, and for earlier versions.
+   */
+  impairments: maybe(list(text())),
+  /** True if it has restarted with sessions, has had no link since, and may have logouts that its peers lack. */
+  hasRestartedAlone: maybe(flag),
   /** Peers that refuse this replica, because another process is linked to them under the same region name. */
   takenAt: list(text()),
   /** Live sessions. */
@@ -183,6 +190,8 @@ const replica = struct({
   }),
   /** Human-readable descriptions of data that was lost before the store was opened, and that no other region has. */
   losses: maybe(list(text())),
+  /** When the opening of the store found a part of it lost, in epoch milliseconds. Also set if peers can replace it. */
+  lossFoundAt: maybe(finiteNumber),
   /** Undefined for earlier versions, and for a process that runs no shard. */
   format: maybe(
     struct({

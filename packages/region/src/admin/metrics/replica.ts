@@ -122,6 +122,12 @@ export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards
     'min',
   )
   instruments.gauge(
+    'sojourn_storage_loss_timestamp_seconds',
+    'When the opening of the store found a table or another part lost, else 0',
+    () => (status().lossFoundAt ?? 0) / 1_000,
+    'max',
+  )
+  instruments.gauge(
     'sojourn_clock_trusted',
     '0 if the wall clock jumped or most regions disagree with it, else 1',
     () => (status().clock.isTrusted ? 1 : 0),

@@ -34,7 +34,9 @@ export interface HandoffState {
   readonly past: ShardPast
   /** The peers that have linked or refused since the region's start, and so may have sessions. */
   readonly seenRunning: readonly string[]
-  /** The peers with which the shard has been in sync since then. */
+  /** True if all peers have refused the region at its start, and none has linked since. Version 0.8 leaves none. */
+  readonly isRefusedByAll?: boolean
+  /** The peers with which the shard has been in sync since the start. */
   readonly inSyncWith: readonly string[]
   /** The sync states once the links have closed. Their times count from the handoff. */
   readonly syncStates: readonly (readonly [peer: string, state: SyncState])[]
@@ -102,6 +104,7 @@ export const initialHandoffState = (
     // A half-filled store has records and progress, which prove nothing.
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
     seenRunning: assumesPeers ? peers : siblings.flatMap(({ seenRunning }) => seenRunning),
+    isRefusedByAll: siblings.some(({ isRefusedByAll }) => isRefusedByAll),
     inSyncWith: [],
     syncStates: siblings[0]?.syncStates.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
   }

@@ -19,6 +19,7 @@ import type { HandoffState } from './handoff-state.js'
 import { type AwaitedPeer, LINK_WAIT_MS, LinkWaits } from './link-waits.js'
 import { awaitedIn, isCompleteFor, longestPast, nextPhase, type Phase, type PhaseEvent } from './phase.js'
 import { ReturnWait } from './return-wait.js'
+import { StartRefusals } from './start-refusals.js'
 import { absentFrom, isOutOfReach, nextSyncState, type SyncEvent, type SyncState, shifted } from './sync-state.js'
 
 /** The part of `Links` that is needed here. */
@@ -63,6 +64,7 @@ export class SyncTracker {
    * not tell links from refusals, so both count there.
    */
   #lacksFirstLink: boolean
+  readonly startRefusals: StartRefusals
   /** For how long the storage had had space when the latest link was lost. */
   sinceFullAtLinkLossMs = Infinity
   /**
@@ -92,6 +94,7 @@ export class SyncTracker {
     this.#seenRunning = new Set(handoffState.seenRunning)
     this.#inSyncWith = new Set(handoffState.inSyncWith)
     this.#lacksFirstLink = settings.peers.size > 0 && this.#seenRunning.size === 0
+    this.startRefusals = new StartRefusals(handoffState)
     this.#ranAt = { wall: Infinity, monotonic: now }
     this.#wokeAt = now
     this.#returnWait = new ReturnWait(context, handoffState.waitedMs)
@@ -177,6 +180,7 @@ export class SyncTracker {
     if (this.#peers.size === 0) {
       this.#wokeAt = -Infinity
       this.#lacksFirstLink = false
+      this.startRefusals.clear()
     }
     this.waits.wake()
   }
@@ -331,9 +335,12 @@ export class SyncTracker {
   }
 
   /** Called when a connection has ended before it became a link. */
-  onHandshakeFailed(region: string): void {
+  onHandshakeFailed(region: string, isDialed: boolean): void {
     const { lastError } = this.#links.historyOf(region)
     if (isRefusal(lastError) || isWrongAnswer(lastError)) this.#seenRunning.add(region)
+    const isStarting = this.#phase.name === 'starting' || this.ageMs < this.#timeoutMs
+    if (isDialed && isRefusal(lastError) && isStarting && this.wasFilledByPeers)
+      this.startRefusals.add(region, [...this.#peers.keys()])
   }
 
   /**
@@ -369,6 +376,7 @@ export class SyncTracker {
     peer.link = link
     peer.hasLinked = true
     this.#lacksFirstLink = false
+    this.startRefusals.clear()
     const { committed, recovered } = this.#context.store
     peer.ownHeadAtFirstLink ??= this.#rowLoss ? committed - recovered.head : committed
     if (peer.received?.feed !== feed) peer.received = { feed, through: link.inbound.position }
@@ -567,6 +575,7 @@ export class SyncTracker {
       phase: this.#phase,
       past: this.#past,
       seenRunning: [...this.#seenRunning],
+      isRefusedByAll: this.startRefusals.areFromAll,
       inSyncWith: [...this.#inSyncWith],
       syncStates,
     }
