@@ -243,3 +243,37 @@ tests:
           - exp_labels: { severity: ticket, region: eu }
             exp_annotations:
               summary: Calls in eu wait for busy processes. Run the shards on servers, or give those more CPU
+
+  - interval: 15s
+    name: An app keeps a removed token in one region, and somebody mistypes one in the other
+    input_series:
+      - series: 'sojourn_client_refused_total{region="eu", code="TOKEN_REFUSED"}'
+        values: '0+5x40'
+      - series: 'sojourn_client_refused_total{region="us", code="TOKEN_REFUSED"}'
+        values: '0x10 1x30'
+      - series: 'sojourn_protocol_errors_total{region="ap", listener="redis", code="TOKEN_REFUSED"}'
+        values: '0+5x40'
+    alert_rule_test:
+      - eval_time: 4m30s
+        alertname: SojournTokenRefused
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu }
+            exp_annotations: { summary: eu keeps refusing the token of an app }
+          - exp_labels: { severity: page, region: ap }
+            exp_annotations: { summary: ap keeps refusing the token of an app }
+
+  - interval: 1m
+    name: A server has found a table lost before its first scrape
+    input_series:
+      - series: 'sojourn_storage_loss_timestamp_seconds{region="eu"}'
+        values: '_ _ 100x70'
+      - series: 'sojourn_storage_loss_timestamp_seconds{region="us"}'
+        values: '0x72'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SojournStorageLost
+        exp_alerts:
+          - exp_labels: { severity: page, region: eu }
+            exp_annotations:
+              summary: eu has lost a part of its store, which only a peer can replace. Its log says which
+      - { eval_time: 70m, alertname: SojournStorageLost, exp_alerts: [] }

@@ -102,6 +102,16 @@ groups:
         annotations:
           summary: "{{ $labels.region }} refuses connections or frames of peers: {{ $labels.code }}"
 
+      # An app keeps trying, so a single mistyped token does not last long enough.
+      - alert: SojournTokenRefused
+        expr: >
+          sum by (region) (rate(sojourn_client_refused_total{code="TOKEN_REFUSED"}[2m])
+            or rate(sojourn_protocol_errors_total{code="TOKEN_REFUSED"}[2m])) > 0
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.region }} keeps refusing the token of an app"
+
       - alert: SojournDiskRefuses
         expr: increase(sojourn_storage_write_failures_total[5m]) > 0 or sojourn_storage_writable == 0
         labels: { severity: page }
@@ -113,6 +123,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Records on the disk of {{ $labels.region }} fail their checksum"
+
+      # A time, not a counter: the loss is found before the first scrape, so a counter would never be seen to rise.
+      - alert: SojournStorageLost
+        expr: sojourn_storage_loss_timestamp_seconds > 0 and time() - sojourn_storage_loss_timestamp_seconds < 3600
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.region }} has lost a part of its store, which only a peer can replace. Its log says which"
 
       - alert: SojournCertificateExpires
         expr: sojourn_certificate_expiry_timestamp_seconds - time() < 7 * 86400

@@ -75,7 +75,7 @@ it.runIf(hasOpenSsl)(
 
     await writeFile(join(cwd, 'app.mjs'), snippetWith('connect('))
     const PORT = await freePort()
-    start('node app.mjs', { PORT })
+    const stopApp = start('node app.mjs', { PORT })
     const app = `http://127.0.0.1:${PORT}`
     const healthIs = (status: number) =>
       until(
@@ -87,6 +87,11 @@ it.runIf(hasOpenSsl)(
     const cookie = (await fetch(app, { headers })).headers.getSetCookie()[0]!.split(';')[0]!
     const visit = async () => (await fetch(app, { headers: { ...headers, cookie } })).json()
 
+    const certificate = await shell('cat eu.crt')
+    await shell(snippetWith('-key $region.key'))
+    expect(await shell('cat eu.crt')).not.toBe(certificate)
+
+    // eu restarts with its renewed certificate, which the others and the command must trust.
     await stops[0]!()
     expect(await visit()).toEqual({ views: 2 })
     await shell('rm -r data/eu')
@@ -97,11 +102,13 @@ it.runIf(hasOpenSsl)(
     await shell(snippetWith('sojourn backup'))
     await Promise.all(stops.map((stop) => stop()))
     await healthIs(503)
+    await stopApp()
     await shell(`rm -r data\ncp eu-*.backup eu.backup\n${snippetWith('sojourn restore')}`)
     serve('eu')
     await succeeds(`curl -sSf --cacert ca.crt https://localhost:${ports.get('eu7402')}/livez`)
     REGIONS.slice(1).forEach(serve)
     await succeeds(snippetWith('sojourn status'))
+    start('node app.mjs', { PORT })
     await healthIs(200)
     expect(await visit()).toEqual({ views: 3 })
   },
