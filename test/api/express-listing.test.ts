@@ -37,6 +37,14 @@ describe('[EXPR-42] the id of a listed session', () => {
     expect(await store.length()).toBe(2)
   })
 
+  it.each(['set', 'touch'])('causes a warning and no crash if the app ignores the result of %s', async (name) => {
+    const { store, listed } = await list()
+    using warn = vi.spyOn(process, 'emitWarning')
+    Reflect.get(store, name).call(store, listed[0].id, { ...listed[0], role: 'editor' })
+    await until(() => warn.mock.calls.length > 0, 'the warning')
+    expect(warn.mock.calls).toMatchObject([[expect.stringContaining('updateHandle'), { code: 'SOJOURN_LISTED_ID' }]])
+  })
+
   it('is not enumerable until the app assigns it', async () => {
     const [session] = (await list()).listed
     expect(Object.keys(session)).toEqual(['cookie', 'user'])
@@ -85,6 +93,14 @@ describe('[EXPR-42] a position in the list', () => {
     using warn = vi.spyOn(process, 'emitWarning')
     await store.set('0', structuredClone(listed[0]))
     expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'SOJOURN_LIST_POSITION' }]])
+  })
+
+  it('is refused for a copy without a cookie, except from koa-session', async () => {
+    const { store } = await list()
+    await refuses(store.set('0', { user: 'ada' } as AnyData), 'INVALID_OPTION')
+    expect(await store.length()).toBe(2)
+    await store.set('1', { user: 'eve' } as AnyData, 600_000, { ctx: {} })
+    expect(await store.length()).toBe(3)
   })
 
   it.each(['0', '500'])('is a valid id in an app that has the id %s', async (id) => {

@@ -254,6 +254,21 @@ describe("[WEB-7] the members of express-session's store", () => {
     expect([new Set(ids).size, await get.sessions.count(), await get('/id')]).toEqual([3, 1, ids[2]])
   })
 
+  it.each([
+    ['a shallow copy', (listed: object) => ({ ...listed })],
+    ['a deep copy', (listed: object) => structuredClone(listed)],
+    ['a copy with a cookie', (listed: object) => ({ ...listed, cookie: {} })],
+  ])('[EXPR-42] set refuses %s of a listed session under its position', async (_, copyOf) => {
+    const get = await visitor({
+      '/copy': async ({ sessionStore: store }) => {
+        const [listed] = await store.all()
+        return store.set('0', copyOf(listed)).catch((error: { code: string }) => error.code)
+      },
+    })
+    await get('/login')
+    expect([await get('/copy'), await get.sessions.count()]).toEqual(['INVALID_OPTION', 1])
+  })
+
   it('createSession refuses to give a request the data of another session', async () => {
     const get = await visitor({ '/attach': (req) => req.sessionStore.createSession(req, { user: 'ada' }) })
     expect([await get.status('/attach'), await get.sessions.count()]).toEqual([500, 0])

@@ -15,7 +15,7 @@ const WHOLE_NUMBER = /^(?:0|[1-9]\d*)$/
 /** A list is searched for the ids from 0 to its length, and for this many more. */
 const EXTRA_NUMBERS = 1_000
 
-const REMEDY = 'To end a listed session, call destroy(session.id). It cannot be changed, so let its user log in again'
+const REMEDY = 'To end a listed session, call destroy(session.id). To change one, call updateHandle of the session API'
 
 /** Returns the handle in a listed id, or undefined for any other value. */
 export const listedHandleOf = (sid: unknown): SessionKey | undefined => {
@@ -39,12 +39,15 @@ export class ListedSessions {
   readonly #warnings: Warnings
   /** The origin of each listed session, and of its `cookie` object, which a shallow copy shares. */
   readonly #origins = new WeakMap<object, { readonly position: string; readonly handle: SessionKey }>()
+  readonly #hasSignedIds: () => boolean
   #maxLength = 0
   /** True once the app is known to use numbers as ids. A number alone then says nothing. */
   #hasNumericIds = false
 
-  constructor(warnings: Warnings) {
+  /** @param hasSignedIds false if a visitor may present any id in a cookie */
+  constructor(warnings: Warnings, hasSignedIds: () => boolean) {
     this.#warnings = warnings
+    this.#hasSignedIds = hasSignedIds
   }
 
   /**
@@ -84,16 +87,24 @@ export class ListedSessions {
     return !this.#hasNumericIds && isNumber(sid) && Number(sid) < this.#maxLength
   }
 
+  /**
+   * True if a save stores a listed session under its position. A deep copy looks like a new session, so it gets the
+   * benefit of the doubt only if it has a `cookie`, and its id is useless without a signature.
+   */
   #isPositionOf(sid: string, session: SessionData): boolean {
-    const origin = isNumber(sid) && (this.#origins.get(session) ?? this.#origins.get(session?.cookie))
-    return !!origin && origin.position === sid && origin.handle !== sessionKey(sid)
+    if (!isNumber(sid)) return false
+    const origin = this.#origins.get(session) ?? this.#origins.get(session?.cookie)
+    if (origin?.position === sid) return origin.handle !== sessionKey(sid)
+    const mayBeNew = session?.cookie !== undefined && this.#hasSignedIds()
+    return !mayBeNew && this.#mayBePosition(sid)
   }
 
   /**
-   * For a position, returns a handler of the call's failure. Loops over a list often ignore their results, and an
-   * unhandled rejection would end the process.
+   * For a position or a listed id, returns a handler of the call's failure. Loops over a list often ignore their
+   * results, and an unhandled rejection would end the process.
    */
   reporterFor(sid: string, session?: SessionData): (() => void) | undefined {
+    if (session && listedHandleOf(sid)) return () => this.#warnings.emitOnce('SOJOURN_LISTED_ID')
     const isPosition = session ? this.#isPositionOf(sid, session) : this.#mayBePosition(sid)
     return isPosition ? () => this.#warnings.emitOnce('SOJOURN_LIST_POSITION') : undefined
   }

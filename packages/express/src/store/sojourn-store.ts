@@ -136,7 +136,7 @@ export class SojournStore extends session.Store {
     this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) =>
       this.#unknownIds.set(id, missingId),
     )
-    this.#listed = new ListedSessions(this.#settings.warnings)
+    this.#listed = new ListedSessions(this.#settings.warnings, () => this.hasSignedIds())
     this.sync = this.#settings.sync?.counts
     this.#delivery = new ResultDelivery(clock, timeoutMs, (this.sync || adoptFrom) && withOutageStatus)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
@@ -177,6 +177,11 @@ export class SojournStore extends session.Store {
     this.#unusedIds.set(sid, true)
     this.#listed.noteId(sid)
     if (unknownId) this.#unknownIds.set(sid, unknownId)
+  }
+
+  /** @internal True if the framework signs the id in its cookie, as express-session and the others do. */
+  protected hasSignedIds(): boolean {
+    return true
   }
 
   /** The region or client, which `#runAndDeliver` has opened. */
@@ -367,6 +372,7 @@ export class SojournStore extends session.Store {
   #set(sid: string, data: SessionData, koaMaxAge: unknown, koaContext: object | undefined): MaybePromise<void> {
     const settings = this.#settings
     if (settings.sync && koaContext) refuseOption('syncWith', 'needs express-session. With koa-session, use adoptFrom')
+    if (koaContext) this.#listed.noteId(sid)
     this.#listed.checkSave(sid, data)
     this.#unusedIds.take(sid)
     const tracked = this.#tracker.findOrCreate(sid, data, koaContext)

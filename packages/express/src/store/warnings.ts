@@ -11,9 +11,9 @@ const MESSAGES = {
   SOJOURN_ID_BEFORE_LOGIN: () =>
     'store.destroy() ended nothing, because a login has replaced its id. With `subject`, req.sessionID changes when a login is saved, so read it after req.session.save() has finished. To log a user out everywhere, call endSubject',
   SOJOURN_LISTED_ID: () =>
-    'store.get() found nothing, because an id from store.all() only works with destroy(). The listed session already has its data',
+    'store.get(), set() or touch() did nothing, because an id from store.all() only works with destroy(). The listed session already has its data. To change sessions, list them with sessions() or sessionsOf() of the session API, and call updateHandle',
   SOJOURN_LIST_POSITION: () =>
-    'the store got a number that looks like a position in the array of store.all(). A position ends or changes no session. If a save has stored a copy under it, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id)',
+    'the store got a number that looks like a position in the array of store.all(). A position ends or changes no session. If a save has stored a copy under it, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id). To change one, call updateHandle of the session API',
   SOJOURN_PARTLY_CLEARED: () =>
     'store.clear() does not end sessions that only the previous store has. Clear that store, too',
   SOJOURN_UNREAD_SAVE: () =>
