@@ -77,6 +77,8 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   readAt: `${HANDLE}.1y`,
   dataHash: HANDLE,
   isNewId: true,
+  mergedEntries: '1'.repeat(36),
+  mergeLogHash: HANDLE,
   unlessAfter: `${HANDLE}.1z`,
 }
 

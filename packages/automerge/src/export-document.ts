@@ -1,46 +1,91 @@
-/** Exports a session as an Automerge document, for tools that read Automerge's format. */
-import { change, type Doc, Float64, free, getHeads, init } from '@automerge/automerge'
+/** Exports a session as an Automerge document, which an app can edit, and merge back with merge-document.ts. */
+import { Counter, change, clone, type Doc, emptyChange, Float64, free, getHeads, init } from '@automerge/automerge'
 import { type SessionApi, sessionKey } from '@sojourn/core'
-import { isPlainObject, mutableCopy } from '@sojourn/core/internal'
-
-/**
- * Automerge stores a whole number as a 64-bit integer, which it clamps and reads back as a BigInt. Large numbers are
- * therefore wrapped in `Float64`, which it recognizes only in a direct assignment, not inside an assigned object.
- */
-const assignLargeNumbers = (target: object, source: object): void => {
-  for (const [key, value] of Object.entries(source))
-    if (typeof value === 'number' && Math.abs(value) >= Number.MAX_SAFE_INTEGER)
-      Reflect.set(target, key, new Float64(value))
-    else if (Array.isArray(value) || isPlainObject(value)) assignLargeNumbers(Reflect.get(target, key), value)
-}
+import {
+  checkOptions,
+  childOf,
+  type Data,
+  isPlainObject,
+  isSojournError,
+  type MergeLog,
+  type MergeLogCall,
+  mutableCopy,
+  type Pointer,
+  type PointerSet,
+  pointerSet,
+  type SessionKey,
+  tokensOf,
+} from '@sojourn/core/internal'
+import type { Fields } from './document-data.js'
+import { formatHeader } from './export-header.js'
+import { nextEpochOf } from './history.js'
+import { EXPORT_TABLE, type ExportDocumentOptions } from './options.js'
+import { select, selectionOf } from './selection.js'
 
 const ACTOR_DIGITS = 32
 
-const documentOf = (data: object, actor: string): Doc<Record<string, unknown>> =>
-  change(init<Record<string, unknown>>({ actor }), { time: 0 }, (document) => {
+/**
+ * Assigns counters and large numbers again, in Automerge's wrappers. It stores a whole number as a 64-bit integer, which
+ * it clamps and reads back as a BigInt. And it recognizes `Float64` only in a direct assignment, not in an assigned object.
+ */
+const wrapNumbers = (target: object, source: object, counters: PointerSet | undefined, parent: Pointer = ''): void => {
+  for (const [key, value] of Object.entries(source)) {
+    const path = childOf(parent, key)
+    if (typeof value === 'number' && Math.abs(value) >= Number.MAX_SAFE_INTEGER)
+      Reflect.set(target, key, new Float64(value))
+    else if (Number.isInteger(value) && counters?.has(path)) Reflect.set(target, key, new Counter(value))
+    else if (Array.isArray(value) || isPlainObject(value)) wrapNumbers(Reflect.get(target, key), value, counters, path)
+  }
+}
+
+/** Returns a document with exactly one change, which has the header as its message. */
+const documentOf = (data: Fields, counters: PointerSet | undefined, header: string, actor: string): Doc<Fields> => {
+  const empty = init<Fields>({ actor })
+  const options = { time: 0, message: header }
+  if (Object.keys(data).length === 0) return emptyChange(empty, options)
+  return change(empty, options, (document) => {
     Object.assign(document, mutableCopy(data))
-    assignLargeNumbers(document, data)
+    wrapNumbers(document, data, counters)
   })
+}
+
+/** An older server has no merge log, and neither has an app's own implementation of `get`. */
+const readMergeLog = async (sessions: Partial<MergeLogCall>, handle: SessionKey): Promise<MergeLog> => {
+  try {
+    return (await sessions.mergeLog?.(handle)) ?? ''
+  } catch (error) {
+    if (isSojournError(error, 'LINK_VERSION')) return ''
+    throw error
+  }
+}
 
 /**
  * Creates an Automerge document with a session's data, or undefined if the session does not exist. Sojourn keeps no
- * history, so the document has one change. It is a snapshot, and the same data gives the same bytes in every region.
+ * history, so the document has one change. The same state of a session gives the same bytes in every region.
  *
- * @example const bytes = save(await exportDocument(replica, id)) // save: of @automerge/automerge
- * @param sessions a replica or a client
- * @throws the errors of `sessions.get`
+ * @example const bytes = save(await exportDocument(sessions, id, { only: ['/cart'] })) // save: of @automerge/automerge
+ * @param sessions a region, a replica or a client
+ * @throws INVALID_OPTION, and the errors of `sessions.get`
  */
-export const exportDocument = async (
+export const exportDocument = async <T = Record<string, unknown>>(
   sessions: Pick<SessionApi, 'get'>,
   id: string,
-): Promise<Doc<Record<string, unknown>> | undefined> => {
+  options: ExportDocumentOptions = {},
+): Promise<Doc<NoInfer<T>> | undefined> => {
+  checkOptions(options, EXPORT_TABLE, 'exportDocument')
   const session = await sessions.get(id)
   if (!session) return undefined
-  // Automerge refuses two different first changes of one actor. So the actor is a hash of the data, as Automerge encodes it.
-  const trial = documentOf(session.data, sessionKey(id))
-  const [hash] = getHeads(trial)
-  // Empty data makes no change.
-  if (hash === undefined) return trial
+  const handle = sessionKey(id)
+  const epoch = nextEpochOf(await readMergeLog(sessions as Partial<MergeLogCall>, handle))
+  const data = options.only ? select(session.data, selectionOf(options.only)) : session.data
+  const header = formatHeader({ handle, epoch, tokens: tokensOf(data as Data, 'json') })
+  const counters = pointerSet(options.counters)
+  // Automerge refuses two different first changes of one actor. So the actor is a hash of the change.
+  const trial = documentOf(data, counters, header, handle)
+  const exported = documentOf(data, counters, header, getHeads(trial)[0]!.slice(0, ACTOR_DIGITS))
+  // A clone has a random actor, so that the edits of two exports can merge.
+  const editable = clone(exported)
   free(trial)
-  return documentOf(session.data, hash.slice(0, ACTOR_DIGITS))
+  free(exported)
+  return editable as Doc<T>
 }

@@ -1,2 +1,4 @@
 /** The entry point of `@sojourn/automerge`, the only package that loads Automerge's WebAssembly. */
 export { exportDocument } from './export-document.js'
+export { mergeDocument } from './merge-document.js'
+export type { ExportDocumentOptions, MergeDocumentOptions } from './options.js'

@@ -20,7 +20,7 @@ export const snapshotIn = (answer: SuccessAnswer, base?: SessionSnapshot): Sessi
 }
 
 /**
- * Returns the result of a call that yields a new session, a number, a boolean, a receipt or a list of ends.
+ * Returns the result of a call that yields a new session, a number, a boolean, a text, a receipt or a list of ends.
  * @param now returns the time of the server's clock
  * @throws FRAME_UNEXPECTED
  */
@@ -37,6 +37,9 @@ export const resultIn = (
     case 'counted':
       if (returns === 'number') return answer.count
       if (returns === 'boolean') return answer.count === 1
+      break
+    case 'text':
+      if (returns === 'text') return answer.text
       break
     case 'receipt':
       if (returns === 'receipt') return receiptIn(answer)

@@ -42,6 +42,8 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
       return { type: 'counted', number, count: result ? 1 : 0 }
     case 'number':
       return { type: 'counted', number, count: result as number }
+    case 'text':
+      return { type: 'text', number, text: result as string }
     case 'receipt':
       return receiptAnswer(number, result as EndReceipt)
     case 'ends':

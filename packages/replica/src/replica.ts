@@ -17,6 +17,7 @@ import type {
   Lifetimes,
   Limits,
   MaybePromise,
+  MergeLog,
   PatchArgument,
   ReadOptions,
   RecentEnds,
@@ -294,6 +295,12 @@ export class Replica extends DeprecatedMembers implements SessionApi, SyncSessio
   async isDead(id: string): Promise<boolean> {
     this.#checkedRuntime()
     return this.#reads.isDead(id)
+  }
+
+  /** @internal See `MergeLogCall`. */
+  async mergeLog(handle: SessionKey): Promise<MergeLog> {
+    this.#checkedRuntime()
+    return this.#reads.mergeLog(checkHandle(handle))
   }
 
   /** @internal Lists the sessions that recently ended or expired; see `RecentEndsCall`. */

@@ -1,2 +1,2 @@
-/** The entry point `sojourn/automerge`: exports a session as a document. It needs the package @automerge/automerge. */
+/** The entry point `sojourn/automerge`: sessions as documents. It needs the package @automerge/automerge. */
 export * from '@sojourn/automerge'

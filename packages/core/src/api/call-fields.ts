@@ -34,6 +34,7 @@ export type WireForm =
   | 'assigned'
   | 'within'
   | 'lists'
+  | 'mergeLog'
   | 'writeId'
   | 'own field'
 

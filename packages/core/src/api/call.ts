@@ -15,6 +15,7 @@ import { rejection } from '../promises.js'
 import type { SyncSessionCalls } from './at-once.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
+import type { MergeLogCall } from './merge-log.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { AnyData, SessionApi, Update } from './session.js'
@@ -179,4 +180,9 @@ class ForwardingCalls {
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
-) => SessionApi<D> & Required<Pick<SessionApi<D>, 'updateHandle'>> & LockCalls & RecentEndsCall & DeadIdCall
+) => SessionApi<D> &
+  Required<Pick<SessionApi<D>, 'updateHandle'>> &
+  LockCalls &
+  RecentEndsCall &
+  DeadIdCall &
+  MergeLogCall

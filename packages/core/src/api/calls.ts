@@ -53,6 +53,7 @@ import {
   WITH_GRANTS,
   WRITE_ID_FIELD,
 } from './call-options.js'
+import { MERGE_LOG_RULE, type MergeLogCall } from './merge-log.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { SessionApi } from './session.js'
@@ -61,7 +62,7 @@ import { LOCK_STEPS, type LockCalls, MAX_LOCK_POLL_MS } from './session-lock.js'
 import { WRITE_POSITION_RULE } from './write-position.js'
 
 export type CallName = Exclude<
-  keyof (SessionApi & LockCalls & RecentEndsCall & DeadIdCall),
+  keyof (SessionApi & LockCalls & RecentEndsCall & DeadIdCall & MergeLogCall),
   'answersWithinMs' | 'now' | 'lifetimes'
 >
 
@@ -80,7 +81,7 @@ interface CallRow {
   /** The addition to the client protocol with which the call came. Default: the first version has it. */
   readonly since?: Capability
   /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
-  readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
+  readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'text' | 'receipt' | 'ends' | 'list'
   /** `one` if the call concerns one session, `many` if it concerns all sessions or all of one subject (user). */
   readonly about: 'one' | 'many'
   /** True if the call changes sessions. */
@@ -140,6 +141,9 @@ const SINCE_INCREMENT_OPTIONS = omittedBefore(14, 'incrementOptions')
 /** An older server never reads before a write, so it needs no hint to skip that. */
 const SINCE_PRIOR_READS = omittedBefore(18, 'priorReads')
 const READ_AT_FIELD = sentContext('position', WRITE_POSITION_RULE, SINCE_PRIOR_READS)
+
+/** An older server would apply a document's changes without recording them, and so again at the next merge. */
+const SINCE_MERGE_LOGS = refusedBefore(19, 'mergeLogs', 'merges of Automerge documents')
 
 /**
  * The position of a field in its row is its position on the wire. So add a new field at the end of the row, with the
@@ -271,6 +275,8 @@ const ROWS = {
       readAt: READ_AT_FIELD,
       // An older server refuses a write that was read in another region, and the function runs again.
       dataHash: sentContext('hex', HEX_RULE, omittedBefore(18, 'dataHashes')),
+      mergedEntries: sentContext('mergeLog', MERGE_LOG_RULE, SINCE_MERGE_LOGS),
+      mergeLogHash: sentContext('hex', HEX_RULE, SINCE_MERGE_LOGS),
     },
   },
 
@@ -472,6 +478,8 @@ const ROWS = {
   },
 
   isDead: { ...READ, parameters: ['id'], waits: 'read', since: refusedBefore(17, 'deadIds', 'check for dead cookies') },
+
+  mergeLog: { ...READ, parameters: ['handle'], returns: 'text', since: SINCE_MERGE_LOGS },
 
   recentEnds: {
     ...READ,

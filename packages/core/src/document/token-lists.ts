@@ -57,7 +57,7 @@ export const identifyAt = (base: object, path: Pointer, token: string): void => 
 
 const ELEMENT_ID = new RegExp(`^[1-9a-f][0-9a-f]{0,${TOKEN_DIGITS - 1}}$`)
 /** Stands for an id that only a forged list can have. */
-const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
+export const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
 
 export const tokenOfElement = (id: string): string =>
   ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT

@@ -8,6 +8,7 @@ import { joinCutoffs } from '../logins/cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from '../logins/identity.js'
 import { withParts } from './compact-record.js'
 import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, type LifetimeLimit } from './lifetime.js'
+import { joinMergeLogParts, MERGE_LOG_TAG } from './merge-log-part.js'
 import {
   frontierOf,
   type LiveRecord,
@@ -70,13 +71,14 @@ const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
   }
 }
 
-/** Joins the parts that this version does not interpret. For each tag, the larger bytes win. */
+/** Joins the optional parts. For each tag but that of the merge log, the larger bytes win. */
 const joinOtherParts = (a: UnknownParts | undefined, b: UnknownParts | undefined): UnknownParts | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   const joined = new Map(a)
   for (const [tag, bytes] of b) {
     const ours = joined.get(tag)
-    if (ours === undefined || Buffer.compare(ours, bytes) < 0) joined.set(tag, bytes)
+    if (ours && tag === MERGE_LOG_TAG) joined.set(tag, joinMergeLogParts(ours, bytes))
+    else if (ours === undefined || Buffer.compare(ours, bytes) < 0) joined.set(tag, bytes)
   }
   return new Map([...joined].sort(([x], [y]) => x - y))
 }

@@ -54,6 +54,7 @@ import type { CommitResult, Entry } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import { copyData, copyOptions } from './arguments.js'
 import type { Commits } from './commits.js'
+import { withMergeLog } from './document-merges.js'
 import { type HashedId, idOfHandle } from './id-cache.js'
 import { mergePatch, patchOfField } from './merge-patch.js'
 import type { CommitChange } from './prior-reads.js'
@@ -186,7 +187,7 @@ export class Changes {
     const touch = options.touch !== false
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
-    const { unlessAfter } = contextOf(options)
+    const context = contextOf(options)
     const writer = this.#writerFor(key)
     let write: Write
     let before: Data
@@ -200,20 +201,23 @@ export class Changes {
       this.#commits.write(
         resolved,
         writeOptions,
-        (record, now, entry) =>
-          (unlessAfter && entry && id !== undefined && this.#refuseIfChanged(writeOptions, id, key, entry)) ||
-          changeSession(record, now, {
-            key,
-            edit,
-            reorder,
-            view: () => store.viewOf(entry!)!.fields,
-            touch,
-            renewal,
-            writer,
-            maxKeyBytes,
-            maxRecordBytes,
-            time,
-          }),
+        withMergeLog(
+          context,
+          (record, now, entry) =>
+            (context.unlessAfter && entry && id !== undefined && this.#refuseIfChanged(writeOptions, id, key, entry)) ||
+            changeSession(record, now, {
+              key,
+              edit,
+              reorder,
+              view: () => store.viewOf(entry!)!.fields,
+              touch,
+              renewal,
+              writer,
+              maxKeyBytes,
+              maxRecordBytes,
+              time,
+            }),
+        ),
         (committed) => {
           conflicts.reportLostEdits(key, committed, 'local', options)
           // A client's retry of an applied write makes no edits.

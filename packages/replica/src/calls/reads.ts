@@ -4,10 +4,13 @@
  */
 import {
   ASK_PEERS_FOR_WRITE,
+  andThen,
   contextOf,
   type FeedId,
   isThenable,
   type MaybePromise,
+  type MergeLog,
+  mergeLogOf,
   parseWritePosition,
   type QuorumTally,
   quorumUnmet,
@@ -18,6 +21,7 @@ import {
   UNKNOWN_WRITE,
   verdictOf,
 } from '@sojourn/core/internal'
+import type { RecordRead } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { copyOptions } from './arguments.js'
@@ -62,6 +66,13 @@ export class Reads {
   isLive(key: SessionKey): MaybePromise<boolean> {
     this.#commits.fetchIfCatchingUp(key)
     return this.#commits.order.runInOrder(key, () => this.#commits.isLive(key))
+  }
+
+  mergeLog(key: SessionKey): MaybePromise<MergeLog> {
+    const logIn = (reading: RecordRead) =>
+      reading.state === 'held' && reading.record.kind === 'live' ? mergeLogOf(reading.record) : ''
+    this.#commits.fetchIfCatchingUp(key)
+    return this.#commits.order.runInOrder(key, () => andThen(this.#runtime.store.read(key), logIn))
   }
 
   isDead(id: string): Promise<boolean> {

@@ -14,6 +14,7 @@ import {
   MAX_DEVICE_BYTES,
   MAX_EXCEPT,
   MAX_ID_CHARS,
+  MAX_MERGE_LOG_DIGITS,
   MAX_POINTER_BYTES,
   MAX_SID_CHARS,
   MAX_SUBJECT_CHARS,
@@ -160,6 +161,9 @@ export const FORMS = {
    * element's index in the base, counted from 1, or 0 if the client does not know it.
    */
   lists: { shape: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }) },
+
+  /** See `MergeLog` of @sojourn/core. */
+  mergeLog: { shape: text(MAX_MERGE_LOG_DIGITS) },
 
   /** See `WriteId` of @sojourn/core. */
   writeId: {

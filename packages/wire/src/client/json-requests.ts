@@ -39,8 +39,8 @@ import { MAX_SHARDS } from '../shard-of.js'
 import { holdsData, isJsonContext, type JsonError, type JsonSession } from './json-calls.js'
 import { fromTwoCopies } from './two-copies.js'
 
-/** The calls that only Sojourn's own middleware makes. */
-const INTERNAL_CALLS: readonly CallName[] = ['turn', 'isDead', 'recentEnds']
+/** The calls that only Sojourn's own middleware and `mergeDocument` make. */
+const INTERNAL_CALLS: readonly CallName[] = ['turn', 'isDead', 'recentEnds', 'mergeLog']
 
 /** The calls of the session API. */
 export const PUBLIC_CALLS = CALL_NAMES.filter((name) => !INTERNAL_CALLS.includes(name))

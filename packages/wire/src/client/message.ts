@@ -348,6 +348,9 @@ const fromClient = union({
 
   updateHandle: [31, { number, handle: key, patch: data, options: optionsOf('updateHandle') }],
 
+  /** See `MergeLogCall` of @sojourn/core. */
+  mergeLog: [32, { number, handle: key }],
+
   /** A `replace`, as a `DataEdit` of @sojourn/core. */
   edits: [
     28,
@@ -457,6 +460,9 @@ const fromServer = union({
 
   /** Follows each `pong` while the server is unready, or cannot meet its default levels. */
   impaired: [24, {}],
+
+  /** Answers `mergeLog`. */
+  text: [25, { number, text: FORMS.mergeLog.shape }],
 })
 
 export type FromClient = MessageOf<typeof fromClient>

@@ -100,7 +100,8 @@ const replaceOptionBytes = ({ counters, options }: { counters: readonly string[]
   textBytes(options.atomic) +
   textBytes(options.assigned) +
   textBytes(options.merge) +
-  listBytes(options.lists)
+  listBytes(options.lists) +
+  (options.mergedEntries?.length ?? 0)
 
 /** The packed sizes of an array's identity with its header, and of the largest index. */
 const LISTED_TOKEN_BYTES = TOKEN_BYTES + 2

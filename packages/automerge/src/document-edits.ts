@@ -1,0 +1,58 @@
+/**
+ * Finds out how a document was edited, beyond what its two states show: which objects were assigned, which lists were
+ * changed in place, and which numbers are counters. `replace` needs that to merge the edits with other writes.
+ */
+import { childOf, isPlainObject, type Lineage, matchElements, type Pointer, sameValue } from '@sojourn/core/internal'
+import { fieldOf, hasCounterAt, haveSameObjectId, indexesByObjectId, objectIdOf } from './document-data.js'
+import type { Versions } from './selection.js'
+
+export interface DocumentEdits extends Lineage {
+  /** The outermost lists that were changed in place. */
+  readonly lists: readonly Pointer[]
+  readonly counters: readonly Pointer[]
+}
+
+/** The place of a value. In its `pattern`, `*` stands for each index, so that one pointer serves all items of a list. */
+interface Place {
+  readonly path: Pointer
+  readonly pattern: Pointer
+  readonly isInList: boolean
+}
+
+export const editsBetween = (versions: Versions): DocumentEdits => {
+  const assigned: Pointer[] = []
+  const origins = new Map<Pointer, readonly number[]>()
+  const lists: Pointer[] = []
+  const counters = new Set<Pointer>()
+
+  const visitFields = (base: unknown, next: object, { path, pattern, isInList }: Place) => {
+    for (const [key, value] of Object.entries(next)) {
+      const place = { path: childOf(path, key), pattern: childOf(pattern, key), isInList }
+      visit(fieldOf(base, key), value, hasCounterAt(base, key) || hasCounterAt(next, key), place)
+    }
+  }
+
+  const visitItems = (base: unknown, next: readonly unknown[], { path, pattern, isInList }: Place) => {
+    const items = Array.isArray(base) ? base : []
+    const knownOrigins = indexesByObjectId(items, next)
+    const isInPlace = haveSameObjectId(base, next)
+    if (isInPlace) origins.set(path, knownOrigins)
+    if (isInPlace && !isInList) lists.push(pattern)
+    for (const [index, from] of matchElements(items, next, knownOrigins).entries()) {
+      const place = { path: `${path}/${index}`, pattern: `${pattern}/*`, isInList: isInList || isInPlace }
+      visit(items[from], next[index], hasCounterAt(next, index), place)
+    }
+  }
+
+  const visit = (base: unknown, next: unknown, isCounter: boolean, place: Place): void => {
+    if (sameValue(base, next)) return
+    if (isCounter) counters.add(place.pattern)
+    if (Array.isArray(next)) visitItems(base, next, place)
+    if (!isPlainObject(next)) return
+    if (isPlainObject(base) && objectIdOf(base) !== objectIdOf(next)) assigned.push(place.path)
+    visitFields(base, next, place)
+  }
+
+  visitFields(versions.base, versions.next, { path: '', pattern: '', isInList: false })
+  return { assigned, origins, lists, counters: [...counters] }
+}

@@ -1,0 +1,134 @@
+/**
+ * Compares the history of a document with a session's merge log, to find the changes that are new (ADR 138).
+ *
+ * A change's *rank* is the epoch of its export, and then its depth: the length of the longest chain of changes that leads
+ * to it. So a writer's changes have rising ranks, and the log needs only the latest one of each writer.
+ */
+import { hash } from 'node:crypto'
+import {
+  type ChangeMetadata,
+  type Doc,
+  getChangesMetaSince,
+  getHeads,
+  type Heads,
+  isAutomerge,
+  stats,
+} from '@automerge/automerge'
+import {
+  joinMergeLogs,
+  MAX_MERGE_LOG_ENTRIES,
+  type MergeLog,
+  RANK_DIGITS,
+  ranksIn,
+  type SessionKey,
+  SojournError,
+  WRITER_DIGITS,
+} from '@sojourn/core/internal'
+import { type ExportHeader, parseHeader } from './export-header.js'
+
+/** A merge reads the whole history on the event loop. Each character of a string is one operation. */
+const MAX_CHANGES = 10_000
+const MAX_OPERATIONS = 1_000_000
+
+const EPOCH_DIGITS = 12
+/** A lagging region may lack some epochs. A larger lead is forged, and could use up the digits. */
+const MAX_EPOCH_LEAD = 65_536
+
+interface RankedChange {
+  readonly hash: string
+  readonly deps: Heads
+  readonly rank: string
+  /** Names the actor by its first change, because an app may use the same actor for several exports. */
+  readonly writer: string
+}
+
+export interface History {
+  readonly header: ExportHeader
+  /** The hash of the change that the export has made. */
+  readonly exportHash: string
+  readonly heads: Heads
+  /** Each change follows its dependencies. */
+  readonly changes: readonly RankedChange[]
+}
+
+export interface NewChanges {
+  /** The state of the document that the session already has. */
+  readonly mergedHeads: Heads
+  /** The entries that the merge adds to the log. Empty if no change is new. */
+  readonly entries: MergeLog
+}
+
+const refuse = (problem: string): never => {
+  throw new SojournError('DOCUMENT_INVALID', `mergeDocument: ${problem}`)
+}
+
+const checkCount = (count: number, limit: number, noun: string): void => {
+  if (count <= limit) return
+  const message = `mergeDocument: the document has ${count} ${noun}, and at most ${limit} are allowed. Start from a new export`
+  throw new SojournError('DOCUMENT_TOO_LARGE', message, { limit })
+}
+
+/** Returns these changes and all that they depend on. */
+const withAncestors = <C extends Pick<RankedChange, 'hash' | 'deps'>>(changes: readonly C[], hashes: Heads): C[] => {
+  const found = new Set(hashes)
+  for (const change of changes.toReversed()) if (found.has(change.hash)) for (const dep of change.deps) found.add(dep)
+  return changes.filter((change) => found.has(change.hash))
+}
+
+const rankChanges = (changes: readonly ChangeMetadata[], exportHash: string, epoch: number): RankedChange[] => {
+  const epochDigits = epoch.toString(16).padStart(EPOCH_DIGITS, '0')
+  const depths = new Map<string, number>()
+  const writers = new Map<string, string>()
+  const ranked: RankedChange[] = []
+  for (const change of changes) {
+    const depth = change.deps.reduce((deepest, dep) => Math.max(deepest, depths.get(dep)! + 1), 0)
+    const writer = writers.get(change.actor) ?? hash('sha256', exportHash + change.hash, 'hex').slice(0, WRITER_DIGITS)
+    const rank = epochDigits + depth.toString(16).padStart(RANK_DIGITS - EPOCH_DIGITS, '0')
+    depths.set(change.hash, depth)
+    writers.set(change.actor, writer)
+    ranked.push({ hash: change.hash, deps: change.deps, rank, writer })
+  }
+  return ranked
+}
+
+/** Reads the history of an edited export. @throws DOCUMENT_INVALID, DOCUMENT_TOO_LARGE */
+export const historyOf = (document: Doc<unknown>, handle: SessionKey): History => {
+  if (!isAutomerge(document)) refuse("give an Automerge document. If you have its bytes, call Automerge's load first")
+  const { numChanges, numOps } = stats(document)
+  checkCount(numChanges, MAX_CHANGES, 'changes')
+  checkCount(numOps, MAX_OPERATIONS, 'operations')
+  const heads = getHeads(document)
+  // An earlier state of a document shares its backend with the later ones, so Automerge lists their changes, too.
+  const changes = withAncestors(getChangesMetaSince(document, []), heads)
+  const [exported, another] = changes.filter(({ deps, message }) => deps.length === 0 && parseHeader(message))
+  if (exported === undefined)
+    return refuse('the document is no export. Start from the result of exportDocument, and keep its history')
+  if (another) refuse('the document combines exports of different states. Merge each of them by itself')
+  const header = parseHeader(exported.message)!
+  if (header.handle !== handle) refuse('the document is an export of another session')
+  return { header, exportHash: exported.hash, heads, changes: rankChanges(changes, exported.hash, header.epoch) }
+}
+
+/** Returns the epoch for a new export. */
+export const nextEpochOf = (log: MergeLog): number =>
+  log === '' ? 0 : Number.parseInt(log.slice(0, EPOCH_DIGITS), 16) + 1
+
+/** @throws DOCUMENT_INVALID; DOCUMENT_OUTDATED if the log cannot tell whether a change was merged */
+export const newChangesOf = ({ header, exportHash, changes }: History, log: MergeLog): NewChanges => {
+  if (header.epoch > nextEpochOf(log) + MAX_EPOCH_LEAD) refuse('the document is no export that this region can know')
+  const ranks = ranksIn(log)
+  const logged = changes.filter(({ writer, rank }) => rank <= (ranks.get(writer) ?? ''))
+  const merged = new Set(withAncestors(changes, [exportHash, ...logged.map((change) => change.hash)]))
+  const added = changes.filter((change) => !merged.has(change))
+  // A full log may have dropped entries, but none above its lowest one.
+  const floor = ranks.size < MAX_MERGE_LOG_ENTRIES ? '' : [...ranks.values()].at(-1)!
+  if (added.some(({ rank }) => rank <= floor))
+    throw new SojournError(
+      'DOCUMENT_OUTDATED',
+      `mergeDocument: the session has since merged the edits of ${MAX_MERGE_LOG_ENTRIES} later writers, and no longer knows whether it has these. Start from a new export`,
+      { limit: MAX_MERGE_LOG_ENTRIES },
+    )
+  const ancestors = new Set([...merged].flatMap(({ deps }) => deps))
+  const mergedHeads = [...merged].map((change) => change.hash).filter((head) => !ancestors.has(head))
+  return { mergedHeads, entries: joinMergeLogs(added.map(({ rank, writer }) => rank + writer)) }
+}

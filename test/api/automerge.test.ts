@@ -1,0 +1,269 @@
+/** An export of a session is edited with Automerge, and merged back. */
+import * as A from '@automerge/automerge'
+import { exportDocument, mergeDocument } from '@sojourn/automerge'
+import type { AnyData } from '@sojourn/core'
+import type { Replica, ReplicaOptions } from '@sojourn/replica'
+import { afterEach, describe, expect, it } from 'vitest'
+import { openRegions } from '#support/regions/region.js'
+import { closeOpened, open, refuses } from '#support/regions/replica.js'
+
+afterEach(closeOpened)
+
+type Edit = (draft: AnyData) => unknown
+
+/** An exported session. `edit` changes its document, and `merge` merges the latest state of that. */
+const exported = async (data: object, only: string[], counters: string[] = [], options?: Partial<ReplicaOptions>) => {
+  const sessions = await open(options)
+  const { id } = await sessions.create(data)
+  let document = (await exportDocument<AnyData>(sessions, id, { only, counters }))!
+  return {
+    sessions,
+    id,
+    document,
+    edit(edit: Edit) {
+      document = A.change(document, edit)
+      return document
+    },
+    update: (edit: Edit) => sessions.update(id, (draft) => void edit(draft)),
+    merge: async (given = document) => (await mergeDocument(sessions, id, given, { only })).data,
+  }
+}
+
+const editedExport = async (sessions: Replica, id: string, edit: Edit) =>
+  A.change((await exportDocument<AnyData>(sessions, id, { counters: ['/views'] }))!, edit)
+
+const reloaded = (document: A.Doc<AnyData>): A.Doc<AnyData> => A.load(A.save(document))
+
+describe('[AM-1] exportDocument', () => {
+  it('shows only the fields of `only`, and exports those of `counters` as Counter', async () => {
+    const data = { role: 'guest', views: 2, profile: { name: 'Ada', key: 'secret' }, cart: [{ quantity: 1, price: 3 }] }
+    const { document } = await exported(data, ['/views', '/profile/name', '/cart'], ['/views', '/cart/*/quantity'])
+    expect(reloaded(document)).toStrictEqual({
+      views: new A.Counter(2),
+      profile: { name: 'Ada' },
+      cart: [{ quantity: new A.Counter(1), price: 3 }],
+    })
+  })
+
+  it('refuses a pointer into an array, and an unknown option', async () => {
+    const { sessions, id } = await exported({ cart: [{ quantity: 1 }] }, [])
+    await refuses(exportDocument(sessions, id, { only: ['/cart/*/quantity'] }), 'INVALID_OPTION', { option: 'only' })
+    await refuses(exportDocument(sessions, id, { onyl: [] } as never), 'INVALID_OPTION')
+  })
+
+  it('gives two exports different actors, so that their edits merge', async () => {
+    const { sessions, id, merge } = await exported({ cart: ['tea'] }, ['/cart'])
+    const milk = await editedExport(sessions, id, (draft) => draft.cart.push('milk'))
+    const honey = await editedExport(sessions, id, (draft) => draft.cart.push('honey'))
+    const { cart } = await merge(A.merge(milk, honey))
+    expect(cart.toSorted()).toEqual(['honey', 'milk', 'tea'])
+  })
+})
+
+describe('[AM-2] mergeDocument and the writes in between', () => {
+  it('keeps the items and increments of both sides', async () => {
+    const { edit, update, merge, sessions, id } = await exported({ cart: ['tea'], views: 1 }, ['/*'], ['/views'])
+    edit((draft) => draft.cart.push('jam'))
+    edit((draft) => draft.views.increment(2))
+    await update((draft) => draft.cart.push('milk'))
+    await sessions.increment(id, '/views', 4)
+    expect(await merge()).toEqual({ cart: ['tea', 'milk', 'jam'], views: 7 })
+  })
+
+  it('finds an item without an id that the session has changed', async () => {
+    const cart = [{ name: 'tea', quantity: 1 }, { name: 'jam' }]
+    const { edit, update, merge } = await exported({ cart }, ['/cart'], [], { session: { merge: ['/cart'] } })
+    await update((draft) => Object.assign(draft.cart[0], { name: 'green tea' }))
+    edit((draft) => Object.assign(draft.cart[0], { quantity: 2 }))
+    edit((draft) => draft.cart.splice(1, 1))
+    expect(await merge()).toEqual({ cart: [{ name: 'green tea', quantity: 2 }] })
+  })
+
+  it('drops the edit of an object that was replaced or deleted, also in a later merge', async () => {
+    const data = { address: { city: 'Rome', street: 'Via Appia' }, gift: { text: 'hi' }, step: 1 }
+    const { edit, update, merge } = await exported(data, ['/address', '/gift/text', '/step'])
+    await update((draft) => Object.assign(draft, { address: { city: 'Oslo', street: 'Storgata' } }))
+    await update((draft) => delete draft.gift)
+    for (const step of [2, 3]) {
+      edit((draft) => Object.assign(draft.address, { street: `Via ${step}` }))
+      edit((draft) => Object.assign(draft.gift, { text: `hi ${step}` }))
+      edit((draft) => Object.assign(draft, { step }))
+      expect(await merge()).toEqual({ address: { city: 'Oslo', street: 'Storgata' }, step })
+    }
+  })
+
+  it('writes an assigned object or array whole, and merges one that was changed in place', async () => {
+    const data = { assigned: { a: 1, b: 1 }, changed: { a: 1, b: 1 }, pair: [1, 2] }
+    const { edit, update, merge } = await exported(data, ['/*'])
+    await update((draft) => Object.assign(draft.assigned, { b: 2 }))
+    await update((draft) => Object.assign(draft.changed, { b: 2 }))
+    await update((draft) => draft.pair.push(3))
+    edit((draft) => Object.assign(draft, { assigned: { a: 2, b: 1 }, pair: [4, 5] }))
+    edit((draft) => Object.assign(draft.changed, { a: 2 }))
+    expect(await merge()).toEqual({ assigned: { a: 2, b: 1 }, changed: { a: 2, b: 2 }, pair: [4, 5] })
+  })
+
+  it('converts every kind of value, and keeps the order of keys', async () => {
+    const { edit, merge } = await exported({ note: 'tea', cart: { tea: 1, cup: 1 } }, ['/*'])
+    const values = { at: new Date(5), bytes: Uint8Array.of(1), none: null, half: 0.5 }
+    edit((draft) => Object.assign(draft, values, { label: new A.ImmutableString('gift'), views: new A.Counter(3) }))
+    edit((draft) => A.splice(draft, ['note'], 0, 0, 'green '))
+    edit((draft) => Object.assign(draft.cart, { jam: 1 }))
+    const data = await merge()
+    expect(data).toMatchObject({ ...values, label: 'gift', views: 3, note: 'green tea' })
+    expect(Object.keys(data.cart)).toEqual(['tea', 'cup', 'jam'])
+  })
+
+  it('merges the export of an empty session, and more lists than a call can name', async () => {
+    const { edit, update, merge } = await exported({}, ['/lists'])
+    const names = Array.from({ length: 65 }, (_, index) => `list ${index}`)
+    edit((draft) => Object.assign(draft, { lists: Object.fromEntries(names.map((name) => [name, []])) }))
+    await merge()
+    await update((draft) => draft.lists['list 64'].push('milk'))
+    edit((draft) => names.map((name) => draft.lists[name].push('jam')))
+    expect((await merge()).lists['list 64']).toEqual(['milk', 'jam'])
+  })
+})
+
+describe('[AM-3] the option only of mergeDocument', () => {
+  it('is required', async () => {
+    const { sessions, id, document } = await exported({}, [])
+    for (const options of [undefined, {}])
+      await refuses(mergeDocument(sessions, id, document, options as never), 'INVALID_OPTION', { option: 'only' })
+  })
+
+  it.each<[string, Edit, object]>([
+    ['sets another field', (draft) => Object.assign(draft, { role: 'admin' }), { name: 'Ada' }],
+    ['sets a neighbour', (draft) => Object.assign(draft.user, { isBanned: false, name: 'Eve' }), { name: 'Eve' }],
+    ['replaces the object around it', (draft) => Object.assign(draft, { user: { name: 'Eve' } }), { name: 'Eve' }],
+    ['puts a string in its place', (draft) => Object.assign(draft, { user: 'admin' }), {}],
+    ['deletes that object', (draft) => delete draft.user, {}],
+  ])('protects the other fields from a document that %s', async (_, attempt, user) => {
+    for (const atomic of [[], ['/user'], ['']]) {
+      const data = { role: 'guest', user: { name: 'Ada', isBanned: true } }
+      const { edit, merge } = await exported(data, ['/user/name'], [], { session: { atomic } })
+      edit(attempt)
+      expect(await merge()).toEqual({ role: 'guest', user: { ...user, isBanned: true } })
+    }
+  })
+
+  it('creates the object around a field, but does not replace one that the export lacked', async () => {
+    const { edit, update, merge } = await exported({}, ['/user/name', '/shop/theme', '/admin/theme'])
+    await update((draft) => Object.assign(draft, { user: { name: 'Ada', isBanned: true } }))
+    edit((draft) => Object.assign(draft, { user: { name: 'Eve' }, shop: { theme: 'dark', vat: 0 }, admin: {} }))
+    expect(await merge()).toEqual({ user: { name: 'Eve', isBanned: true }, shop: { theme: 'dark' } })
+  })
+
+  it('holds for an export that has shown more', async () => {
+    const { sessions, id, merge } = await exported({ role: 'guest', cart: [] }, ['/cart'])
+    const document = await editedExport(sessions, id, (draft) => Object.assign(draft, { role: 'admin', cart: ['tea'] }))
+    expect(await merge(document)).toEqual({ role: 'guest', cart: ['tea'] })
+  })
+})
+
+describe('[AM-4] repeated and later merges', () => {
+  const addJam: Edit = (draft) => {
+    draft.cart.push('jam')
+    draft.views.increment(1)
+  }
+
+  it('applies each change once, whichever state of the document it gets', async () => {
+    const { edit, merge, sessions, id, document } = await exported({ cart: [], views: 0 }, ['/*'], ['/views'])
+    const first = edit(addJam)
+    const fork = A.change(reloaded(first), addJam)
+    const second = edit(addJam)
+    expect(await merge(first)).toEqual({ cart: ['jam'], views: 1 })
+    expect(await merge(second)).toEqual({ cart: ['jam', 'jam'], views: 2 })
+    const { written } = (await sessions.get(id))!
+    for (const repeated of [document, first, reloaded(second)]) await merge(repeated)
+    expect((await sessions.get(id))?.written).toBe(written)
+    expect(await merge(fork)).toEqual({ cart: ['jam', 'jam', 'jam'], views: 3 })
+  })
+
+  it('applies overlapping merges once each', async () => {
+    const { edit, merge, document } = await exported({ cart: [], views: 0 }, ['/*'], ['/views'])
+    const other = A.change(reloaded(document), addJam)
+    const edited = edit(addJam)
+    await Promise.all([edited, edited, other, edited, other].map(merge))
+    expect(await merge()).toEqual({ cart: ['jam', 'jam'], views: 2 })
+  })
+
+  it('remembers a merge when the data is replaced, and under a new id', async () => {
+    const { edit, merge, sessions, id } = await exported({ cart: [], views: 0 }, ['/*'], ['/views'])
+    const document = edit(addJam)
+    await merge()
+    await sessions.replace(id, { cart: [] })
+    const rotated = await sessions.rotate(id)
+    expect((await mergeDocument(sessions, rotated.id, document, { only: ['/*'] })).data).toEqual({ cart: [] })
+  })
+
+  it('edits and removes an item that the document has added, after the session has changed it', async () => {
+    const { edit, update, merge } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push({ name: 'tea', quantity: new A.Counter(1) }, { name: 'jam', quantity: 1 }))
+    await merge()
+    await update((draft) => Object.assign(draft.cart[0], { quantity: 3 }))
+    await update((draft) => Object.assign(draft.cart[1], { quantity: 3 }))
+    edit((draft) => draft.cart[0].quantity.increment(1))
+    edit((draft) => draft.cart.pop())
+    expect(await merge()).toEqual({ cart: [{ name: 'tea', quantity: 4 }] })
+  })
+
+  it('removes a string that the document has removed and added again', async () => {
+    const { edit, merge } = await exported({ cart: ['tea'] }, ['/cart'])
+    for (const cart of [[], ['tea'], []]) {
+      edit((draft) => draft.cart.splice(0, 1, ...cart))
+      expect(await merge()).toEqual({ cart })
+    }
+  })
+
+  it('knows the merges of other regions, even if both have merged during a partition', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    const only = ['/cart', '/views']
+    const { id } = await regions.eu.create({ cart: [], views: 0 }, { write: 'all' })
+    const inEu = await editedExport(regions.eu, id, addJam)
+    const inUs = await editedExport(regions.us, id, addJam)
+    await regions.cut('eu', 'us')
+    await mergeDocument(regions.eu, id, inEu, { only })
+    await mergeDocument(regions.us, id, inUs, { only })
+    await regions.heal('eu', 'us')
+    await regions.settled()
+    for (const region of regions.all)
+      for (const document of [inEu, inUs])
+        expect((await mergeDocument(region, id, document, { only })).data).toEqual({ cart: ['jam', 'jam'], views: 2 })
+  })
+})
+
+describe('[AM-5] a document that cannot be merged', () => {
+  it('is refused if it is no export of this session', async () => {
+    const { sessions, id, merge, edit, update } = await exported({ cart: [] }, ['/cart'])
+    const other = await sessions.create({ cart: [] })
+    const addTea: Edit = (draft) => draft.cart.push('tea')
+    const edited = edit(addTea)
+    await update((draft) => Object.assign(draft, { theme: 'dark' }))
+    const combined = A.merge(A.clone(edited), await editedExport(sessions, id, addTea))
+    const foreign = await editedExport(sessions, other.id, addTea)
+    for (const document of [A.from({ cart: ['tea'] }), A.init(), foreign, combined, A.save(edited), {}, null])
+      await refuses(merge(document as never), 'DOCUMENT_INVALID')
+    expect((await sessions.get(id))?.data).toEqual({ cart: [], theme: 'dark' })
+  })
+
+  it('changes nothing if its data is too large or invalid, and merges once that is corrected', async () => {
+    const limits = { maxSessionBytes: 2_048 }
+    const { edit, merge } = await exported({ cart: [] }, ['/cart', '/note'], [], { limits })
+    edit((draft) => draft.cart.push('tea'))
+    edit((draft) => Object.assign(draft, { note: new A.ImmutableString('x'.repeat(2_048)) }))
+    await refuses(merge(), 'SESSION_TOO_LARGE')
+    edit((draft) => Object.assign(draft, { note: 2n ** 60n }))
+    await refuses(merge(), 'INVALID_DATA', { path: '/note' })
+    edit((draft) => delete draft.note)
+    expect(await merge()).toEqual({ cart: ['tea'] })
+  })
+
+  it('does not revive an ended session', async () => {
+    const { sessions, id, edit, merge } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push('tea'))
+    await sessions.end(id)
+    await refuses(merge(), 'SESSION_NOT_FOUND')
+    expect(await sessions.count()).toBe(0)
+  })
+})
