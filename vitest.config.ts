@@ -63,14 +63,9 @@ const named = (ending: string) => [`packages/*/test/**/*${ending}`, `test/**/*${
 const ALONE = 'test/load/young-requests.ci.test.ts'
 
 /** Tests of the session API in which the order of calls, their time or their subject counts. */
-const OF_A_REGION = [
-  'automerge',
-  'end-signal',
-  'identity-api',
-  'provider-sessions',
-  'session-lifetime',
-  'update-handle',
-].map((name) => `test/api/${name}.test.ts`)
+const OF_A_REGION = ['end-signal', 'identity-api', 'provider-sessions', 'session-lifetime', 'update-handle'].map(
+  (name) => `test/api/${name}.test.ts`,
+)
 
 /** Runs tests of the session API again, through another way to reach it (test/support/regions/entry-point.ts). */
 const through = (door: string, include: string[]) => ({ name: `ci:${door}`, include, env: { SOJOURN_DOOR: door } })
@@ -97,7 +92,7 @@ const TIERS = [
   through('fetch', ['test/api/*.test.ts']),
   // And through openRegion: with 16 shards that this member runs, and with one that another member runs.
   through('region', OF_A_REGION),
-  through('neighbour', OF_A_REGION),
+  through('neighbour', [...OF_A_REGION, 'test/api/automerge.test.ts']),
 
   // These files always include their slow variants, which tests know by `EVERYTHING`.
   { name: 'full', include: named('.full.test.ts'), env: { SOJOURN_TESTS: 'all' } },

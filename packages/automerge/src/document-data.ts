@@ -1,5 +1,7 @@
 /** Reads a state of an Automerge document as the plain data of a session. */
-import { type Doc, getObjectId, type Heads, isCounter, isImmutableString, view } from '@automerge/automerge'
+import type { Doc, Heads } from '@automerge/automerge'
+// A named import would fail to load with Automerge 2, which is enough for an export.
+import * as Automerge from '@automerge/automerge'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
 
 export type Fields = Record<string, unknown>
@@ -56,12 +58,12 @@ export class DocumentReader {
 
   /** Returns the data that the document had at these heads. The session API validates it. @throws DOCUMENT_TOO_LARGE */
   dataAt(heads: Heads): Fields {
-    return this.#toData(view(this.#document, heads), 0) as Fields
+    return this.#toData(Automerge.view(this.#document, heads), 0) as Fields
   }
 
   #toData(value: unknown, depth: number): unknown {
-    if (isCounter(value)) return value.value
-    if (isImmutableString(value)) return value.toString()
+    if (Automerge.isCounter(value)) return value.value
+    if (Automerge.isImmutableString(value)) return value.toString()
     if (!Array.isArray(value) && !isPlainObject(value)) return value
     if (depth > MAX_DEPTH) {
       const message = `mergeDocument: the document is nested more than ${MAX_DEPTH} levels deep`
@@ -70,13 +72,13 @@ export class DocumentReader {
     const data = Array.isArray(value)
       ? value.map((item) => this.#toData(item, depth + 1))
       : this.#toFields(value, depth)
-    const counterKeys = Object.keys(value).filter((key) => isCounter(Reflect.get(value, key)))
-    sources.set(data, { objectId: getObjectId(value), counterKeys: new Set(counterKeys) })
+    const counterKeys = Object.keys(value).filter((key) => Automerge.isCounter(Reflect.get(value, key)))
+    sources.set(data, { objectId: Automerge.getObjectId(value), counterKeys: new Set(counterKeys) })
     return data
   }
 
   #toFields(object: Fields, depth: number): Fields {
-    const objectId = getObjectId(object)
+    const objectId = Automerge.getObjectId(object)
     const keptKeys = this.#earlierKeys.get(objectId)?.filter((key) => Object.hasOwn(object, key)) ?? []
     const keys = [...new Set([...keptKeys, ...Object.keys(object)])]
     this.#earlierKeys.set(objectId, keys)

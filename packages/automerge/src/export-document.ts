@@ -1,6 +1,6 @@
 /** Exports a session as an Automerge document, which an app can edit, and merge back with merge-document.ts. */
 import { Counter, change, clone, type Doc, emptyChange, Float64, free, getHeads, init } from '@automerge/automerge'
-import { type SessionApi, sessionKey } from '@sojourn/core'
+import { type AnyData, type SessionApi, sessionKey } from '@sojourn/core'
 import {
   checkOptions,
   childOf,
@@ -67,7 +67,7 @@ const readMergeLog = async (sessions: Partial<MergeLogCall>, handle: SessionKey)
  * @param sessions a region, a replica or a client
  * @throws INVALID_OPTION, and the errors of `sessions.get`
  */
-export const exportDocument = async <T = Record<string, unknown>>(
+export const exportDocument = async <T extends Record<string, AnyData> = Record<string, unknown>>(
   sessions: Pick<SessionApi, 'get'>,
   id: string,
   options: ExportDocumentOptions = {},

@@ -5,15 +5,9 @@
  * to it. So a writer's changes have rising ranks, and the log needs only the latest one of each writer.
  */
 import { hash } from 'node:crypto'
-import {
-  type ChangeMetadata,
-  type Doc,
-  getChangesMetaSince,
-  getHeads,
-  type Heads,
-  isAutomerge,
-  stats,
-} from '@automerge/automerge'
+import type { ChangeMetadata, Doc, Heads } from '@automerge/automerge'
+// A named import would fail to load with Automerge 2, which is enough for an export.
+import * as Automerge from '@automerge/automerge'
 import {
   joinMergeLogs,
   MAX_MERGE_LOG_ENTRIES,
@@ -93,13 +87,14 @@ const rankChanges = (changes: readonly ChangeMetadata[], exportHash: string, epo
 
 /** Reads the history of an edited export. @throws DOCUMENT_INVALID, DOCUMENT_TOO_LARGE */
 export const historyOf = (document: Doc<unknown>, handle: SessionKey): History => {
-  if (!isAutomerge(document)) refuse("give an Automerge document. If you have its bytes, call Automerge's load first")
-  const { numChanges, numOps } = stats(document)
+  if (!Automerge.isAutomerge(document))
+    refuse("give an Automerge document. If you have its bytes, call Automerge's load first")
+  const { numChanges, numOps } = Automerge.stats(document)
   checkCount(numChanges, MAX_CHANGES, 'changes')
   checkCount(numOps, MAX_OPERATIONS, 'operations')
-  const heads = getHeads(document)
+  const heads = Automerge.getHeads(document)
   // An earlier state of a document shares its backend with the later ones, so Automerge lists their changes, too.
-  const changes = withAncestors(getChangesMetaSince(document, []), heads)
+  const changes = withAncestors(Automerge.getChangesMetaSince(document, []), heads)
   const [exported, another] = changes.filter(({ deps, message }) => deps.length === 0 && parseHeader(message))
   if (exported === undefined)
     return refuse('the document is no export. Start from the result of exportDocument, and keep its history')

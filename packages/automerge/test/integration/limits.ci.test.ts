@@ -6,7 +6,10 @@ import { MAX_MERGE_LOG_DIGITS, MAX_MERGE_LOG_ENTRIES } from '@sojourn/core/inter
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { closeOpened, open, refuses, temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
 
+const opened = new Opened()
+afterEach(() => opened.close())
 afterEach(closeOpened)
 
 const only = ['/views', '/cart']
@@ -69,6 +72,27 @@ describe('[AM-4] the merge log', () => {
     await regions.settled()
     expect((await mergeDocument(regions.eu, id, document, { only })).data).toEqual({ views: 2 })
   })
+})
+
+it('[AM-4] at majority, a region that has missed a merge does not apply it again', async () => {
+  await using regions = await openRegions(['eu', 'us', 'ap'], { consistency: { read: 'majority', write: 'majority' } })
+  const { id } = await regions.eu.create({ views: 0 }, { write: 'all' })
+  const document = view((await exportDocument<AnyData>(regions.eu, id, { counters: ['/views'] }))!)
+  regions.stall('eu', 'ap')
+  regions.stall('us', 'ap')
+  await mergeDocument(regions.eu, id, document, { only })
+  const repeated = mergeDocument(regions.ap, id, document, { only })
+  regions.flow('us', 'ap')
+  expect((await repeated).data).toEqual({ views: 1 })
+})
+
+it('[AM-5] [WIRE-4] an older server exports a session, and refuses a merge', async () => {
+  const served = await opened.serve({ maxVersion: 18 })
+  const client = await opened.connect({ url: served.url })
+  const { id } = await client.create({ views: 0 })
+  const document = view((await exportDocument<AnyData>(client, id, { counters: ['/views'] }))!)
+  await refuses(mergeDocument(client, id, document, { only }), 'LINK_VERSION')
+  expect((await client.get(id))?.data).toEqual({ views: 0 })
 })
 
 describe('[AM-5] the size of a document', () => {
