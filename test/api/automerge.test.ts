@@ -15,7 +15,7 @@ type Edit = (draft: AnyData) => unknown
 const exported = async (data: object, only: string[], counters: string[] = [], options?: Partial<ReplicaOptions>) => {
   const sessions = await open(options)
   const { id } = await sessions.create(data)
-  let document = (await exportDocument<AnyData>(sessions, id, { only, counters }))!
+  let document: A.Doc<AnyData> = (await exportDocument(sessions, id, { only, counters }))!
   return {
     sessions,
     id,
@@ -30,7 +30,7 @@ const exported = async (data: object, only: string[], counters: string[] = [], o
 }
 
 const editedExport = async (sessions: Replica, id: string, edit: Edit) =>
-  A.change((await exportDocument<AnyData>(sessions, id, { counters: ['/views'] }))!, edit)
+  A.change((await exportDocument(sessions, id, { counters: ['/views'] }))!, edit)
 
 const reloaded = (document: A.Doc<AnyData>): A.Doc<AnyData> => A.load(A.save(document))
 

@@ -4,7 +4,7 @@ import type { Doc, Heads } from '@automerge/automerge'
 import * as Automerge from '@automerge/automerge'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
 
-export type Fields = Record<string, unknown>
+export type DocumentFields = Record<string, unknown>
 
 /** Deeper than any valid session. It only keeps the recursion from overflowing the stack. */
 const MAX_DEPTH = 256
@@ -34,7 +34,7 @@ export const hasCounterAt = (container: unknown, key: string | number): boolean 
   sources.get(container as object)?.counterKeys.has(String(key)) === true
 
 /** Gives a copy of an object the counters of one of a document. */
-export const copyCounterKeys = (copy: Fields, source: Fields): void => {
+export const copyCounterKeys = (copy: DocumentFields, source: DocumentFields): void => {
   const counterKeys = sources.get(source)?.counterKeys
   if (counterKeys) sources.set(copy, { objectId: null, counterKeys })
 }
@@ -57,8 +57,8 @@ export class DocumentReader {
   }
 
   /** Returns the data that the document had at these heads. The session API validates it. @throws DOCUMENT_TOO_LARGE */
-  dataAt(heads: Heads): Fields {
-    return this.#toData(Automerge.view(this.#document, heads), 0) as Fields
+  dataAt(heads: Heads): DocumentFields {
+    return this.#toData(Automerge.view(this.#document, heads), 0) as DocumentFields
   }
 
   #toData(value: unknown, depth: number): unknown {
@@ -77,7 +77,7 @@ export class DocumentReader {
     return data
   }
 
-  #toFields(object: Fields, depth: number): Fields {
+  #toFields(object: DocumentFields, depth: number): DocumentFields {
     const objectId = Automerge.getObjectId(object)
     const keptKeys = this.#earlierKeys.get(objectId)?.filter((key) => Object.hasOwn(object, key)) ?? []
     const keys = [...new Set([...keptKeys, ...Object.keys(object)])]

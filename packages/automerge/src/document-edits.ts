@@ -4,7 +4,7 @@
  */
 import { childOf, isPlainObject, type Lineage, matchElements, type Pointer, sameValue } from '@sojourn/core/internal'
 import { fieldOf, hasCounterAt, haveSameObjectId, indexesByObjectId, objectIdOf } from './document-data.js'
-import type { Versions } from './selection.js'
+import type { DataVersions } from './selection.js'
 
 export interface DocumentEdits extends Lineage {
   /** The outermost lists that were changed in place. */
@@ -19,7 +19,7 @@ interface Place {
   readonly isInList: boolean
 }
 
-export const editsBetween = (versions: Versions): DocumentEdits => {
+export const editsBetween = (versions: DataVersions): DocumentEdits => {
   const assigned: Pointer[] = []
   const origins = new Map<Pointer, readonly number[]>()
   const lists: Pointer[] = []

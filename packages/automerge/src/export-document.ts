@@ -1,6 +1,6 @@
 /** Exports a session as an Automerge document, which an app can edit, and merge back with merge-document.ts. */
 import { Counter, change, clone, type Doc, emptyChange, Float64, free, getHeads, init } from '@automerge/automerge'
-import { type AnyData, type SessionApi, sessionKey } from '@sojourn/core'
+import { type SessionApi, sessionKey } from '@sojourn/core'
 import {
   checkOptions,
   childOf,
@@ -16,7 +16,7 @@ import {
   type SessionKey,
   tokensOf,
 } from '@sojourn/core/internal'
-import type { Fields } from './document-data.js'
+import type { DocumentFields } from './document-data.js'
 import { formatHeader } from './export-header.js'
 import { nextEpochOf } from './history.js'
 import { EXPORT_TABLE, type ExportDocumentOptions } from './options.js'
@@ -39,8 +39,13 @@ const wrapNumbers = (target: object, source: object, counters: PointerSet | unde
 }
 
 /** Returns a document with exactly one change, which has the header as its message. */
-const documentOf = (data: Fields, counters: PointerSet | undefined, header: string, actor: string): Doc<Fields> => {
-  const empty = init<Fields>({ actor })
+const documentOf = (
+  data: DocumentFields,
+  counters: PointerSet | undefined,
+  header: string,
+  actor: string,
+): Doc<DocumentFields> => {
+  const empty = init<DocumentFields>({ actor })
   const options = { time: 0, message: header }
   if (Object.keys(data).length === 0) return emptyChange(empty, options)
   return change(empty, options, (document) => {
@@ -67,11 +72,11 @@ const readMergeLog = async (sessions: Partial<MergeLogCall>, handle: SessionKey)
  * @param sessions a region, a replica or a client
  * @throws INVALID_OPTION, and the errors of `sessions.get`
  */
-export const exportDocument = async <T extends Record<string, AnyData> = Record<string, unknown>>(
+export const exportDocument = async (
   sessions: Pick<SessionApi, 'get'>,
   id: string,
   options: ExportDocumentOptions = {},
-): Promise<Doc<NoInfer<T>> | undefined> => {
+): Promise<Doc<Record<string, unknown>> | undefined> => {
   checkOptions(options, EXPORT_TABLE, 'exportDocument')
   const session = await sessions.get(id)
   if (!session) return undefined
@@ -87,5 +92,5 @@ export const exportDocument = async <T extends Record<string, AnyData> = Record<
   const editable = clone(exported)
   free(trial)
   free(exported)
-  return editable as Doc<T>
+  return editable
 }

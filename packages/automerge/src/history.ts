@@ -36,7 +36,7 @@ interface RankedChange {
   readonly writer: string
 }
 
-export interface History {
+export interface DocumentHistory {
   readonly header: ExportHeader
   /** The hash of the change that the export has made. */
   readonly exportHash: string
@@ -86,7 +86,7 @@ const rankChanges = (changes: readonly ChangeMetadata[], exportHash: string, epo
 }
 
 /** Reads the history of an edited export. @throws DOCUMENT_INVALID, DOCUMENT_TOO_LARGE */
-export const historyOf = (document: Doc<unknown>, handle: SessionKey): History => {
+export const historyOf = (document: Doc<unknown>, handle: SessionKey): DocumentHistory => {
   if (!Automerge.isAutomerge(document))
     refuse("give an Automerge document. If you have its bytes, call Automerge's load first")
   const { numChanges, numOps } = Automerge.stats(document)
@@ -109,7 +109,7 @@ export const nextEpochOf = (log: MergeLog): number =>
   log === '' ? 0 : Number.parseInt(log.slice(0, EPOCH_DIGITS), 16) + 1
 
 /** @throws DOCUMENT_INVALID; DOCUMENT_OUTDATED if the log cannot tell whether a change was merged */
-export const newChangesOf = ({ header, exportHash, changes }: History, log: MergeLog): NewChanges => {
+export const newChangesOf = ({ header, exportHash, changes }: DocumentHistory, log: MergeLog): NewChanges => {
   if (header.epoch > nextEpochOf(log) + MAX_EPOCH_LEAD) refuse('the document is no export that this region can know')
   const ranks = ranksIn(log)
   const logged = changes.filter(({ writer, rank }) => rank <= (ranks.get(writer) ?? ''))

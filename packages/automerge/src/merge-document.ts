@@ -20,12 +20,12 @@ import {
   sessionNotFound,
   withContext,
 } from '@sojourn/core/internal'
-import { DocumentReader, type Fields } from './document-data.js'
+import { type DocumentFields, DocumentReader } from './document-data.js'
 import { editsBetween } from './document-edits.js'
-import { type History, historyOf, type NewChanges, newChangesOf } from './history.js'
+import { type DocumentHistory, historyOf, type NewChanges, newChangesOf } from './history.js'
 import { identify } from './identities.js'
 import { MERGE_TABLE, type MergeDocumentOptions } from './options.js'
-import { graft, selectionOf, type Versions } from './selection.js'
+import { type DataVersions, graft, selectionOf } from './selection.js'
 
 /** An attempt fails only if another merge of the session succeeds, so this many can overlap. */
 const MAX_ATTEMPTS = 64
@@ -37,10 +37,10 @@ type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
 /** Returns the state of the document that the session already has, with its identities, and the latest one. */
 const versionsOf = (
   document: Doc<unknown>,
-  history: History,
+  history: DocumentHistory,
   { mergedHeads }: NewChanges,
-  stored: Fields,
-): Versions => {
+  stored: DocumentFields,
+): DataVersions => {
   const reader = new DocumentReader(document)
   const exported = reader.dataAt([history.exportHash])
   identifyAll(exported, history.header.tokens, 'json')
@@ -51,7 +51,7 @@ const versionsOf = (
 }
 
 /** Returns the options of the `replace` that applies a document's edits. */
-const replaceOptionsOf = (versions: Versions, { only, ...options }: MergeDocumentOptions): ReplaceOptions => {
+const replaceOptionsOf = (versions: DataVersions, { only, ...options }: MergeDocumentOptions): ReplaceOptions => {
   const edits = editsBetween(versions)
   const declared = options.merge ?? []
   const lists = declared.length + edits.lists.length <= MAX_MERGE_POINTERS ? edits.lists : only
@@ -66,7 +66,7 @@ const merge = async (
   sessions: Sessions<AnyData> & MergeLogCall,
   id: string,
   document: Doc<unknown>,
-  history: History,
+  history: DocumentHistory,
   options: MergeDocumentOptions,
 ): Promise<Session<AnyData>> => {
   // The log is read first, so that the data includes every merge that it lists.

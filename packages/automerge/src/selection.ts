@@ -12,17 +12,17 @@ import {
   sameValue,
   tokenFor,
 } from '@sojourn/core/internal'
-import { copyCounterKeys, type Fields, fieldOf } from './document-data.js'
+import { copyCounterKeys, type DocumentFields, fieldOf } from './document-data.js'
 
 /** For each pointer, the keys that remain below an object. `*` stands for any key. */
-export type Selection = readonly (readonly string[])[]
+export type FieldSelection = readonly (readonly string[])[]
 
-export const selectionOf = (only: readonly Pointer[]): Selection => only.map(keysOf)
+export const selectionOf = (only: readonly Pointer[]): FieldSelection => only.map(keysOf)
 
-const below = (selection: Selection, key: string): Selection =>
+const below = (selection: FieldSelection, key: string): FieldSelection =>
   selection.filter(([first]) => first === key || first === '*').map((keys) => keys.slice(1))
 
-const isSelected = (selection: Selection): boolean => selection.some((keys) => keys.length === 0)
+const isSelected = (selection: FieldSelection): boolean => selection.some((keys) => keys.length === 0)
 
 /** A merge could not add or remove an item of which it may change only a part. @throws INVALID_OPTION */
 const checkOnTheWay = (value: unknown, path: Pointer): void => {
@@ -30,8 +30,8 @@ const checkOnTheWay = (value: unknown, path: Pointer): void => {
 }
 
 /** Returns the selected fields of a session's data, with the objects on the way to them. @throws INVALID_OPTION */
-export const select = (data: Fields, selection: Selection, path: Pointer = ''): Fields => {
-  const selected: Fields = {}
+export const select = (data: DocumentFields, selection: FieldSelection, path: Pointer = ''): DocumentFields => {
+  const selected: DocumentFields = {}
   for (const [key, value] of Object.entries(data)) {
     const inner = below(selection, key)
     if (inner.length === 0) continue
@@ -47,18 +47,18 @@ export const select = (data: Fields, selection: Selection, path: Pointer = ''): 
 }
 
 /** Two states of the same data. */
-export interface Versions {
-  readonly base: Fields
-  readonly next: Fields
+export interface DataVersions {
+  readonly base: DocumentFields
+  readonly next: DocumentFields
 }
 
 /** Sets or deletes a field. An assignment would take the key `__proto__` for the prototype. */
-const setField = (object: Fields, key: string, value: unknown): void => {
+const setField = (object: DocumentFields, key: string, value: unknown): void => {
   if (value === undefined) delete object[key]
   else Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
 }
 
-const objectAt = (object: Fields, key: string): Fields => {
+const objectAt = (object: DocumentFields, key: string): DocumentFields => {
   const value = fieldOf(object, key)
   return isPlainObject(value) ? value : {}
 }
@@ -68,7 +68,12 @@ const objectAt = (object: Fields, key: string): Fields => {
  * fields are needed because an atomic object is written whole.
  * @throws INVALID_OPTION
  */
-export const graft = (current: Fields, document: Versions, selection: Selection, path: Pointer = ''): Versions => {
+export const graft = (
+  current: DocumentFields,
+  document: DataVersions,
+  selection: FieldSelection,
+  path: Pointer = '',
+): DataVersions => {
   const base = { ...current }
   const next = { ...current }
   for (const key of Object.keys({ ...document.base, ...document.next })) {

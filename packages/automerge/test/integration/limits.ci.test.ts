@@ -19,7 +19,8 @@ const view = (document: A.Doc<AnyData>) => A.change(document, (draft) => draft.v
 const shop = async (location = ':memory:') => {
   const sessions = await open({ location })
   const { id, handle } = await sessions.create({ views: 0, role: 'guest', cart: ['tea', 'jam'] })
-  const exportNow = async () => (await exportDocument<AnyData>(sessions, id, { only, counters: ['/views'] }))!
+  const exportNow = async (): Promise<A.Doc<AnyData>> =>
+    (await exportDocument(sessions, id, { only, counters: ['/views'] }))!
   const merge = async (document: A.Doc<AnyData>) => (await mergeDocument(sessions, id, document, { only })).data
   return { sessions, id, handle, exportNow, merge }
 }
@@ -65,7 +66,7 @@ describe('[AM-4] the merge log', () => {
   it('cannot stop two regions from both applying a change during a partition', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id } = await regions.eu.create({ views: 0 }, { write: 'all' })
-    const document = view((await exportDocument<AnyData>(regions.eu, id, { counters: ['/views'] }))!)
+    const document = view((await exportDocument(regions.eu, id, { counters: ['/views'] }))!)
     await regions.cut('eu', 'us')
     for (const region of regions.all) await mergeDocument(region, id, document, { only })
     await regions.heal('eu', 'us')
@@ -77,7 +78,7 @@ describe('[AM-4] the merge log', () => {
 it('[AM-4] at majority, a region that has missed a merge does not apply it again', async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'], { consistency: { read: 'majority', write: 'majority' } })
   const { id } = await regions.eu.create({ views: 0 }, { write: 'all' })
-  const document = view((await exportDocument<AnyData>(regions.eu, id, { counters: ['/views'] }))!)
+  const document = view((await exportDocument(regions.eu, id, { counters: ['/views'] }))!)
   regions.stall('eu', 'ap')
   regions.stall('us', 'ap')
   await mergeDocument(regions.eu, id, document, { only })
@@ -90,7 +91,7 @@ it('[AM-5] [WIRE-4] an older server exports a session, and refuses a merge', asy
   const served = await opened.serve({ maxVersion: 18 })
   const client = await opened.connect({ url: served.url })
   const { id } = await client.create({ views: 0 })
-  const document = view((await exportDocument<AnyData>(client, id, { counters: ['/views'] }))!)
+  const document = view((await exportDocument(client, id, { counters: ['/views'] }))!)
   await refuses(mergeDocument(client, id, document, { only }), 'LINK_VERSION')
   expect((await client.get(id))?.data).toEqual({ views: 0 })
 })

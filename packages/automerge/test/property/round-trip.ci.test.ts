@@ -103,7 +103,8 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
   const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40 }), async (steps) => {
     await using regions = await openRegions(['eu', 'us'])
     const { id } = await regions.eu.create(INITIAL, { write: 'all' })
-    const exportFrom = async (sessions: Replica) => (await exportDocument<AnyData>(sessions, id, { only, counters }))!
+    const exportFrom = async (sessions: Replica): Promise<A.Doc<AnyData>> =>
+      (await exportDocument(sessions, id, { only, counters }))!
     // The states of each device's document, the latest last.
     const devices = await Promise.all(
       [regions.eu, regions.us, regions.eu].map(async (from) => [await exportFrom(from)]),
