@@ -259,6 +259,12 @@ describe('[AM-5] a document that cannot be merged', () => {
     expect(await merge()).toEqual({ cart: ['tea'] })
   })
 
+  it('is refused if it has the key __proto__', async () => {
+    const { document, merge } = await exported({ cart: [] }, ['/*'])
+    A.getBackend(document).putObject('_root', '__proto__', { role: 'admin' })
+    await refuses(merge(reloaded(document)), 'INVALID_DATA')
+  })
+
   it('does not revive an ended session', async () => {
     const { sessions, id, edit, merge } = await exported({ cart: [] }, ['/cart'])
     edit((draft) => draft.cart.push('tea'))

@@ -2,7 +2,7 @@
 import type { Doc, Heads } from '@automerge/automerge'
 // A named import would fail to load with Automerge 2, which is enough for an export.
 import * as Automerge from '@automerge/automerge'
-import { isPlainObject, SojournError } from '@sojourn/core/internal'
+import { checkTopLevel, isPlainObject, SojournError } from '@sojourn/core/internal'
 
 export type DocumentFields = Record<string, unknown>
 
@@ -56,9 +56,10 @@ export class DocumentReader {
     this.#document = document
   }
 
-  /** Returns the data that the document had at these heads. The session API validates it. @throws DOCUMENT_TOO_LARGE */
+  /** Returns the data that the document had at these heads. The session API validates it. */
   dataAt(heads: Heads): DocumentFields {
-    return this.#toData(Automerge.view(this.#document, heads), 0) as DocumentFields
+    // With the key `__proto__`, Automerge builds no plain object, which must not pass for an empty one.
+    return checkTopLevel(this.#toData(Automerge.view(this.#document, heads), 0))
   }
 
   #toData(value: unknown, depth: number): unknown {
