@@ -96,6 +96,13 @@ const TIERS = [
 
   // These files always include their slow variants, which tests know by `EVERYTHING`.
   { name: 'full', include: named('.full.test.ts'), env: { SOJOURN_TESTS: 'all' } },
+  // The store behaves the same if every row is split into a head and a body.
+  {
+    name: 'full:split',
+    include: ['packages/store/test/{integration,property,simulation}/*.test.ts', '!**/{bodies,split-rows}.ci.test.ts'],
+    setupFiles: ['test/support/stores/split-every-row.ts'],
+    env: { SOJOURN_ROWS: 'split' },
+  },
 ]
 
 const SOURCE_FILE = /(\/packages\/[^/]+)\/src\/(.+)\.ts$/

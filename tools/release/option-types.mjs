@@ -60,6 +60,8 @@ const LATER_MEMBERS = [
   'maxUnknownIdsPerSecond',
   'maxUnknownEndsPerDay',
   'maxRowCacheBytes',
+  'minBodyBytes',
+  'minSweepBytes',
 ]
 
 /** @param isComplete true if all members are present, as in settings */

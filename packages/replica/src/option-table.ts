@@ -242,9 +242,9 @@ export const REPLICA_OPTIONS = {
     'When writes are synced to the disk. A power cut can take nothing (`always`), the last second (`everysec`), or more (`never`)',
   ),
   maxFormat: option(
-    wholeNumberRule(FORMATS.first, FORMATS.newest),
-    FORMATS.newest,
-    'The latest format to switch to. With 4, arrays do not merge, and you can return to a version without this option',
+    wholeNumberRule(FORMATS.first, FORMATS.split),
+    FORMATS.split,
+    'The latest format to switch to. With 5, large sessions cost more disk writes, and you can return to version 0.8. With 4, arrays do not merge either',
   ),
   erasureInterval: option(
     DURATION_RULE,

@@ -3,7 +3,15 @@
  * outbox, the reaper and so on), routes notifications between them, and closes them in order. `Replica` is the public
  * API on top of it.
  */
-import { isSojournError, quoted, SojournError, warnOnce, warnOnceAbout, yieldToLoop } from '@sojourn/core/internal'
+import {
+  FORMATS,
+  isSojournError,
+  quoted,
+  SojournError,
+  warnOnce,
+  warnOnceAbout,
+  yieldToLoop,
+} from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
@@ -31,6 +39,12 @@ import { endAutomatically } from './subjects/automatic-ends.js'
 import { ForeignLogins } from './subjects/foreign-logins.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
+
+/** A directory splits its large rows once all its processes allow that, and joins them if this one does not (ADR 59). */
+const rowLayoutOf = ({ maxFormat, formatHost }: ReplicaSettings) => {
+  if (maxFormat < FORMATS.split) return 'whole'
+  return formatHost?.allowsSplitRows?.() === false ? 'unchanged' : 'split'
+}
 
 export class Runtime implements ReplicaContext {
   readonly settings: ReplicaSettings
@@ -134,6 +148,8 @@ export class Runtime implements ReplicaContext {
       limits: events.isOn ? { ...limits, maxHeldJournalBytes: events.retainBytes } : limits,
       maxLifetimeMs: settings.maxLifetimeMs,
       purgeGraceMs: settings.purgeGraceMs,
+      rowLayout: () => rowLayoutOf(settings),
+      hasSuccessor: () => settings.formatHost?.hasSuccessor?.() ?? false,
       hasPeers: () => settings.peers.size > 0,
       peerPositions: () => runtime?.backlogs.journalPositions ?? Array.from(settings.peers, () => undefined),
       peerAcks: () => runtime?.backlogs.acks,

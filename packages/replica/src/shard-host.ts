@@ -26,6 +26,10 @@ export interface FormatHost {
   obstacle(): string | undefined
   /** Called when the shard has the newest format. */
   reached(): void
+  /** True if every process of the region allows a directory to split its rows. */
+  allowsSplitRows?(): boolean
+  /** True if another process that runs shards can read split rows. */
+  hasSuccessor?(): boolean
 }
 
 /** The interface through which a shard takes part in the moves of its region. */

@@ -48,6 +48,7 @@ export const runPlan = async (plan: Plan): Promise<RunResult> => {
       operations: world.users.operations.length,
       frames: world.network.totals.frames,
       ...world.totals,
+      clients: { ...world.totals.clients, 'stores that split and swept their rows': world.sweepingStores.size },
       rounds,
     },
   }

@@ -10,6 +10,7 @@ import type {
   StorageEngine,
   VectorEntry,
 } from '@sojourn/core/internal'
+import type { RowLayout } from './bodies/split-rows.js'
 import type { CompleteStorage } from './engines/complete.js'
 import type { SavedIndex } from './index/saved-index.js'
 import type { SessionIndex } from './index/session-index.js'
@@ -44,6 +45,10 @@ export interface RecordStoreOptions {
   readonly purgeGraceMs?: number
   /** The longest time that deleted and overwritten data may stay in the files, milliseconds. Default: 12 hours. */
   readonly erasureIntervalMs?: number | undefined
+  /** Says whether a directory splits its large rows. It is asked again at each write. Default: `unchanged`. */
+  readonly rowLayout?: () => RowLayout
+  /** Returns true if another process will open the store next, and can finish joining its rows. Default: false. */
+  readonly hasSuccessor?: () => boolean
   /** Called when a batch or checkpoint could not be written. */
   readonly failed: (error: unknown) => void
   /** Called once when another owner has taken the store, before waiting and later calls fail with STORE_FENCED. */

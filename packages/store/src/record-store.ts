@@ -74,6 +74,8 @@ export class RecordStore {
   readonly unverified: StoreParts['unverified']
   readonly format: StoreParts['format']
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
+  /** Undefined unless the store is in a directory. */
+  readonly sweeper: StoreParts['sweeper']
   readonly #options: RecordStoreOptions
   readonly #parts: StoreParts
   readonly #index: SessionIndex
@@ -96,6 +98,7 @@ export class RecordStore {
     this.handoffState = parts.inherited.handoffState
     this.annotations = parts.writer.annotations
     this.feedLog = parts.feedLog
+    this.sweeper = parts.sweeper
     ;({ writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
@@ -187,6 +190,7 @@ export class RecordStore {
   /** Sizes and counters for the replica's status. */
   get figures() {
     const { checkpoint, storage, feedLog, rowCache } = this.#parts
+    const bodies = this.sweeper?.figures
     return {
       indexBytes: this.#index.bytes,
       journalBytes: storage.journal.bytes,
@@ -195,6 +199,7 @@ export class RecordStore {
       rowCacheBytes: rowCache.bytes,
       uncheckpointed: { records: checkpoint.count, bytes: checkpoint.bytes },
       checkpoints: { ...checkpoint.totals },
+      ...(bodies && { bodies }),
     }
   }
 

@@ -1,7 +1,7 @@
 /** Makes the directories of two regions with a known history, and damages their files. */
 import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openRegion, type RegionOptions } from '@sojourn/region'
+import { openRegion, type RegionOptions, type RegionStatus } from '@sojourn/region'
 import { findUnfinishedTable } from '../../../packages/store/src/engines/level-damage.js'
 import { type MemberProcess, startMember } from '../processes/region-member.js'
 import { SECRET } from '../regions/region.js'
@@ -56,10 +56,13 @@ export const startRegion = (root: string, peerPort: number | undefined, options:
 export const untilReady = (region: MemberProcess) =>
   until(async () => (await region.call<{ isHealthy: boolean }>('health')).isHealthy, 'the region to be ready')
 
+const sweptBytesOf = async (region: MemberProcess): Promise<number> =>
+  (await region.call<RegionStatus>('status')).shards[0]!.replica!.store.bodies?.sweptBytes ?? 0
+
 /** The value of each session's field `n`, or undefined after its logout. */
 export type Sessions = Map<string, number | undefined>
 
-/** Logins, changes and logouts of both regions are spread over several tables, LevelDB's log, and the journal. */
+/** Logins, changes and logouts of both regions are spread over several tables, LevelDB's log, and the journal. The rows are split, and some are swept. */
 export const writeHistory = async (
   root: string,
   stop: 'close' | 'kill',
@@ -69,19 +72,24 @@ export const writeHistory = async (
   await using us = await openPeer(root)
   const all = { write: 'all', timeout: '1m' } as const
   for (const run of [1, 2, 3]) {
-    const eu = await startRegion(root, us.address!.port, { ...options, limits: { checkpointBytes: 24 * 1024 } })
+    const eu = await startRegion(root, us.address!.port, {
+      ...options,
+      limits: { checkpointBytes: 24 * 1024, minSweepBytes: 1 },
+    })
     await untilReady(eu)
     for (const [index, [id, n]] of [...sessions].entries()) {
       if (n === undefined || index % 5 === 0) continue
       const isEnded = index % 5 === run
       if (isEnded) await (index % 2 ? us.end(id, all) : eu.call('end', id, all))
-      else await eu.call('update', id, { n: run }, all)
+      // A new token needs a new body, which leaves a dead one for the sweep.
+      else await eu.call('update', id, { n: run, ...(index % 2 === 0 && { token: `${run}`.repeat(1_000) }) }, all)
       sessions.set(id, isEnded ? undefined : run)
     }
     for (let index = 0; index < (run === 1 ? 200 : 10); index++) {
       const data = { n: 0, token: 'x'.repeat(1_000) }
       sessions.set((await (index % 3 ? eu.call('create', data, all) : us.create(data, all))).id, 0)
     }
+    if (run === 2) await until(async () => (await sweptBytesOf(eu)) > 0, 'a sweep')
     if (run < 3 || stop === 'close') await eu.call('close')
     // The table of an interrupted compaction would be a second damage.
     else await until(() => !findUnfinishedTable(rowsAt(join(root, 'eu'))), 'the end of a compaction')

@@ -10,7 +10,7 @@ const statusOf = (members: readonly string[], losses?: readonly string[]) => ({
   reasons: [],
   uptimeSeconds: 1,
   members: members.map((region) => ({ region, url: null, from: 'settings' })),
-  replica: { sessions: 0, tombstones: 0, head: 0, links: {}, losses },
+  replica: { sessions: 0, tombstones: 0, head: 0, links: {}, store: {}, losses },
 })
 
 const show = async (
@@ -50,6 +50,16 @@ it('[FORMAT-1] `sojourn status` says why a region has not upgraded its storage f
   const { text } = await show({ ...status, replica: { ...status.replica, format } })
   expect(text).toContain('eu does not merge arrays yet: "us" is not linked')
 })
+
+it.each([true, false])(
+  '[BODY-2] `sojourn status` shows the way back to format 5 while it lasts: %s',
+  async (isJoining) => {
+    const status = statusOf(['eu'])
+    const store = { ...status.replica.store, bodies: { liveBytes: 2e6, deadBytes: 1e6, sweptBytes: 0, isJoining } }
+    const { text } = await show({ ...status, replica: { ...status.replica, store } })
+    expect(text.includes('eu is returning to format 5: 2.0 MB left')).toBe(isJoining)
+  },
+)
 
 it('[CLI-3] `sojourn status` names the regions that it could not query', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))

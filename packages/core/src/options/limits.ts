@@ -37,6 +37,11 @@ export const LIMITS = {
     limit(32 * MB, "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes"),
     2 * MB,
   ),
+  minBodyBytes: limit(768, 'Bytes from which a directory stores a session in two parts, to save disk writes'),
+  minSweepBytes: limit(
+    8 * MB,
+    'Bytes of replaced sessions that a shard keeps on its disk, in addition to 60 % of its large sessions',
+  ),
   maxHeldJournalBytes: limit(
     256 * MB,
     'Bytes of the journal kept for sinks and other readers. Beyond it, the slowest reader misses entries',

@@ -114,6 +114,22 @@ export interface Rows {
   limitBuffer?(maxBytes: number): void
   /** The memory that the engine's buffers take now, in bytes. */
   bufferBytes?(): number
+  /** @internal Set for a directory. The store then splits large rows into heads and bodies (ADR 59). */
+  readonly local?: LocalRows | undefined
+}
+
+/** @internal The further operations of rows on a local disk. Ranges include `start`, and exclude `end`. */
+export interface LocalRows {
+  /** Returns the values of several keys, without blocking the thread. @throws as `Rows.get`, if any read fails */
+  readonly getMany: (keys: readonly Uint8Array[]) => Promise<readonly (Uint8Array | undefined)[]>
+  /** Returns the first or the last key in a range, or undefined if it has none. */
+  readonly keyAt: (edge: 'first' | 'last', start: Uint8Array, end: Uint8Array) => Promise<Uint8Array | undefined>
+  /** Frees the space of the deleted rows in a range. Unlike `Rows.compact`, it may leave a few of them in the files. */
+  readonly compactRange: (start: Uint8Array, end: Uint8Array) => Promise<void>
+  /** Like `Rows.freeBytes`, if the caller could delete this many bytes at any time. */
+  readonly freeBytes: (deletableBytes: number) => number | undefined
+  /** Checks that there is space to rewrite this many bytes. @throws STORE_FAILED */
+  readonly checkSpace: (bytes: number) => void
 }
 
 /**

@@ -96,10 +96,12 @@ export class Candidacy {
 
   /** @param storedRoster the roster as stored, with fingerprints */
   rolesIn(storedRoster: Roster): Roles {
-    const { id, nonOwners, isDraining } = this.#options
+    const { id, nonOwners, isDraining, ownShards } = this.#options
     const { contacts } = this
     const isLeaving = (other: string) => this.#isLeaving(other)
-    const { roster, eligibleIds, isNonOwner, hasCandidate } = nonOwners.read(storedRoster, isDraining(), isLeaving)
+    const hasSplitRows = ownShards().some(({ store }) => store.sweeper?.isSplit)
+    const eligibility = nonOwners.read(storedRoster, isDraining(), isLeaving, hasSplitRows)
+    const { roster, eligibleIds, isNonOwner, hasCandidate } = eligibility
     contacts.update(roster)
     this.#recordOwners(roster)
     const rivals = contacts.all.filter((contact) => eligibleIds.has(contact.id))

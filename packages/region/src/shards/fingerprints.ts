@@ -2,10 +2,11 @@
  * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process appends its
  * fingerprints to its address in the *roster*, the shared list of processes, so that the others can detect differences:
  *
- *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]/?<pid>/?vw
+ *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]/?<pid>/?vws
  *
  * The role is `app`, `caller` for an app with `processes.runsShards: false`, or `command`. Earlier versions, too, give
- * shards only to the role `app`. The flags name the rules by which the process ranks settings: all must use the same.
+ * shards only to the role `app`. The flags `v` and `w` name the rules by which the process ranks settings: all must use
+ * the same. With `s`, it can read split rows (ADR 59).
  */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'
@@ -66,6 +67,7 @@ const SEPARATOR = '/?'
 const LEAVING_FLAG = 'x'
 const VOTES_FLAG = 'v'
 const WEIGHTS_FLAG = 'w'
+const SPLIT_ROWS_FLAG = 's'
 
 /**
  * Appends the fingerprints to a member's address, which every engine stores. Earlier versions ignore the query.
@@ -84,7 +86,7 @@ export const withFingerprints = (
     format,
     `${layout.shards}${layout.isLeaving ? LEAVING_FLAG : ''}`,
     process.pid,
-    VOTES_FLAG + WEIGHTS_FLAG,
+    VOTES_FLAG + WEIGHTS_FLAG + SPLIT_ROWS_FLAG,
   ].join(SEPARATOR),
 })
 
@@ -112,6 +114,8 @@ export const parseMember = ({ id, address: published }: Member) => {
      * option, and give a vote to processes with `runsShards: false`.
      */
     ignoresTimeouts: flags.includes(WEIGHTS_FLAG),
+    /** False for version 0.8 and earlier. A later one reads them even if its `maxFormat` is lower. */
+    readsSplitRows: flags.includes(SPLIT_ROWS_FLAG),
   }
 }
 

@@ -151,8 +151,14 @@ export class NonOwners implements FormatHost {
    * @param storedRoster the roster as stored, with fingerprints
    * @param isDraining true if this process drains
    * @param isLeaving true for a process whose settings give way to those of any process that can replace it (ADR 102)
+   * @param hasSplitRows true if a shard of this process has split rows, which earlier versions cannot take over
    */
-  read(storedRoster: Roster, isDraining: boolean, isLeaving: (id: string) => boolean): Eligibility {
+  read(
+    storedRoster: Roster,
+    isDraining: boolean,
+    isLeaving: (id: string) => boolean,
+    hasSplitRows = false,
+  ): Eligibility {
     // A process publishes its settings only once, so they are parsed only once.
     const parse = (member: Member) => this.#processesById.get(member.id) ?? parseMember(member)
     this.processes = storedRoster.members.map(parse)
@@ -169,9 +175,10 @@ export class NonOwners implements FormatHost {
     const remaining = processes.filter((process) => !isReplaced(process))
     const leading = leadingGroupIn(remaining, storedRoster, this.#needsSecret)
     const hasApp = this.#hasApp()
-    const mayRunShards = ({ member, isCommand, fingerprints, format }: ListedProcess) =>
+    const mayRunShards = ({ member, isCommand, fingerprints, format, readsSplitRows }: ListedProcess) =>
       (isCommand ? !hasApp : fingerprints === undefined || leading?.ids.includes(member.id) === true) &&
-      !(this.#hasNewestFormat && format === undefined)
+      !(this.#hasNewestFormat && format === undefined) &&
+      (readsSplitRows || !hasSplitRows)
     const { role } = this.fingerprints
     const isApp = role !== 'command'
     // A process that drains keeps its own settings in force until its successor has taken over, which may fail.
@@ -237,6 +244,18 @@ export class NonOwners implements FormatHost {
   /** Called once the region uses the newest data format. */
   reached(): void {
     this.#hasNewestFormat = true
+  }
+
+  allowsSplitRows(): boolean {
+    return this.fingerprints.role !== 'command' && this.processes.every(({ format = 0 }) => format >= FORMATS.split)
+  }
+
+  hasSuccessor(): boolean {
+    const owners = this.processes.filter(
+      ({ fingerprints, readsSplitRows }) => readsSplitRows && fingerprints?.role === 'app',
+    )
+    // One of them is this process.
+    return owners.length > 1
   }
 
   /** The options in which this process differs from those that run the shards. Undefined if there are none. */

@@ -23,7 +23,7 @@ export class OwnShard {
   readonly syncTracker: Replica['runtime']['links']['syncTracker']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']
-  readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials'>
+  readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials' | 'sweeper'>
   readonly #links: Replica['runtime']['links']
   readonly #states: ShardStates
   readonly #grants: Grants

@@ -81,6 +81,21 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(names.filter(isStated)).toEqual([])
   })
 
+  it('[BODY-3] the metrics show the live and the dead bytes of large sessions', async () => {
+    const { sessions, registry } = await measured({ location: join(await temporary(), 'eu') })
+    const { id } = await sessions.create({ token: 'x'.repeat(4_000) })
+    const { store } = sessions.replicas.get(0)!.runtime
+    await store.checkpoint()
+    await sessions.update(id, { token: 'y'.repeat(2_000) })
+    await store.checkpoint()
+    expect(await linesOf(registry)).toEqual(
+      expect.arrayContaining([
+        expect.stringMatching(/^sojourn_body_bytes\{state="live",region="eu"\} 2\d{3}$/),
+        expect.stringMatching(/^sojourn_body_bytes\{state="dead",region="eu"\} 4\d{3}$/),
+      ]),
+    )
+  })
+
   it('the metrics of several workers add up, except for gauges that describe a state', async () => {
     const location = join(await temporary(), 'eu')
     const workers = [await measured({ location }), await measured({ location })]

@@ -2,7 +2,16 @@
  * A simulated disk that implements the storage engine port: a journal and key-value rows, both in memory. Operations
  * take virtual time, and the simulator can fill, stall, corrupt, wipe or restore the disk, or cut its power.
  */
-import type { Journal, JournalEntry, Row, Rows, RowWrite, Storage, StorageEngine } from '@sojourn/core/internal'
+import type {
+  Journal,
+  JournalEntry,
+  LocalRows,
+  Row,
+  Rows,
+  RowWrite,
+  Storage,
+  StorageEngine,
+} from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from './network.js'
 import type { Prng } from './prng.js'
@@ -227,6 +236,22 @@ export class Disk {
       },
       scan: () => this.#scan(process),
       freeBytes: () => this.freeBytes,
+      local: this.isShared ? undefined : this.#localRowsFor(process),
+    }
+  }
+
+  #localRowsFor(process: Endpoint): LocalRows {
+    return {
+      getMany: (keys) => Promise.all(keys.map((key) => this.#get(process, toHex(key)))),
+      keyAt: async (edge, start, end) => {
+        const [lowest, highest] = [start, end].map(toHex) as [string, string]
+        const keys = [...this.#rows.keys()].filter((key) => key >= lowest && key < highest).sort()
+        const key = keys.at(edge === 'first' ? 0 : -1)
+        return key === undefined ? undefined : fromHex(key)
+      },
+      compactRange: async () => {},
+      freeBytes: () => this.freeBytes,
+      checkSpace: () => {},
     }
   }
 

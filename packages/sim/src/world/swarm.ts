@@ -102,6 +102,8 @@ const drawOptions = (
   },
   limits: {
     ...LIMITS,
+    // Sessions are small here, so only with these limits are their rows split, and swept after a few writes.
+    ...(random.fork('bodies').chance(0.5) && { minBodyBytes: 100, minSweepBytes: 1 }),
     maxRecentCommits: random.pick([1, 5, 20, 1_000]),
     maxCacheEntries: random.pick([1, 3, 1_000]),
     checkpointBytes: random.pick([500, 4_000, 64 * 1024]),

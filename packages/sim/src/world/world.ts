@@ -45,6 +45,8 @@ export abstract class World {
   readonly #samples: StateSample[] = []
   readonly #newFormatSampleTimes: number[] = []
   /** The stores that have the new format in the current sample. */
+  /** The stores that were seen with split rows, after a sweep. */
+  readonly sweepingStores = new Set<string>()
   readonly #newFormatStores = new Set<string>()
   /** The distinct Automerge changes seen on the network, keyed by their bytes as text. */
   readonly #changes = new Map<string, Uint8Array>()
@@ -196,6 +198,7 @@ export abstract class World {
     const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
     const format = status.format?.current
     if (format === 5) this.#newFormatStores.add(`${region} ${shard}`)
+    if (store.bodies?.sweptBytes) this.sweepingStores.add(`${region} ${shard}`)
     this.#samples.push({
       at: this.time.now,
       region,

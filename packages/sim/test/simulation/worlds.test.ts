@@ -11,6 +11,14 @@ describe('simulated runs', () => {
     },
   )
 
+  it('[BODY-1] some regions of these runs split their rows, and sweep the bodies', async () => {
+    const plans = Array.from({ length: 25 }, (_, seed) => planOf(seed + 1))
+    const plan = plans.find(({ options }) => Object.values(options).every(({ limits }) => limits?.minBodyBytes))!
+    const result = await runPlan(plan)
+    expect(result.totals.clients['stores that split and swept their rows']).toBeGreaterThan(0)
+    expectClean(result)
+  })
+
   it('[FORMAT-1] a region that starts empty during a partition switches alone, and joins its peers after their upgrade', async () => {
     const base = planOf(1)
     const [held, emptied] = [base.regions[0]!, base.regions.at(-1)!]

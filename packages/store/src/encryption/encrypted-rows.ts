@@ -2,9 +2,9 @@
  * Wraps an engine's rows with encryption. Each value is bound to its row key, so none can be swapped, moved or
  * altered unnoticed.
  */
-import { isThenable, type Row, type RowWrite, SojournError } from '@sojourn/core/internal'
+import { isThenable, type LocalRows, type Row, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
-import { isDataKeyRow } from '../records/row.js'
+import { isDataKeyRow, UNREADABLE_ROW } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
 
 /** The first byte of a row's associated data. Journal entries use a different one. */
@@ -24,10 +24,8 @@ const associatedDataOf = (key: Uint8Array): Uint8Array => {
 
 type Rows = CompleteStorage['rows']
 
-/** Stands for a row that cannot be decrypted. It has no checksum, so the store treats the row as corrupt. */
-const UNREADABLE = new Uint8Array(0)
-
 export class EncryptedRows implements Rows {
+  readonly local: LocalRows | undefined
   readonly #rows: Rows
   readonly #dataKeys: DataKeys
   /** Resolves when all writes so far have ended. */
@@ -36,6 +34,11 @@ export class EncryptedRows implements Rows {
   constructor(rows: Rows, dataKeys: DataKeys) {
     this.#rows = rows
     this.#dataKeys = dataKeys
+    const { local } = rows
+    this.local = local && {
+      ...local,
+      getMany: async (keys) => (await local.getMany(keys)).map((value, index) => this.#decrypt(keys[index]!, value)),
+    }
   }
 
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
@@ -45,7 +48,7 @@ export class EncryptedRows implements Rows {
   }
 
   #decrypt(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
-    return value && (this.#dataKeys.decrypt(associatedDataOf(key), value) ?? UNREADABLE)
+    return value && (this.#dataKeys.decrypt(associatedDataOf(key), value) ?? UNREADABLE_ROW)
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
@@ -78,7 +81,7 @@ export class EncryptedRows implements Rows {
   async *scan(): AsyncIterable<readonly Row[]> {
     for await (const rows of this.#rows.scan()) {
       const decrypted = rows.flatMap(([key, value]): Row[] =>
-        isDataKeyRow(key) ? [] : [[key, this.#decrypt(key, value) ?? UNREADABLE]],
+        isDataKeyRow(key) ? [] : [[key, this.#decrypt(key, value) ?? UNREADABLE_ROW]],
       )
       if (decrypted.length > 0) yield decrypted
     }

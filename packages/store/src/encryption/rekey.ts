@@ -2,15 +2,17 @@
  * Rotates the keys of a running store (a *rekey*):
  * 1. Create a new *data key*, which encrypts rows and journal, and store it encrypted by the key ring's active key.
  * 2. Checkpoint, which drops the journal entries under the older data keys.
- * 3. Re-encrypt all rows.
+ * 3. Re-encrypt all rows. A lap of the sweep replaces the bodies of split rows (`bodies/sweeper.ts`).
  * 4. Delete the older data keys, and compact the files.
  *
  * A journal cannot be re-encrypted. So with sinks, its entries stay until step 4, which waits for their delivery.
  */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
+import type { Sweeper } from '../bodies/sweeper.js'
 import type { IndexView } from '../index/index-view.js'
 import {
+  BODY_LOG_KEY,
   ERASED_KEY,
   FORMAT_KEY,
   MEMO_KEYS,
@@ -31,6 +33,7 @@ const ROWS_PER_TICK = 64
 export interface RekeyableStore {
   readonly index: Pick<IndexView, 'keys' | 'size'>
   checkpoint(releasedThrough?: number): Promise<void>
+  readonly sweeper?: Pick<Sweeper, 'lap'> | undefined
 }
 
 /** The sinks whose events wait in the store's journal. */
@@ -118,7 +121,8 @@ export class Rekey {
     await this.#store.checkpoint(this.#sinks ? 0 : undefined)
     // First the rows that are not records. The checkpoint has rewritten the saved index.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
-    await rows.reencrypt(Object.values(MEMO_KEYS))
+    await rows.reencrypt([BODY_LOG_KEY, ...Object.values(MEMO_KEYS)])
+    await this.#store.sweeper?.lap(() => this.#checkOpen())
     for (const sessionKeys of this.#store.index.keys())
       for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)
         await this.#reencryptRecords(sessionKeys.slice(start, start + ROWS_PER_TICK))

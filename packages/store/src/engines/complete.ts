@@ -26,7 +26,7 @@ export const completeStorage = (storage: Storage): CompleteStorage => {
 export const withOverrides = (
   storage: CompleteStorage,
   journal: Partial<Pick<Journal, 'append' | 'sync' | 'drop'>>,
-  rows: Partial<Pick<Rows, 'get' | 'write'>>,
+  rows: Partial<Rows>,
 ): CompleteStorage => ({
   ...storage,
   journal: forwardJournal(storage.journal, journal),
@@ -57,6 +57,7 @@ const forwardRows = (rows: Rows, overrides?: Partial<Rows>): CompleteStorage['ro
   freeBytes: () => rows.freeBytes?.(),
   limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
   bufferBytes: () => rows.bufferBytes?.() ?? 0,
+  local: rows.local,
   ...overrides,
 })
 

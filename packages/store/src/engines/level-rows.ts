@@ -7,9 +7,10 @@
 import { closeSync, fdatasync, openSync, readdirSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
+import { type LocalRows, type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { tryOrUndefined } from '../directory/small-files.js'
+import { bodyKey, END_OF_BODIES, positionOfBody } from '../records/row.js'
 import { queueCompaction } from './compaction-queue.js'
 import { blameTable, sizeOfFiles, type TruncatedTable } from './level-damage.js'
 import { manifestBytesIn, maxManifestBytes } from './level-manifest.js'
@@ -23,7 +24,7 @@ import {
   repairLevel,
   translateError,
 } from './level-opening.js'
-import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
+import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rewrittenBytesIn } from './write-buffer.js'
 
 const ROWS_PER_CHUNK = 1_024
 const BYTES_PER_CHUNK = 1024 * 1024
@@ -31,19 +32,18 @@ const BYTES_PER_CHUNK = 1024 * 1024
 /** The size of the buffer is checked again after this many written bytes. */
 const RESIZE_CHECK_BYTES = MIN_BUFFER_BYTES / 2
 
-/** A compaction runs in this many ranges, so that closing waits for one of them only. */
+/** A compaction passes the records in this many ranges, and the bodies, too, so that closing waits for one only. */
 const COMPACTED_RANGES = 16
 
 /** The first byte of the keys of records; a hash follows. */
 const RECORD_KEY_PREFIX = 0x72
 
-/** The boundaries of the ranges: before the first key, among the records, and after the last key. */
-const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
-  if (range === 0) return Uint8Array.of(0)
-  return range === COMPACTED_RANGES
-    ? Uint8Array.of(0xff)
-    : Uint8Array.of(RECORD_KEY_PREFIX, (range * 256) / COMPACTED_RANGES)
-})
+/** Unused keys, before the first row and after the last. */
+const FIRST_KEY = Uint8Array.of(0)
+const LAST_KEY = Uint8Array.of(0xff)
+
+/** The boundaries between the ranges, as shares of all their keys. */
+const RANGE_SHARES = Array.from({ length: COMPACTED_RANGES - 1 }, (_, range) => (range + 1) / COMPACTED_RANGES)
 
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
@@ -77,12 +77,23 @@ const syncLogs = async (directory: string): Promise<void> => {
 }
 
 export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
+  readonly local: LocalRows = {
+    getMany: (keys) => this.#readInTurn((level) => level.getMany([...keys], { fillCache: false } as object)),
+    keyAt: async (edge, start, end) => {
+      const range = { gte: start, lt: end, reverse: edge === 'last', limit: 1 }
+      const [key] = await this.#readInTurn((level) => level.keys(range).all())
+      return key
+    },
+    compactRange: (start, end) => this.#afterCompactions(() => this.#compactRange(start, end)),
+    freeBytes: (deletableBytes) => this.freeBytes(deletableBytes),
+    checkSpace: (bytes) => this.#checkSpace(bytes),
+  }
   readonly #directory: string
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
   #level: NativeLevel
-  /** Resolves when all writes so far have ended. */
-  #lastWrite: Promise<void> = Promise.resolve()
+  /** Resolves when all writes so far have ended, and all reads that take turns with them. */
+  #lastTurn: Promise<unknown> = Promise.resolve()
   /** Set while the database is being reopened. Reads wait for it. */
   #reopening: Promise<void> | undefined
   /** After a disk error, LevelDB accepts no writes until it is reopened. */
@@ -142,9 +153,24 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Writes batches one at a time, because LevelDB's threads would apply concurrent ones in any order. */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    const writing = this.#lastWrite.then(() => this.#writeWithRecovery(writes, sync))
-    this.#lastWrite = writing.catch(() => {})
-    return writing
+    return this.#inTurn(() => this.#writeWithRecovery(writes, sync))
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const turn = this.#lastTurn.then(work)
+    this.#lastTurn = turn.catch(() => {})
+    return turn
+  }
+
+  /** Runs a read that takes a snapshot. No row may be written meanwhile, or deleted ones can come back (ADR 13). */
+  #readInTurn<T>(read: (level: NativeLevel) => Promise<T>): Promise<T> {
+    return this.#inTurn(async () => {
+      try {
+        return await read(this.#level)
+      } catch (error) {
+        throw this.#translateError(error, 'reading rows')
+      }
+    })
   }
 
   async #writeWithRecovery(writes: readonly RowWrite[], sync: boolean): Promise<void> {
@@ -179,7 +205,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   get #nextBufferBytes(): number {
     if (this.#maxBufferBytes === undefined) return this.#bufferBytes
-    const rowBytes = rowBytesIn(this.#level.getProperty('leveldb.stats'))
+    const rowBytes = rewrittenBytesIn(this.#level.getProperty('leveldb.sstables'))
     return nextBufferBytes(this.#bufferBytes, rowBytes, Math.min(this.#maxBufferBytes, this.#diskBufferBytes))
   }
 
@@ -235,15 +261,19 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     return this.#reopenBytes + Math.min(sizeOfFiles(this.#directory), COMPACTION_BYTES)
   }
 
-  /** Leaves out a reserve, because LevelDB can neither open nor free space on a disk that is really full. */
-  freeBytes(): number | undefined {
+  /**
+   * Leaves out a reserve, because LevelDB can neither open nor free space on a disk that is really full.
+   * @param deletableBytes may take up to half of that reserve
+   */
+  freeBytes(deletableBytes = 0): number | undefined {
     return tryOrUndefined(() => {
       const { bavail, blocks, bsize } = statfsSync(this.#directory)
       // Some network file systems report no size.
       if (blocks === 0) return undefined
       const freeBytes = bavail * bsize
       if (freeBytes >= AMPLE_BYTES) return freeBytes
-      return Math.max(0, freeBytes - this.#compactionBytes)
+      const reserveBytes = this.#compactionBytes
+      return Math.max(0, freeBytes - reserveBytes + Math.min(deletableBytes, Math.floor(reserveBytes / 2)))
     })
   }
 
@@ -293,38 +323,57 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   compact(liveBytes = Number.POSITIVE_INFINITY): Promise<void> {
+    return this.#afterCompactions(() => this.#compact(liveBytes))
+  }
+
+  #afterCompactions(compact: () => Promise<void>): Promise<void> {
     this.#compactionCount++
-    const compacting = this.#lastCompaction.then(() => this.#compact(liveBytes)).finally(() => this.#compactionCount--)
+    const compacting = this.#lastCompaction.then(compact).finally(() => this.#compactionCount--)
     this.#lastCompaction = compacting.catch(() => {})
     return compacting
   }
 
-  async #compact(liveBytes: number): Promise<void> {
+  #checkSpace(liveBytes: number): void {
     const bytes = Math.min(this.#compactionBytes, sizeOfFiles(this.#directory, '.log') + liveBytes)
     if (!this.#hasSpace(bytes))
       throw new SojournError(
         'STORE_FAILED',
         `the disk of ${this.#directory} has too little space to remove deleted data from the files. That takes ${bytes} bytes`,
       )
+  }
+
+  async #compact(liveBytes: number): Promise<void> {
+    this.#checkSpace(liveBytes)
     // LevelDB keeps all versions of a row when it flushes its buffer to a table, and never rewrites a table that
     // overlaps no other. So flush two tables that span all keys, which forces LevelDB to merge everything.
     await this.#touchKeyRangeEnds()
-    for (let range = 0; range < COMPACTED_RANGES; range++)
-      await this.#compactRange(RANGE_ENDS[range]!, RANGE_ENDS[range + 1]!)
+    const recordEnds = RANGE_SHARES.map((share) => Uint8Array.of(RECORD_KEY_PREFIX, share * 256))
+    const ends = [FIRST_KEY, ...(await this.#bodyRangeEnds()), ...recordEnds, LAST_KEY]
+    for (let range = 1; range < ends.length; range++) await this.#compactRange(ends[range - 1]!, ends[range]!)
     await this.#touchKeyRangeEnds()
-    await this.#compactRange(RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!)
+    await this.#compactRange(FIRST_KEY, LAST_KEY)
     // A concurrent read may have kept a replaced table alive. An empty compaction makes LevelDB delete such files.
-    await this.#compactRange(RANGE_ENDS[0]!, RANGE_ENDS[0]!)
+    await this.#compactRange(FIRST_KEY, FIRST_KEY)
     // LevelDB reports the errors of a compaction only to the next write, so make one.
     await this.#touchKeyRangeEnds()
   }
 
-  /** Deletes two unused keys, before the first row and after the last, so that the next table spans all keys. */
+  /** Divides the bodies into ranges. If there are none, or they cannot be read, they are a part of the first range. */
+  async #bodyRangeEnds(): Promise<Uint8Array[]> {
+    if (this.#closing.signal.aborted) return []
+    const keyAt = (edge: 'first' | 'last') => this.local.keyAt(edge, bodyKey(0), END_OF_BODIES).catch(() => undefined)
+    const [firstKey, lastKey] = await Promise.all([keyAt('first'), keyAt('last')])
+    if (firstKey === undefined || lastKey === undefined) return []
+    const first = positionOfBody(firstKey)
+    const count = positionOfBody(lastKey) - first
+    return [...RANGE_SHARES.map((share) => bodyKey(first + Math.floor(share * count))), END_OF_BODIES]
+  }
+
+  /** Deletes the two unused keys, so that the next table spans all keys. */
   async #touchKeyRangeEnds(): Promise<void> {
     if (this.#closing.signal.aborted) return
-    const ends = [RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!]
     await this.write(
-      ends.map((key) => ({ type: 'del', key })),
+      [FIRST_KEY, LAST_KEY].map((key) => ({ type: 'del', key })),
       false,
     )
   }
@@ -343,7 +392,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   async close(): Promise<void> {
     this.#closing.abort()
     await this.#lastCompaction
-    await this.#lastWrite
+    await this.#lastTurn
     // Leave no log. A flipped bit in it would drop a whole batch, and bring back the previous states of its rows.
     if (!this.#isTakenOver()) await this.#flushBuffer()
     await this.#level.close()

@@ -2,7 +2,8 @@
  * Chooses the size of LevelDB's write buffer (ADR 59).
  *
  * Under a read load, LevelDB merges each full buffer into its last level. Keys are hashes, so each such merge rewrites
- * all rows. Write amplification is therefore the ratio of rows to buffer, and the buffer must grow with the rows.
+ * all heads and whole rows. Write amplification is therefore their ratio to the buffer, which must grow with them. The
+ * bodies of split rows do not count, because their keys arrive in order.
  */
 
 const MB = 1024 * 1024
@@ -18,13 +19,20 @@ const MAX_AMPLIFICATION = 3
 /** A buffer shrinks only by this factor or more, because rows move between levels, and each change reopens LevelDB. */
 const SHRINK_FACTOR = 4
 
+/** Matches a table whose first key is not that of a body, which begins with `b`. */
+const TABLE_WITHOUT_BODIES = /^ \d+:(\d+)\['(?!b)/gm
+
 /**
- * Estimates the size of the rows by the largest level below level 0. All files together would also count replaced rows,
- * which grow with the buffer.
- * @param stats the property `leveldb.stats`: for each level its number, files and megabytes
+ * Estimates the size of the rows without bodies, by the largest level below level 0. All levels together would also
+ * count replaced rows, which grow with the buffer.
+ * @param listing the property `leveldb.sstables`: for each level its tables, with their bytes and keys
  */
-export const rowBytesIn = (stats: string): number =>
-  Math.max(0, ...Array.from(stats.matchAll(/^ *[1-9] +\d+ +(\d+) /gm), ([, megabytes]) => Number(megabytes) * MB))
+export const rewrittenBytesIn = (listing: string): number => {
+  const [, , ...levels] = listing.split(/^--- level \d+ ---$/m)
+  const bytesOf = (level: string) =>
+    Array.from(level.matchAll(TABLE_WITHOUT_BODIES)).reduce((sum, [, bytes]) => sum + Number(bytes), 0)
+  return Math.max(0, ...levels.map(bytesOf))
+}
 
 /** Returns the next size for a buffer of `current` bytes. It grows by doubling. */
 export const nextBufferBytes = (current: number, rowBytes: number, maxBytes: number): number => {

@@ -6,6 +6,7 @@
  * 3. If the storage was full, compact it. LevelDB and PostgreSQL reuse the space of deleted data only then.
  */
 import { Task } from '@sojourn/core/internal'
+import type { Sweeper } from '../bodies/sweeper.js'
 import { recordRowKey } from '../records/row.js'
 import type { Checkpoint, CheckpointContext } from './checkpoint.js'
 
@@ -16,7 +17,7 @@ const PAUSE_FACTOR = 4
 const SAMPLE_ROWS = 64
 const SAMPLE_MARGIN = 1.5
 
-type ReclaimerContext = CheckpointContext & { readonly checkpoint: Checkpoint }
+type ReclaimerContext = CheckpointContext & { readonly checkpoint: Checkpoint; readonly sweeper: Sweeper | undefined }
 
 export class Reclaimer {
   readonly #context: ReclaimerContext
@@ -44,7 +45,8 @@ export class Reclaimer {
   }
 
   async #round(): Promise<void> {
-    const { room, journal, checkpoint, writer, index } = this.#context
+    const { room, journal, checkpoint, writer, index, sweeper } = this.#context
+    sweeper?.poll()
     room.measure()
     const { isFull } = room
     if (!isFull) this.#compactedState = ''

@@ -33,6 +33,10 @@ export const formatRows = (format: number): Row[] =>
 export const decodeFormatRow = (row: Uint8Array | undefined, dataName: string): number =>
   checkFormat(verifyChecksum(FORMAT_KEY, row)?.[0] ?? FORMATS.first, dataName)
 
+/** True for the format row of a directory with split rows. Its records have the newest format. */
+export const isSplitFormat = (row: Uint8Array | undefined): boolean =>
+  verifyChecksum(FORMAT_KEY, row)?.[0] === FORMATS.split
+
 /** The store's format. Every journal entry names it, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {
   #current = 0

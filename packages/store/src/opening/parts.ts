@@ -2,7 +2,9 @@
  * Opens and closes the parts of a store in the right order: the engine, the index, the journal writer, checkpoints,
  * recovery and the erasure of deleted data. `RecordStore` is the API on top of them.
  */
-import { isSojournError } from '@sojourn/core/internal'
+import { FORMATS, isSojournError } from '@sojourn/core/internal'
+import type { RowLayout } from '../bodies/split-rows.js'
+import { Sweeper } from '../bodies/sweeper.js'
 import type { PartsOwner, RecordStoreOptions, StoreContext } from '../context.js'
 import { completeStorage } from '../engines/complete.js'
 import { SavedIndex } from '../index/saved-index.js'
@@ -21,7 +23,7 @@ import { Memo } from '../records/memo.js'
 import { FORMAT_KEY, MEMO_KEYS, putOf, STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
 import { RowCache } from '../records/row-cache.js'
 import { UnverifiedRecords } from '../records/unverified.js'
-import { decodeFormatRow, formatRows, StoreFormat } from './format.js'
+import { decodeFormatRow, formatRows, isSplitFormat, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
 import { decodeStoredState, recover } from './recovery.js'
 import { encodeState, nextIncarnation, type StoredFeedLog } from './state.js'
@@ -36,22 +38,39 @@ export const openParts = async (options: RecordStoreOptions, owner: PartsOwner):
   const { engine, location, region, hasPeers } = options
   const storage = completeStorage(await engine.open(location, region, { hasPeers: hasPeers?.() }))
   try {
-    return await assembleParts(new WriteGate(storage), options, owner)
+    const formatRow = await storage.rows.get(FORMAT_KEY)
+    const isSplit = isSplitFormat(formatRow)
+    const format = new StoreFormat()
+    format.raise(isSplit ? FORMATS.newest : decodeFormatRow(formatRow, 'the directory'))
+    const sweeper = await Sweeper.open(storage, { ...options, isSplit, layout: () => layoutOf(options, format) })
+    const parts = await assembleParts(new WriteGate(sweeper?.storage ?? storage), format, sweeper, options, owner)
+    sweeper?.start()
+    return parts
   } catch (error) {
     await storage.close()
     throw error
   }
 }
 
-const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner: PartsOwner) => {
+/** Rows stay whole while the records have an earlier format, so that the versions of that format can still open them. */
+const layoutOf = ({ rowLayout }: RecordStoreOptions, format: StoreFormat): RowLayout => {
+  const layout = rowLayout?.() ?? 'unchanged'
+  return layout === 'split' && format.current < FORMATS.newest ? 'unchanged' : layout
+}
+
+const assembleParts = async (
+  gate: WriteGate,
+  format: StoreFormat,
+  sweeper: Sweeper | undefined,
+  options: RecordStoreOptions,
+  owner: PartsOwner,
+) => {
   const { clock, random, limits, isShard } = options
   const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
   const unmarked = await checkAndHideMoveMarker(storage, options.move)
   const state = decodeStoredState(unmarked.stateRow, journal)
-  const format = new StoreFormat()
-  format.raise(decodeFormatRow(await rows.get(FORMAT_KEY), 'the directory'))
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
@@ -78,7 +97,7 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const rowCache = new RowCache(context, writer)
   const journalParts = { ...context, writer, readers, feedLog, room, rowCache }
   const parts = { ...journalParts, checkpoint: new Checkpoint(journalParts, state?.checkpoint ?? 0) }
-  const reclaimer = new Reclaimer(parts)
+  const reclaimer = new Reclaimer({ ...parts, sweeper })
   const isIndexed = index === unmarked.index
   const recovered = await recover({ ...parts, storage: unmarked.storage, isIndexed, state, now: clock.now() })
   if (unmarked.hadMarker) await removeMoveMarker(rows)
@@ -98,7 +117,7 @@ const assembleParts = async (gate: WriteGate, options: RecordStoreOptions, owner
   const erasure = new Erasure(parts)
   // A new store has nothing to erase until data is replaced.
   if (!isNew) await erasure.start()
-  return { ...parts, storage, gate, erasure, reclaimer, recovered, incarnation, inherited, memos }
+  return { ...parts, storage, gate, erasure, reclaimer, sweeper, recovered, incarnation, inherited, memos }
 }
 
 /**
@@ -115,6 +134,9 @@ export const closeParts = async (parts: StoreParts): Promise<void> => {
   const { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation, stateAt, handover } = parts
   erasure.close()
   parts.reclaimer.close()
+  // The operator may start an earlier version next, which needs whole rows.
+  if (parts.sweeper?.isJoining && !parts.hasSuccessor?.()) await parts.sweeper.join().catch(parts.failed)
+  parts.sweeper?.close()
   try {
     await writer.close()
     index.confirmExpiries()

@@ -23,12 +23,14 @@ import type { Origin } from '../index/session-index.js'
  * keys that its rows are encrypted with.
  */
 const KEY_PREFIX = {
+  body: 0x62, // 'b': bodies/head.ts
   dataKeys: 0x64, // 'd': encryption/data-key-row.ts
   erased: 0x65, // 'e': records/erasure.ts
   format: 0x66, // 'f': opening/format.ts
   handover: 0x68, // 'h': opening/handover.ts
   index: 0x69, // 'i': index/saved-index.ts
   readers: 0x6a, // 'j': journal/readers.ts
+  bodyLog: 0x6c, // 'l': bodies/body-log.ts
   memo: 0x6d, // 'm': records/memo.ts
   record: 0x72, // 'r': this file
   state: 0x73, // 's': opening/state.ts
@@ -56,6 +58,28 @@ export const MEMO_KEYS = { peers: Uint8Array.of(KEY_PREFIX.memo, 0), outbox: Uin
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.handover)
 
+export const BODY_LOG_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.bodyLog)
+
+const POSITION_KEY_BYTES = 6
+
+/**
+ * Returns the key of the body at a position of the log. The newest bodies sort last, next to all other rows, so that a
+ * new table of LevelDB spans no older body.
+ */
+export const bodyKey = (position: number): Uint8Array => {
+  const rowKey = Buffer.allocUnsafe(1 + POSITION_KEY_BYTES)
+  rowKey[0] = KEY_PREFIX.body
+  rowKey.writeUIntBE(position, 1, POSITION_KEY_BYTES)
+  return rowKey
+}
+
+/** A key after all bodies, and before all other rows. */
+export const END_OF_BODIES: Uint8Array = Uint8Array.of(KEY_PREFIX.body + 1)
+
+export const isBodyKey = (rowKey: Uint8Array): boolean => rowKey[0] === KEY_PREFIX.body
+
+export const positionOfBody = (rowKey: Uint8Array): number => Buffer.from(rowKey).readUIntBE(1, POSITION_KEY_BYTES)
+
 /** Returns the key of one part of the saved index. */
 export const indexRowKey = (part: number): Uint8Array => {
   const rowKey = Buffer.alloc(5)
@@ -66,8 +90,10 @@ export const indexRowKey = (part: number): Uint8Array => {
 
 export const isIndexRow = (rowKey: Uint8Array): boolean => rowKey[0] === KEY_PREFIX.index
 
+export const RECORD_KEY_BYTES = 1 + KEY_BYTES
+
 export const recordRowKey = (key: SessionKey): Uint8Array => {
-  const rowKey = Buffer.allocUnsafe(1 + KEY_BYTES)
+  const rowKey = Buffer.allocUnsafe(RECORD_KEY_BYTES)
   rowKey[0] = KEY_PREFIX.record
   for (let at = 0; at < KEY_BYTES; at++)
     rowKey[1 + at] = (nibble(key.charCodeAt(2 * at)) << 4) | nibble(key.charCodeAt(2 * at + 1))
@@ -78,14 +104,17 @@ export const keyOfRecordRow = (rowKey: Uint8Array): SessionKey =>
   Buffer.from(rowKey.buffer, rowKey.byteOffset + 1, KEY_BYTES).toString('hex')
 
 export const isRecordRow = (rowKey: Uint8Array): boolean =>
-  rowKey[0] === KEY_PREFIX.record && rowKey.length === 1 + KEY_BYTES
+  rowKey[0] === KEY_PREFIX.record && rowKey.length === RECORD_KEY_BYTES
 
 /** Returns true if a key belongs to a row that a backup may contain. */
 export const isBackupRowKey = (rowKey: Uint8Array): boolean =>
   isRecordRow(rowKey) || (rowKey.length === 1 && (rowKey[0] === KEY_PREFIX.state || rowKey[0] === KEY_PREFIX.format))
 
 /** Every value starts with a little-endian checksum, because LevelDB does not detect flipped bits. */
-const CHECKSUM_BYTES = 4
+export const CHECKSUM_BYTES = 4
+
+/** Stands for a row that cannot be read. It has no checksum, so the store treats the row as corrupt. */
+export const UNREADABLE_ROW: Uint8Array = new Uint8Array(0)
 
 /**
  * Prefixes a value with a CRC-32 of key and value. It detects damage, not attacks: anyone who can write to the disk has

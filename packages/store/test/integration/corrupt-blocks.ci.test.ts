@@ -143,7 +143,7 @@ describe('[QUO-3] quorums with corrupt records', () => {
     const level = new Level<Uint8Array, Uint8Array>(join(regions.location('eu'), 'rows'), encodings)
     const key = Buffer.concat([Buffer.from('r'), Buffer.from(sessionKey(id), 'hex')])
     const row = new Uint8Array((await level.get(key))!)
-    row[30]! ^= 1
+    row[row.length - 1]! ^= 1
     await level.put(key, row)
     await level.close()
     await regions.shut('us')

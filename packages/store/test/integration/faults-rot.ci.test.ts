@@ -34,8 +34,10 @@ const rewrite = async (
   return rows.length
 }
 
-const flip = (bytes: Uint8Array, at: number, bit = 0): Uint8Array => {
+/** The head of a split row may end before `offset`. */
+const flip = (bytes: Uint8Array, offset: number, bit = 0): Uint8Array => {
   const copy = new Uint8Array(bytes)
+  const at = offset % copy.length
   copy[at] = copy[at]! ^ (1 << bit)
   return copy
 }

@@ -17,6 +17,7 @@ import { openRegion, type Region } from 'sojourn'
 import { afterEach, expect, it, vi } from 'vitest'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { mountSmall } from '#support/stores/small-disk.js'
+import { SPLITS_EVERY_ROW } from '#support/stores/split-limits.js'
 import { markLoss } from '../../src/directory/loss-marker.js'
 
 afterEach(closeOpened)
@@ -106,6 +107,8 @@ it.each(['missing', 'truncated'])(
     const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
     expect(losses).toEqual([
       expect.stringMatching(/^a file of the store is missing or truncated\. Sessions and logouts may/),
+      // The session's earlier head is back, but the sweep has deleted its body.
+      ...(SPLITS_EVERY_ROW ? [expect.stringMatching(/^1 records cannot be read/)] : []),
     ])
   },
 )

@@ -3,11 +3,18 @@ import type { Edit, Row } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
+import { SPLIT_LIMITS } from '#support/stores/split-limits.js'
 import { AT_RISK_MS, type End, keyOf, StoreWorld } from '#support/stores/store-world.js'
 
 const key = fc.nat(5).map(keyOf)
 const edit = fc.oneof(
   fc.record({ kind: fc.constant('set' as const), path: fc.constantFrom('/a', '/b'), value: fc.nat(9) }),
+  // A long text gives a split row a new body.
+  fc.record({
+    kind: fc.constant('set' as const),
+    path: fc.constant('/c'),
+    value: fc.nat(9).map((n) => `${n}`.repeat(200)),
+  }),
   fc.record({ kind: fc.constant('increment' as const), path: fc.constant('/n'), by: fc.integer({ min: 1, max: 3 }) }),
 ) as fc.Arbitrary<Edit>
 
@@ -62,6 +69,8 @@ const options = fc.record({
     checkpointRows: fc.constantFrom(1, 2, 100),
     maxRecentCommits: fc.constant(3),
     maxCacheEntries: fc.constantFrom(1, 100),
+    minBodyBytes: fc.constantFrom(SPLIT_LIMITS.minBodyBytes, 400, 10_000),
+    minSweepBytes: fc.constant(SPLIT_LIMITS.minSweepBytes),
   }),
   appendMs: fc.constantFrom(0, 2),
   isRemote: fc.boolean(),
@@ -90,6 +99,11 @@ const restart = async (world: StoreWorld, how: End, fuse?: number): Promise<void
   await world.verify(outcome)
 }
 
+const fillRows = async (world: StoreWorld): Promise<void> => {
+  for (const n of [0, 1, 2]) await world.create(keyOf(n), 400)
+  await world.settled(world.store.checkpoint())
+}
+
 /** Applies one step of a random history. */
 const applyStep = async (
   world: StoreWorld,
@@ -114,19 +128,24 @@ const damage = fc.oneof(
 
 describe('[STORE-4] recovery', () => {
   test('a reopened store has every record in a state that it once had, and none older than its last durable one', async () => {
+    let sweptBytes = 0
     await fc.assert(
       fc.asyncProperty(options, fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), async (given, steps) => {
         const world = new StoreWorld(given)
         await world.open()
+        // Otherwise, most histories would end before a row is replaced.
+        if (given.seed % 2 === 0) await fillRows(world)
         for (const each of steps) {
           if (!world.isAlive) await restart(world, 'kill')
           await applyStep(world, each)
+          sweptBytes += world.store.figures.bodies?.sweptBytes ?? 0
         }
         await restart(world, 'close')
         await restart(world, 'off')
       }),
       { numRuns: runs(150) },
     )
+    expect(sweptBytes, 'some stores have split rows, and sweep').toBeGreaterThan(0)
   })
 
   test('a store that is fenced before it closes still keeps the acknowledged writes that it had not synced', async () => {

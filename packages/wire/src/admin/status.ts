@@ -187,6 +187,12 @@ const replica = struct({
     backlogBytes: maybe(count),
     uncheckpointed: struct({ records: count, bytes: count }),
     checkpoints: struct({ checkpoints: count, rows: count, failed: count }),
+    /**
+     * The *bodies* of large sessions in a directory of format 6. Dead ones were replaced, and wait for the sweep, which
+     * has deleted `sweptBytes` since the store was opened. `isJoining`: the directory is returning to format 5.
+     * Undefined while it has an earlier format.
+     */
+    bodies: maybe(struct({ liveBytes: count, deadBytes: count, sweptBytes: count, isJoining: flag })),
   }),
   /** Human-readable descriptions of data that was lost before the store was opened, and that no other region has. */
   losses: maybe(list(text())),

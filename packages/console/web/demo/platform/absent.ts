@@ -48,6 +48,9 @@ class Idle {
   close(): void {}
 }
 
+/** The demo's rows stay whole. */
+export const Sweeper = { open: async () => undefined }
+
 /** Memory refuses no write. */
 export class RefusedLogouts {
   watch = (...args: unknown[]) => (args.at(-1) as () => unknown)()

@@ -206,6 +206,16 @@ export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): 
     'Bytes of commits that the journal keeps for the slowest peer',
     () => ownShards.snapshot().store.backlogBytes ?? 0,
   )
+  instruments.gauge(
+    'sojourn_body_bytes',
+    'Bytes of large sessions in a directory of format 6: live, or dead until the next sweep',
+    (set) => {
+      const { bodies } = ownShards.snapshot().store
+      if (bodies === undefined) return
+      set({ state: 'live' }, bodies.liveBytes)
+      set({ state: 'dead' }, bodies.deadBytes)
+    },
+  )
   instruments.total('sojourn_link_bytes_total', 'Bytes of link frames, by peer and direction', (set) => {
     for (const [peer, { bytes }] of Object.entries(links())) {
       set({ peer, direction: 'sent' }, bytes.sent)

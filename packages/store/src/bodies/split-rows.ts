@@ -1,0 +1,400 @@
+/**
+ * Stores each large row of a directory as a *head* and a *body* (ADR 59), and shows whole rows to the rest of the store.
+ *
+ * The keys of records are hashes, so every compaction of LevelDB rewrites rows that nobody has changed, and the cost of
+ * a write grows with the store. Keys that arrive in order are hardly ever rewritten. So the large bytes go into a log:
+ *
+ *     head   r + hash      →  position, and a patch      rewritten often, about 100 bytes
+ *     body   b + position  →  the row as it once was     written once
+ *
+ * A write that changes little replaces only the head. Any other one appends a new body, and leaves the previous one
+ * *dead*. The *sweep* deletes the oldest bodies, and appends the live ones among them again. `sweeper.ts` decides when.
+ *
+ * Writes and steps of the sweep take turns, because each reads heads and then replaces them. A power cut can take a
+ * batch and keep a later one, so no batch may depend on one that is not synced: a patch needs a synced body, and a step
+ * of the sweep is synced together with all earlier batches.
+ */
+import {
+  andThen,
+  checksCostlyInvariants,
+  FORMATS,
+  invariant,
+  isSojournError,
+  type LocalRows,
+  type MaybePromise,
+  type Row,
+  type RowWrite,
+} from '@sojourn/core/internal'
+import type { CompleteStorage } from '../engines/complete.js'
+import { formatRows } from '../opening/format.js'
+import {
+  BODY_LOG_KEY,
+  bodyKey,
+  END_OF_BODIES,
+  isBodyKey,
+  isRecordRow,
+  positionOfBody,
+  putOf,
+  UNREADABLE_ROW,
+} from '../records/row.js'
+import { BodyLog } from './body-log.js'
+import {
+  decodeHead,
+  encodeBody,
+  encodeHead,
+  isBodyOf,
+  isHead,
+  joinRow,
+  patchedHead,
+  type RowHead,
+  rowBytesIn,
+  rowKeyIn,
+} from './head.js'
+
+/** The positions that one batch of the sweep passes: at most 2 MB, and the rest of its last body. */
+const POSITIONS_PER_STEP = 256
+/** A scan yields its rows when they have this size. */
+const SCAN_CHUNK_BYTES = 1024 * 1024
+
+/** `split` starts to split large rows, `whole` joins them, and `unchanged` does what the directory has done so far. */
+export type RowLayout = 'split' | 'whole' | 'unchanged'
+
+export interface SplitRowsOptions {
+  /** True if the format row says that the directory has split rows. */
+  readonly isSplit: boolean
+  readonly layout: () => RowLayout
+  /** Smaller rows stay whole. */
+  readonly minBodyBytes: number
+  /** Called when the sweep leaves a body behind, or an invariant is broken. */
+  readonly failed: (error: unknown) => void
+}
+
+type StoredRows = CompleteStorage['rows']
+
+/** A stored value, or the error of a read that may succeed later. A corrupt value counts as missing. */
+type Found = Uint8Array | undefined | Error
+
+const bytesIn = (found: Found): Uint8Array | undefined => (found instanceof Error ? undefined : found)
+
+const [SPLIT_FORMAT_ROW] = formatRows(FORMATS.split) as [Row]
+const [WHOLE_FORMAT_ROW] = formatRows(FORMATS.newest) as [Row]
+
+export class SplitRows {
+  /** The bodies that the sweep could not read, and so has left behind. The next lap returns to them. */
+  skippedBodies = 0
+  readonly #rows: StoredRows
+  readonly #local: LocalRows
+  readonly #options: SplitRowsOptions
+  #log = new BodyLog()
+  #isSplit = false
+  #isCounted = true
+  /** The bodies before this position survive a power cut. */
+  #syncedBefore = 0
+  /** True after a failed write, which LevelDB may still apply when it reopens for the next one. */
+  #isUnsettled = false
+  /** Resolves when all turns so far have ended. */
+  #lastTurn: Promise<unknown> = Promise.resolve()
+
+  private constructor(rows: StoredRows, local: LocalRows, options: SplitRowsOptions) {
+    this.#rows = rows
+    this.#local = local
+    this.#options = options
+  }
+
+  /** @throws STORE_FAILED, STORE_CORRUPT */
+  static async open(rows: StoredRows, local: LocalRows, options: SplitRowsOptions): Promise<SplitRows> {
+    const splitRows = new SplitRows(rows, local, options)
+    await splitRows.#load()
+    return splitRows
+  }
+
+  /** Reads the log's row, and corrects it by the bodies that exist, because damage can have lost or outdated it. */
+  async #load(): Promise<void> {
+    const stored = BodyLog.decode(bytesIn(await this.#findOne(BODY_LOG_KEY)))
+    const { isSplit } = this.#options
+    const edges = await Promise.all([this.#positionAt('first'), this.#positionAt('last')]).catch((error: unknown) => {
+      // A damaged table fails only the calls that need it, unless nothing else tells which positions are free.
+      if (isSplit && stored === undefined) throw error
+      return []
+    })
+    const [first, last] = edges
+    const log = stored ?? new BodyLog()
+    if (first !== undefined && last !== undefined) {
+      this.#isCounted = stored !== undefined && last < stored.next
+      log.oldest = first
+      log.next = Math.max(log.next, last + 1)
+    }
+    this.#log = log
+    this.#syncedBefore = log.next
+    this.#isSplit = isSplit || log.next > 0
+  }
+
+  async #positionAt(edge: 'first' | 'last', from = 0): Promise<number | undefined> {
+    const key = await this.#local.keyAt(edge, bodyKey(from), END_OF_BODIES)
+    return key && positionOfBody(key)
+  }
+
+  /** True if the directory may have heads, and so is closed to earlier versions. */
+  get isSplit(): boolean {
+    return this.#isSplit
+  }
+
+  /** False if the log's row was lost, so that the sizes of the bodies are unknown until the next lap. */
+  get isCounted(): boolean {
+    return this.#isCounted
+  }
+
+  get log(): Readonly<Pick<BodyLog, 'oldest' | 'next' | 'liveBytes' | 'deadBytes'>> {
+    return this.#log
+  }
+
+  /** Returns a whole row. If a part of it is damaged, the result fails its checksum. @throws as the engine */
+  get(key: Uint8Array): MaybePromise<Uint8Array | undefined> {
+    return andThen(this.#rows.get(key), (value) => this.#wholeRow(key, value))
+  }
+
+  #wholeRow(key: Uint8Array, value: Uint8Array | undefined): MaybePromise<Uint8Array | undefined> {
+    if (!isHead(value) || !isRecordRow(key)) return value
+    const head = decodeHead(key, value)
+    if (head === undefined) return UNREADABLE_ROW
+    return andThen(this.#rows.get(bodyKey(head.position)), (body) => {
+      if (isBodyOf(key, body)) return joinRow(head, body)
+      // Either the sweep has taken the body since the head was read, and the head has changed, or the body is lost.
+      return andThen(this.#rows.get(key), (again) =>
+        decodeHead(key, again)?.position === head.position ? UNREADABLE_ROW : this.#wholeRow(key, again),
+      )
+    })
+  }
+
+  async *scan(): AsyncIterable<readonly Row[]> {
+    for await (const stored of this.#rows.scan()) {
+      let rows: Row[] = []
+      let bytes = 0
+      for (const [key, value] of stored) {
+        if (isBodyKey(key) || key[0] === BODY_LOG_KEY[0]) continue
+        const row = isHead(value) ? await this.#scannedRow(key, value) : value
+        rows.push([key, row])
+        bytes += row.length
+        if (bytes < SCAN_CHUNK_BYTES) continue
+        yield rows
+        rows = []
+        bytes = 0
+      }
+      if (rows.length > 0) yield rows
+    }
+  }
+
+  async #scannedRow(key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
+    try {
+      return (await this.#wholeRow(key, value)) ?? UNREADABLE_ROW
+    } catch (error) {
+      if (isSojournError(error, 'STORE_CORRUPT')) return UNREADABLE_ROW
+      throw error
+    }
+  }
+
+  /** Writes whole rows atomically, in the order of the calls. @throws as the engine */
+  write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
+    return this.#inTurn(async () => {
+      const mayStart = !this.#isSplit && this.#options.layout() === 'split'
+      if (mayStart && writes.some((write) => this.#largeRowIn(write))) await this.#markAsSplit()
+      if (!this.#isSplit) return this.#rows.write(writes, sync)
+      const log = this.#log.clone()
+      await this.#commit(log, await this.#split(writes, log), sync)
+    })
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const turn = this.#lastTurn.then(async () => {
+      // Decisions rest on the stored heads, so a failed write must first be in them for good, or never.
+      if (this.#isUnsettled) await this.#commit(this.#log, [], true)
+      return work()
+    })
+    this.#lastTurn = turn.catch(() => {})
+    return turn
+  }
+
+  /** Closes the directory to earlier versions, before it has its first head. */
+  #markAsSplit(): Promise<void> {
+    this.#isSplit = true
+    return this.#commit(this.#log, [], true)
+  }
+
+  /** Writes a batch, and adopts the log that results from it. The rows of the log and the format go with each batch. */
+  async #commit(log: BodyLog, batch: readonly RowWrite[], sync: boolean): Promise<void> {
+    invariant(log.next >= this.#log.next, 'no position of a body is used twice', this.#options.failed)
+    invariant(log.oldest <= log.next, 'the sweep passes only positions that were used', this.#options.failed)
+    // A failed write may have been stored, so its positions are used up in any case.
+    this.#log.next = log.next
+    this.#isUnsettled = true
+    await this.#rows.write([...batch, log.toWrite(), putOf(SPLIT_FORMAT_ROW)], sync)
+    this.#isUnsettled = false
+    this.#log = log
+    if (sync) this.#syncedBefore = log.next
+  }
+
+  /** Returns the value of a write if it should be split. */
+  #largeRowIn(write: RowWrite): Uint8Array | undefined {
+    const isLarge = write.type === 'put' && write.value.length >= this.#options.minBodyBytes && isRecordRow(write.key)
+    return isLarge ? write.value : undefined
+  }
+
+  /** Returns the heads and bodies for a batch of whole rows, and counts them in `log`. */
+  async #split(writes: readonly RowWrite[], log: BodyLog): Promise<RowWrite[]> {
+    const isJoining = this.#options.layout() === 'whole'
+    const records = writes.filter(({ key }) => isRecordRow(key))
+    // An unreadable head or body counts as missing, so that it never blocks the write that replaces it.
+    const values = await this.#find(records.map(({ key }) => key))
+    const heads = records.map(({ key }, index) => decodeHead(key, bytesIn(values[index])))
+    const rows = records.map((write) => (isJoining ? undefined : this.#largeRowIn(write)))
+    const mayPatch = (head: RowHead | undefined): head is RowHead =>
+      head !== undefined && head.position < this.#syncedBefore
+    const bodies = await this.#find(heads.map((head, index) => rows[index] && mayPatch(head) && bodyKey(head.position)))
+    // The other writes come first, because `level-logs.ts` recognizes the end of a checkpoint by its first one.
+    const batch = writes.filter(({ key }) => !isRecordRow(key))
+    for (const [index, write] of records.entries()) {
+      const head = heads[index]
+      const row = rows[index]
+      const patched = row && head && this.#patch(write.key, head, bytesIn(bodies[index]), row)
+      if (patched) {
+        batch.push(putOf([write.key, patched]))
+        continue
+      }
+      if (head) log.release(head.position, head.bodyBytes)
+      batch.push(...(row ? appendBody(log, write.key, row) : [write]))
+    }
+    return batch
+  }
+
+  /** Returns a head that keeps the row's body, or undefined if the row needs a new one. */
+  #patch(
+    key: Uint8Array,
+    { position }: RowHead,
+    body: Uint8Array | undefined,
+    row: Uint8Array,
+  ): Uint8Array | undefined {
+    if (!isBodyOf(key, body)) return undefined
+    const patched = patchedHead(key, position, body, row)
+    if (patched && checksCostlyInvariants()) {
+      const isSame = Buffer.compare(joinRow(decodeHead(key, patched)!, body), row) === 0
+      invariant(isSame, 'a head and its body give the row that was written', this.#options.failed)
+    }
+    return patched
+  }
+
+  /**
+   * Reads rows in the engine's threads. If that fails, it reads each by itself, to find out which are unreadable.
+   * @param keys may have gaps, for which it finds nothing
+   */
+  async #find(keys: readonly (Uint8Array | false | undefined)[]): Promise<readonly Found[]> {
+    const wanted = keys.filter((key) => key instanceof Uint8Array)
+    if (wanted.length === 0) return []
+    const findEach = () => Promise.all(wanted.map((key) => this.#findOne(key)))
+    const found = (await this.#local.getMany(wanted).catch(findEach)).values()
+    return keys.map((key) => (key ? found.next().value : undefined))
+  }
+
+  async #findOne(key: Uint8Array): Promise<Found> {
+    try {
+      return await this.#rows.get(key)
+    } catch (error) {
+      if (!isSojournError(error)) throw error
+      return error.code === 'STORE_CORRUPT' ? undefined : error
+    }
+  }
+
+  /** Returns the sweep to the first body that exists, and returns the position at which it will have passed them all. */
+  beginLap(): Promise<number> {
+    return this.#inTurn(async () => {
+      const first = await this.#positionAt('first')
+      this.#log.oldest = Math.min(this.#log.oldest, first ?? this.#log.oldest)
+      this.#log.beginLap()
+      this.#isCounted = true
+      return this.#log.next
+    })
+  }
+
+  /**
+   * Sweeps the oldest bodies in one turn, but none from the position `end` on.
+   * @param minBytes makes the turn longer than one step
+   * @returns the bytes of the deleted bodies
+   */
+  sweep(end: number, minBytes = 0): Promise<number> {
+    return this.#inTurn(async () => {
+      let bytes = 0
+      while (this.#isSplit && this.#log.oldest < end) {
+        bytes += await this.#sweepStep(end)
+        if (bytes >= minBytes) break
+      }
+      return bytes
+    })
+  }
+
+  async #sweepStep(end: number): Promise<number> {
+    const log = this.#log.clone()
+    const start = log.oldest
+    const stepEnd = Math.min(start + POSITIONS_PER_STEP, end)
+    const bodyKeys = Array.from({ length: stepEnd - start }, (_, offset) => bodyKey(start + offset))
+    const bodies = await this.#find(bodyKeys)
+    const rowKeys = bodies.map((body) => rowKeyIn(bytesIn(body)))
+    const values = await this.#find(rowKeys)
+    const isJoining = this.#options.layout() === 'whole'
+    const batch: RowWrite[] = []
+    const failures: Error[] = []
+    let bytes = 0
+    for (const [offset, key] of bodyKeys.entries()) {
+      const body = bodies[offset]
+      const value = values[offset]
+      // A body stays if it or its head cannot be read for now, because it may be live. A corrupt one goes.
+      if (body instanceof Error || value instanceof Error) {
+        failures.push((body instanceof Error ? body : value) as Error)
+        continue
+      }
+      batch.push({ type: 'del', key })
+      if (body === undefined) continue
+      const position = start + offset
+      log.remove(position, rowBytesIn(body))
+      bytes += body.length
+      const rowKey = rowKeys[offset]
+      const head = rowKey && decodeHead(rowKey, value)
+      if (rowKey === undefined || head?.position !== position) continue
+      const row = joinRow(head, body)
+      log.release(position, head.bodyBytes)
+      batch.push(...(isJoining ? [putOf([rowKey, row])] : appendBody(log, rowKey, row)))
+    }
+    log.advance(bytes > 0 ? stepEnd : await this.#endOfGap(stepEnd, end))
+    await this.#commit(log, batch, true)
+    this.skippedBodies += failures.length
+    if (failures.length > 0) this.#options.failed(failures[0])
+    return bytes
+  }
+
+  /** Returns the next position with a body, because a lap may begin long before the others. */
+  async #endOfGap(from: number, end: number): Promise<number> {
+    if (from >= end) return end
+    const position = await this.#positionAt('first', from).catch(() => from)
+    return Math.min(position ?? end, end)
+  }
+
+  /** Opens the directory to earlier versions again, if no body is left. */
+  markAsWhole(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.#isSplit || (await this.#positionAt('first')) !== undefined) return
+      this.#isUnsettled = true
+      await this.#rows.write([{ type: 'del', key: BODY_LOG_KEY }, putOf(WHOLE_FORMAT_ROW)], true)
+      this.#isUnsettled = false
+      this.#isSplit = false
+    })
+  }
+
+  /** Resolves when no turn is in progress. */
+  idle(): Promise<unknown> {
+    return this.#lastTurn
+  }
+}
+
+/** Returns the writes that give a row a new body, and counts it in `log`. */
+const appendBody = (log: BodyLog, key: Uint8Array, row: Uint8Array): RowWrite[] => {
+  const position = log.append(row.length)
+  return [putOf([bodyKey(position), encodeBody(key, row)]), putOf([key, encodeHead(key, position, row.length)])]
+}

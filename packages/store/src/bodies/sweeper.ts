@@ -1,0 +1,224 @@
+/**
+ * Decides when the log of bodies is swept (`split-rows.ts`), and returns the space to the disk.
+ *
+ * - A *burst* begins when too many bodies are dead. Bursts write less than a little sweeping in every batch, because a
+ *   table with the deletion of an old body spans all bodies, which makes LevelDB rewrite the newest ones.
+ * - A *lap* passes every body. Afterwards, none has a value that was overwritten before, or an old encryption key.
+ * - A *join* is a lap that stores whole rows, after which earlier versions can open the directory again.
+ */
+import { DEFAULT_LIMITS, type LocalRows, SojournError, Task } from '@sojourn/core/internal'
+import type { RecordStoreOptions } from '../context.js'
+import { type CompleteStorage, withOverrides } from '../engines/complete.js'
+import { bodyKey } from '../records/row.js'
+import { SplitRows, type SplitRowsOptions } from './split-rows.js'
+import { localRowsForJoin } from './wrapped-directory.js'
+
+/** The dead bytes that start a burst, as a share of the live ones. With fewer, the sweep would move more live bodies. */
+const MAX_DEAD_SHARE = 0.6
+/** On a disk that fills up, that share falls to this one, at which the sweep moves 20 bytes for each that it frees. */
+const MIN_DEAD_SHARE = 0.05
+/** A burst takes this share of the allowed dead bytes, up to a size at which the disk's load is still even. */
+const BURST_SHARE = 0.25
+const MAX_BURST_BYTES = 32 * 1024 * 1024
+/** If writes outrun a sweep, each of its turns takes this many times the dead bytes that they have gained. */
+const CATCH_UP_FACTOR = 4
+/**
+ * A sweep frees its space each time it has passed this share of the live bytes, which even a full disk has in reserve,
+ * or this share of the free space. Each time also empties LevelDB's write buffer, so it should be rare.
+ */
+const RECLAIM_SHARE = 1 / 8
+const MIN_RECLAIM_BYTES = 1024 * 1024
+const MAX_RECLAIM_BYTES = 32 * 1024 * 1024
+/** The pause after a burst or join that has failed. */
+const RETRY_MS = 10_000
+
+type SweeperOptions = Pick<RecordStoreOptions, 'clock' | 'limits' | 'sharedBy' | 'failed'> &
+  Pick<SplitRowsOptions, 'isSplit' | 'layout'>
+
+export class Sweeper {
+  /** The storage with whole rows, for the rest of the store. */
+  readonly storage: CompleteStorage
+  readonly #stored: CompleteStorage['rows']
+  readonly #local: LocalRows
+  readonly #rows: SplitRows
+  readonly #options: SweeperOptions
+  /** Tracks the burst or join that runs in the background. */
+  readonly #task: Task
+  #isStarted = false
+  #sweptBytes = 0
+
+  private constructor(storage: CompleteStorage, local: LocalRows, rows: SplitRows, options: SweeperOptions) {
+    this.#stored = storage.rows
+    this.#local = local
+    this.#rows = rows
+    this.#options = options
+    this.#task = new Task(options.clock)
+    const whole = withOverrides(
+      storage,
+      {},
+      {
+        get: (key) => rows.get(key),
+        write: (writes, sync) => rows.write(writes, sync).then(() => this.poll()),
+        scan: () => rows.scan(),
+        compact: (liveBytes) => this.#compact(liveBytes),
+        freeBytes: () => this.#freeBytes,
+        local: undefined,
+      },
+    )
+    const close = async () => {
+      this.close()
+      await rows.idle()
+      await storage.close()
+    }
+    this.storage = { ...whole, close }
+  }
+
+  /** Returns undefined unless the storage is a directory. @throws STORE_FAILED, STORE_CORRUPT */
+  static async open(storage: CompleteStorage, options: SweeperOptions): Promise<Sweeper | undefined> {
+    const { local } = storage.rows
+    if (local) return Sweeper.#openWith(storage, local, options)
+    if (!options.isSplit) return undefined
+    return Sweeper.#openWith(storage, await localRowsForJoin(storage.rows), { ...options, layout: () => 'whole' })
+  }
+
+  static async #openWith(storage: CompleteStorage, local: LocalRows, options: SweeperOptions): Promise<Sweeper> {
+    const { minBodyBytes = DEFAULT_LIMITS.minBodyBytes } = options.limits
+    const rows = await SplitRows.open(storage.rows, local, { ...options, minBodyBytes })
+    return new Sweeper(storage, local, rows, options)
+  }
+
+  get isSplit(): boolean {
+    return this.#rows.isSplit
+  }
+
+  get isJoining(): boolean {
+    return this.isSplit && this.#options.layout() === 'whole'
+  }
+
+  /** Undefined while all rows are whole. */
+  get figures() {
+    const { liveBytes, deadBytes } = this.#rows.log
+    return this.isSplit ? { liveBytes, deadBytes, sweptBytes: this.#sweptBytes, isJoining: this.isJoining } : undefined
+  }
+
+  /** Dead bodies count as free, because a burst begins long before they could fill the disk. */
+  get #freeBytes(): number | undefined {
+    return this.#local.freeBytes(this.#rows.log.deadBytes)
+  }
+
+  /** Allows sweeps. Call it after the recovery, whose scan must meet no write (ADR 13). */
+  start(): void {
+    this.#isStarted = true
+    this.poll()
+  }
+
+  /** Starts a burst or a join if one is due. Call it after writes, and from time to time for the free space. */
+  poll(): void {
+    const task = this.#task
+    if (!this.#isStarted || !this.isSplit || task.isBusy || task.isClosed || task.timer) return
+    const work = this.#dueWork()
+    if (work === undefined) return
+    const onFailure = (error: unknown) => {
+      if (!task.isClosed) this.#options.failed(error)
+      task.after(RETRY_MS, () => this.poll())
+    }
+    void task.track(work.catch(onFailure))
+  }
+
+  #dueWork(): Promise<void> | undefined {
+    if (this.isJoining) return this.join()
+    if (!this.#rows.isCounted) return this.lap()
+    const { liveBytes, deadBytes } = this.#rows.log
+    if (deadBytes <= liveBytes * MIN_DEAD_SHARE) return undefined
+    const { minSweepBytes = DEFAULT_LIMITS.minSweepBytes } = this.#options.limits
+    const usualBytes = liveBytes * MAX_DEAD_SHARE + minSweepBytes
+    const maxDeadBytes = Math.min(usualBytes, this.#spareBytes ?? usualBytes)
+    // A burst takes space before it frees any. A storage that is full gets a lap instead, which checks that first.
+    if (deadBytes <= maxDeadBytes || this.#freeBytes === 0) return undefined
+    const allowedBytes = Math.max(maxDeadBytes, liveBytes * MIN_DEAD_SHARE)
+    return this.#burst(allowedBytes - Math.min(allowedBytes * BURST_SHARE, MAX_BURST_BYTES))
+  }
+
+  #burst(wantedDeadBytes: number): Promise<void> {
+    return this.#sweep(this.#rows.log.next, () => this.#rows.log.deadBytes > wantedDeadBytes)
+  }
+
+  /**
+   * Passes every body that exists now.
+   * @param checkWanted throws if the lap is no longer wanted
+   * @throws STORE_FAILED if space is short, or a body cannot be read; REPLICA_CLOSED; the errors of the engine
+   */
+  async lap(checkWanted = () => {}): Promise<void> {
+    const rows = this.#rows
+    if (!rows.isSplit) return
+    this.#checkOpen()
+    this.#local.checkSpace(2 * this.#reclaimBytes)
+    const end = await rows.beginLap()
+    const skippedBefore = rows.skippedBodies
+    await this.#sweep(end, () => {
+      checkWanted()
+      return true
+    })
+    if (rows.skippedBodies > skippedBefore)
+      throw new SojournError(
+        'STORE_FAILED',
+        `${rows.skippedBodies - skippedBefore} stored sessions cannot be read, so their earlier data stays in the files. The previous fault names the cause`,
+      )
+  }
+
+  /** Stores all rows whole again. Call it only while {@link isJoining}. @throws as {@link lap} */
+  async join(): Promise<void> {
+    await this.lap()
+    await this.#rows.markAsWhole()
+  }
+
+  async #compact(liveBytes: number | undefined): Promise<void> {
+    await this.lap()
+    await this.#stored.compact(liveBytes)
+  }
+
+  /** Sweeps towards the position `end` while `goesOn` returns true. */
+  async #sweep(end: number, goesOn: () => boolean): Promise<void> {
+    const rows = this.#rows
+    const deadAtStart = rows.log.deadBytes
+    const reclaimBytes = this.#reclaimBytes
+    let unreclaimedBytes = 0
+    while (rows.isSplit && rows.log.oldest < end && goesOn()) {
+      this.#checkOpen()
+      const catchUpBytes = (rows.log.deadBytes - deadAtStart) * CATCH_UP_FACTOR
+      const bytes = await rows.sweep(end, Math.min(catchUpBytes, reclaimBytes))
+      this.#sweptBytes += bytes
+      unreclaimedBytes += bytes
+      if (unreclaimedBytes < Math.max(reclaimBytes, MIN_RECLAIM_BYTES)) continue
+      unreclaimedBytes = 0
+      await this.#reclaim()
+    }
+    if (unreclaimedBytes > 0) await this.#reclaim()
+  }
+
+  get #reclaimBytes(): number {
+    const bytes = Math.max(this.#rows.log.liveBytes, this.#spareBytes ?? 0) * RECLAIM_SHARE
+    return Math.min(Math.ceil(bytes), MAX_RECLAIM_BYTES)
+  }
+
+  /** This shard's part of the free space, without dead bodies. Undefined if it is unknown. */
+  get #spareBytes(): number | undefined {
+    const freeBytes = this.#local.freeBytes(0)
+    return freeBytes && freeBytes / (this.#options.sharedBy ?? 1)
+  }
+
+  /** Compacts the swept positions. By itself, LevelDB would get to them only after many more writes. */
+  #reclaim(): Promise<void> {
+    this.#checkOpen()
+    return this.#local.compactRange(bodyKey(0), bodyKey(this.#rows.log.oldest))
+  }
+
+  #checkOpen(): void {
+    if (this.#task.isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+  }
+
+  /** Ends every sweep after its current turn. Writes go on. */
+  close(): void {
+    void this.#task.close()
+  }
+}
