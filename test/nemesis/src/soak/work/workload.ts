@@ -10,8 +10,10 @@ const SECRET = 'the secret of the work in the soak test'
 const TOKEN = 'the-token-of-the-soak-test'
 /** LevelDB accepts no smaller write buffer. */
 const BUFFER_BYTES = 64 * 1024
-/** A large session fills that buffer, so each write of its row makes a table. */
+/** A large session fills that buffer, so each new body of its row makes a table. */
 const LARGE = { count: 9, bytes: 62_000 }
+/** This many large sessions get new bodies. The others are only renewed, so the sweep has to move theirs. */
+const REPLACED_COUNT = 6
 const SMALL = { count: 20, bytes: 100 }
 /** One reconnection in this many is a restart, which gives the server a new caller or feed to remember. */
 const RESTART_EVERY = { client: 4, peer: 50 }
@@ -31,6 +33,7 @@ export const serverEnv = (data: string): NodeJS.ProcessEnv => ({
   SOJOURN_ERASURE_INTERVAL: '1m',
   SOJOURN_LIMITS_CHECKPOINT_BYTES: '1',
   SOJOURN_LIMITS_CHECKPOINT_ROWS: '1',
+  SOJOURN_LIMITS_MIN_SWEEP_BYTES: String(BUFFER_BYTES),
   SOJOURN_LIMITS_MAX_WRITE_BUFFER_BYTES: String(BUFFER_BYTES),
 })
 
@@ -47,6 +50,7 @@ export class Workload {
   #smallIds: string[] = []
   #isLinked = false
   #reconnections = 0
+  #writes = 0
 
   constructor(peerLocation: string) {
     this.#peerLocation = peerLocation
@@ -119,9 +123,13 @@ export class Workload {
     this.#counts.set(id, this.#counts.get(id)! + 1)
   }
 
-  /** Renews each large session at the peer, which is the cheapest way to make the server rewrite its row. */
+  /** Replaces or renews each large session at the peer. */
   async write(): Promise<void> {
-    await Promise.all(this.#largeIds.map((id) => this.#peer.touch(id)))
+    this.#writes++
+    const text = String.fromCharCode(97 + (this.#writes % 26)).repeat(LARGE.bytes)
+    const write = (id: string, index: number) =>
+      index < REPLACED_COUNT ? this.#peer.update(id, { text }) : this.#peer.touch(id)
+    await Promise.all(this.#largeIds.map(write))
   }
 
   /** Resets the connections of the peer and the client, lets both write, and resolves when both are back. */
