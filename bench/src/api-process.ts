@@ -47,28 +47,56 @@ const read = async (id: string): Promise<void> => {
   if (!(await store.read(id))) throw new Error('a session is missing')
 }
 
-/** Makes the calls of one of an app's mixed requests. An edit of the cart becomes a write of a field. */
-const mixedRequest = async (id: string): Promise<void> => {
-  const dice = Math.random()
+/** Makes the calls of a mixed request that is no login. */
+const sessionRequest = async (id: string): Promise<void> => {
+  const dice = Math.random() * (1 - MIX.edits)
   await read(id)
   if (dice < MIX.renewals) await store.renew!(id)
-  else if (dice < MIX.renewals + MIX.writes + MIX.edits) await store.update(id, lastPath(writes++))
+  else if (dice < MIX.renewals + MIX.writes) await store.update(id, lastPath(writes++))
 }
 
-/** Makes a request of a site whose users arrive, click for a while, and leave. */
-const visitRequest = async (): Promise<void> => {
-  if (Math.random() >= VISITS.logins) {
-    const id = shoppers.at(-1 - Math.floor(Math.random() * VISITS.activeSessions * shoppers.length))!
-    return retrying(() => mixedRequest(id))
-  }
-  shoppers.push(await retrying(() => store.create(shopperData(writes++))))
-  const oldest = shoppers.shift()!
-  if (!(await retrying(() => store.end!(oldest)))) throw new Error('a session is missing')
+/** The sessions that a request is using, each with the number of such requests. A logout would make them fail. */
+const inUse = new Map<string, number>()
+
+const requestOfShopper = async (index: number): Promise<void> => {
+  const id = shoppers.at(index)!
+  inUse.set(id, (inUse.get(id) ?? 0) + 1)
+  await retrying(() => sessionRequest(id))
+  const left = inUse.get(id)! - 1
+  if (left === 0) inUse.delete(id)
+  else inUse.set(id, left)
+}
+
+const logIn = (): Promise<string> => retrying(() => store.create(shopperData(writes++)))
+
+const logOut = async (id: string): Promise<void> => {
+  if (!(await retrying(() => store.end!(id)))) throw new Error('a session is missing')
+}
+
+const randomIndex = (share = 1): number => Math.floor(Math.random() * share * shoppers.length)
+
+const replaceRandom = async (): Promise<void> => {
+  const id = await logIn()
+  let index = randomIndex()
+  while (inUse.has(shoppers[index]!)) index = randomIndex()
+  const previous = shoppers[index]!
+  shoppers[index] = id
+  await logOut(previous)
+}
+
+const replaceOldest = async (): Promise<void> => {
+  shoppers.push(await logIn())
+  await logOut(shoppers.shift()!)
 }
 
 const OPERATIONS = {
-  mix: () => retrying(() => mixedRequest(randomId())),
-  visit: visitRequest,
+  /** A login and a logout take the place of each edit of a cart. */
+  mix: () => (Math.random() < MIX.edits ? replaceRandom() : requestOfShopper(randomIndex())),
+  /** A request of a site whose users arrive, click for a while, and leave. */
+  visit: () =>
+    Math.random() < VISITS.logins ? replaceOldest() : requestOfShopper(-1 - randomIndex(VISITS.activeSessions)),
+  replaceRandom,
+  replaceOldest,
   read: () => read(randomId()),
   update: () => store.update(randomId(), lastPath(writes++)),
   create: () => store.create(sessionData(writes++)),
@@ -129,8 +157,7 @@ const methods = {
   },
   /** Like `seed`, with sessions of 4.5 kB. */
   async seedShoppers(count: number): Promise<void> {
-    const logIn = async (index: number) => shoppers.push(await retrying(() => store.create(shopperData(index))))
-    await drive(logIn, CALLERS, { count })
+    await drive(async () => shoppers.push(await logIn()), CALLERS, { count })
     ids = shoppers
   },
   async seedNumbered(count: number): Promise<void> {
@@ -156,7 +183,7 @@ const methods = {
   /** The totals of a region with one shard. */
   totals() {
     const { store, sessions } = region!.status().shards[0]!.replica!
-    return { checkpoints: store.checkpoints.checkpoints, sessions, events }
+    return { checkpoints: store.checkpoints.checkpoints, sessions, events, sweptBytes: store.bodies?.sweptBytes ?? 0 }
   },
   /** Accepts a link from a region, and returns the address for it. */
   expectPeer(name: string): string {

@@ -24,7 +24,7 @@ export interface Plan {
   readonly limits: { readonly checkpointBytes?: number }
   /** How long latencies in distant regions are sampled, and a new region copies sessions. */
   readonly sampleMs: number
-  /** How long disk writes are counted. */
+  /** The shortest time for which disk writes are counted. */
   readonly diskMs: number
   /** How long a worker is stopped. */
   readonly stopMs: number
@@ -52,7 +52,7 @@ export const FULL: Plan = {
   fullLogBytes: 20e6,
   limits: {},
   sampleMs: 4_000,
-  diskMs: 60_000,
+  diskMs: 30_000,
   stopMs: 1_000,
   sceneMs: 10_000,
   sceneLoad: 1,

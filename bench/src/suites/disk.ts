@@ -1,4 +1,4 @@
-/** The disk writes of requests for sessions of 4.5 kB, with LevelDB's compactions and Redis's rewrites. */
+/** The disk writes of requests for sessions of 4.5 kB, with Sojourn's sweeps, LevelDB's compactions and Redis's rewrites. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Api, openApi, sojournIn } from '../api.js'
@@ -13,112 +13,138 @@ import { until } from '../until.js'
 /** The sizes of the stores, as multiples of the plan's sessions. */
 const SCALES = [1, 10]
 /** The rate is fixed, because a store at its limit postpones compactions, and so writes less for a request. */
-const REQUESTS_PER_SECOND = 1_000
-const BATCH_REQUESTS = 50
-/** The headlines count for this share of the time, so that `npm run bench` stays within ten minutes. */
-const HEADLINE_SHARE = 3 / 4
+const REQUESTS_PER_SECOND = 3_000
+const BATCH_REQUESTS = 150
+/** A sweep has ended if it has deleted nothing for this long. */
+const SWEEP_PAUSE_MS = 500
+/** A sweep comes long before this many requests for each session. */
+const MAX_REQUESTS_PER_SESSION = 200
 /** Redis's default for `auto-aof-rewrite-min-size`. */
 const MIN_REWRITE_BYTES = 64 * 2 ** 20
 
 /** Mixed requests of random users, or of users who come and go. */
 type DiskLoad = 'mix' | 'visit'
 
+/** The calls that age a store for each load, because they leave the same dead bodies as its logouts. */
+const AGEING = { mix: 'replaceRandom', visit: 'replaceOldest' } as const
+
 interface Figures {
   readonly requestBytes: number
-  readonly visitBytes: number | undefined
   readonly sessionBytes: number
 }
 
-/** Sends requests at the fixed rate, and returns their number. */
-const sendFor = async (api: Api, load: DiskLoad, ms: number): Promise<number> => {
+/** Repeats `send` for at least this long, and then until a sweep has just ended. Returns the number of requests. */
+const throughSweep = async (api: Api, sessions: number, leastMs: number, send: (sent: number) => Promise<void>) => {
   const start = performance.now()
-  let sent = 0
-  while (performance.now() - start < ms) {
-    sent += (await api.call('run', load, CALLERS, { count: BATCH_REQUESTS })).count
-    await pause(Math.max(0, start + (1_000 * sent) / REQUESTS_PER_SECOND - performance.now()))
+  let { sweptBytes } = await api.call('totals')
+  let sweptAt = Number.NEGATIVE_INFINITY
+  for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * sessions; ) {
+    await send(sent)
+    sent += BATCH_REQUESTS
+    const previousBytes = sweptBytes
+    sweptBytes = (await api.call('totals')).sweptBytes
+    const now = performance.now()
+    if (sweptBytes > previousBytes) sweptAt = now
+    if (sweptAt >= start + leastMs && now >= sweptAt + SWEEP_PAUSE_MS) return sent
   }
-  return sent
+  throw new Error('the store has not swept its bodies')
 }
 
-/** Fills a region, and returns the function that measures it. */
-const prepareSojourn = async (run: Run, sessions: number): Promise<() => Promise<Figures>> => {
-  const diskMs = run.plan.diskMs * (run.isHeadlines ? HEADLINE_SHARE : 1)
-  const name = `sojourn-${sessions}`
+/** Sends requests at the fixed rate, as {@link throughSweep}. It calls `sample` about once a second. */
+const sendThroughSweep = (api: Api, load: DiskLoad, sessions: number, leastMs: number, sample = () => {}) => {
+  const start = performance.now()
+  return throughSweep(api, sessions, leastMs, async (sent) => {
+    if (sent % REQUESTS_PER_SECOND === 0) sample()
+    await pause(Math.max(0, start + (1_000 * sent) / REQUESTS_PER_SECOND - performance.now()))
+    await api.call('run', load, CALLERS, { count: BATCH_REQUESTS })
+  })
+}
+
+/**
+ * Fills a region, and replaces sessions until its first sweep. Then it counts from the end of that sweep to the end of
+ * a later one, because requests would seem cheaper in between.
+ */
+const measureSojourn = async (run: Run, load: DiskLoad, sessions: number): Promise<Figures> => {
+  const { diskMs } = run.plan
+  const name = `sojourn-${load}-${sessions}`
   // Without a granularity, each renewal is written, as it is for a user who has paused.
   const api = await openApi(run, sojournIn(run, name, { session: { touchGranularity: 0 } }))
   await api.call('seedShoppers', sessions)
-  const bytesOf = async (load: DiskLoad) => {
-    // After this warm-up, about as much work is pending at the start of the count as at its end.
-    await sendFor(api, load, diskMs / 4)
-    run.say(`${sessions} sessions, ${load}: counting for ${diskMs / 1_000} s`)
-    const before = writtenBytes(api.process)
-    const sent = await sendFor(api, load, diskMs)
-    run.say(`${sessions} sessions, ${load}: ${Math.round((1_000 * sent) / diskMs)} requests a second`)
-    return (writtenBytes(api.process) - before) / sent
-  }
-  return async () => {
-    // Reads make LevelDB finish the compactions that the logins have left, which must not count.
-    await api.call('run', 'read', CALLERS, { ms: diskMs / 6, count: sessions })
-    await awaitDeferredWork([api], diskMs / 2)
-    const requestBytes = await bytesOf('mix')
-    const sessionBytes = directoryBytes(join(run.directory, name)) / sessions
-    const visitBytes = run.isHeadlines ? undefined : await bytesOf('visit')
-    await end(api.process)
-    return { requestBytes, visitBytes, sessionBytes }
-  }
+  run.say(`${sessions} sessions, ${load}: replacing sessions until the first sweep`)
+  await throughSweep(api, sessions, 0, async () => {
+    await api.call('run', AGEING[load], CALLERS, { count: BATCH_REQUESTS })
+    // Sessions that are replaced at full speed would keep the sweep from ending.
+    if ((await api.call('totals')).sweptBytes > 0) await pause(SWEEP_PAUSE_MS)
+  })
+  // Reads make LevelDB finish the compactions that the logins have left, which must not count.
+  await api.call('run', 'read', CALLERS, { ms: diskMs / 6, count: sessions })
+  await awaitDeferredWork([api], diskMs / 2)
+  run.say(`${sessions} sessions, ${load}: counting until the end of a sweep`)
+  const before = { bytes: writtenBytes(api.process), at: performance.now() }
+  let peakBytes = 0
+  const sent = await sendThroughSweep(api, load, sessions, diskMs, () => {
+    peakBytes = Math.max(peakBytes, directoryBytes(join(run.directory, name)))
+  })
+  const requestBytes = (writtenBytes(api.process) - before.bytes) / sent
+  run.say(
+    `${sessions} sessions, ${load}: ${Math.round((1_000 * sent) / (performance.now() - before.at))} requests a second`,
+  )
+  await end(api.process)
+  return { requestBytes, sessionBytes: peakBytes / sessions }
 }
 
 /**
  * Redis rewrites its file when it has doubled, which takes up to a million requests. So this measures one rewrite, and
  * charges each appended byte its share. The rate makes no difference to Redis.
  */
-const measureRedis = async (run: Run, sessions: number): Promise<Figures> => {
-  const redis = await RedisServer.start(run, `redis-${sessions}`)
+const measureRedis = async (run: Run, load: DiskLoad, sessions: number): Promise<Figures> => {
+  const redis = await RedisServer.start(run, `redis-${load}-${sessions}`)
   await redis.stopRewrites()
   const api = await openApi(run, { kind: 'redis', port: redis.port })
   await api.call('seedShoppers', sessions)
   await redis.rewrite()
   const rewriteBytes = await redis.figure('aof_current_size')
-  const bytesOf = async (load: DiskLoad) => {
-    const before = await redis.figure('aof_current_size')
-    const { count } = await api.call('run', load, CALLERS, { count: run.plan.sessions })
-    // During a slow sync, Redis holds appends back for up to two seconds.
-    await until('Redis to write its file', async () => (await redis.figure('aof_buffer_length')) === 0)
-    const appendedBytes = (await redis.figure('aof_current_size')) - before
-    const rewrites = appendedBytes / Math.max(rewriteBytes, MIN_REWRITE_BYTES - rewriteBytes)
-    return (appendedBytes + rewrites * rewriteBytes) / count
-  }
-  const requestBytes = await bytesOf('mix')
-  const visitBytes = run.isHeadlines ? undefined : await bytesOf('visit')
+  const { count } = await api.call('run', load, CALLERS, { count: run.plan.sessions })
+  // During a slow sync, Redis holds appends back for up to two seconds.
+  await until('Redis to write its file', async () => (await redis.figure('aof_buffer_length')) === 0)
+  const appendedBytes = (await redis.figure('aof_current_size')) - rewriteBytes
+  const rewrites = appendedBytes / Math.max(rewriteBytes, MIN_REWRITE_BYTES - rewriteBytes)
   await end(api.process)
   await end(redis.process)
-  return { requestBytes, visitBytes, sessionBytes: rewriteBytes / sessions }
+  return { requestBytes: (appendedBytes + rewrites * rewriteBytes) / count, sessionBytes: rewriteBytes / sessions }
 }
 
-/** The stores run at the same time, because only their bytes count. */
-export const disk = async (run: Run): Promise<Table> => {
+/** Returns the figures of each size. The stores run at the same time, because only their bytes count. */
+const measureLoad = async (run: Run, load: DiskLoad) => {
   const sizes = SCALES.map((scale) => scale * run.plan.sessions)
-  if (run.plan.sessions !== FULL.sessions)
-    run.note(`In this run, disk writes were measured among ${sizes.join(' and ')} sessions.`)
-  run.say('creating sessions')
-  const [ofRedis, prepared] = await Promise.all([
-    Promise.all(run.hasRedis ? sizes.map((sessions) => measureRedis(run, sessions)) : []),
-    Promise.all(sizes.map((sessions) => prepareSojourn(run, sessions))),
+  run.say(`${load}: creating sessions`)
+  const [Redis, Sojourn] = await Promise.all([
+    Promise.all(run.hasRedis ? sizes.map((sessions) => measureRedis(run, load, sessions)) : []),
+    Promise.all(sizes.map((sessions) => measureSojourn(run, load, sessions))),
   ])
-  run.say('warming up')
-  const ofSojourn = await Promise.all(prepared.map((measure) => measure()))
-  const rowsOf = (title: string, figure: keyof Figures): Row[] =>
+  return { Redis, Sojourn }
+}
+
+export const disk = async (run: Run): Promise<Table> => {
+  const { sessions } = run.plan
+  if (sessions !== FULL.sessions)
+    run.note(
+      `In this run, disk writes were measured among ${SCALES.map((scale) => scale * sessions).join(' and ')} sessions.`,
+    )
+  const mix = await measureLoad(run, 'mix')
+  const visits = run.isHeadlines ? undefined : await measureLoad(run, 'visit')
+  const rowsOf = (title: string, measured: typeof visits, figure: keyof Figures): Row[] =>
     SCALES.map((scale, index) => ({
       name: `${title}, among ${(scale * FULL.sessions).toLocaleString('en-US')} sessions`,
       unit: 'B',
-      values: { Redis: ofRedis[index]?.[figure], Sojourn: ofSojourn[index]![figure] },
+      values: { Redis: measured?.Redis[index]?.[figure], Sojourn: measured?.Sojourn[index]?.[figure] },
     }))
   return {
     columns: ['Redis', 'Sojourn'],
     rows: [
-      ...rowsOf('disk writes of a request', 'requestBytes'),
-      ...rowsOf('disk writes of a request with visits', 'visitBytes'),
-      ...rowsOf('disk space of a session', 'sessionBytes'),
+      ...rowsOf('disk writes of a request', mix, 'requestBytes'),
+      ...rowsOf('disk writes of a request with visits', visits, 'requestBytes'),
+      ...rowsOf('disk space of a session', mix, 'sessionBytes'),
     ],
   }
 }
