@@ -108,21 +108,19 @@ export class SplitRows {
     return splitRows
   }
 
-  /** Reads the log's row, and corrects it by the bodies that exist, because damage can have lost or outdated it. */
+  /** Reads the log's row, and corrects it by the last body, because damage can have lost or outdated that row. */
   async #load(): Promise<void> {
-    const stored = BodyLog.decode(bytesIn(await this.#findOne(BODY_LOG_KEY)))
     const { isSplit } = this.#options
-    const edges = await Promise.all([this.#positionAt('first'), this.#positionAt('last')]).catch((error: unknown) => {
+    const stored = BodyLog.decode(bytesIn(await this.#findOne(BODY_LOG_KEY)))
+    const last = await this.#positionAt('last').catch((error: unknown) => {
       // A damaged table fails only the calls that need it, unless nothing else tells which positions are free.
       if (isSplit && stored === undefined) throw error
-      return []
+      return undefined
     })
-    const [first, last] = edges
     const log = stored ?? new BodyLog()
-    if (first !== undefined && last !== undefined) {
-      this.#isCounted = stored !== undefined && last < stored.next
-      log.oldest = first
-      log.next = Math.max(log.next, last + 1)
+    if (last !== undefined && last >= log.next) {
+      log.next = last + 1
+      this.#isCounted = false
     }
     this.#log = log
     this.#syncedBefore = log.next
@@ -197,7 +195,7 @@ export class SplitRows {
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     return this.#inTurn(async () => {
       const mayStart = !this.#isSplit && this.#options.layout() === 'split'
-      if (mayStart && writes.some((write) => this.#largeRowIn(write))) await this.#markAsSplit()
+      if (mayStart && writes.some((write) => this.#largeRowIn(write))) this.#isSplit = true
       if (!this.#isSplit) return this.#rows.write(writes, sync)
       const log = this.#log.clone()
       await this.#commit(log, await this.#split(writes, log), sync)
@@ -214,13 +212,10 @@ export class SplitRows {
     return turn
   }
 
-  /** Closes the directory to earlier versions, before it has its first head. */
-  #markAsSplit(): Promise<void> {
-    this.#isSplit = true
-    return this.#commit(this.#log, [], true)
-  }
-
-  /** Writes a batch, and adopts the log that results from it. The rows of the log and the format go with each batch. */
+  /**
+   * Writes a batch, and adopts the log that results from it. The format row goes with each batch, so that no head is ever
+   * in a directory that an earlier version would open.
+   */
   async #commit(log: BodyLog, batch: readonly RowWrite[], sync: boolean): Promise<void> {
     invariant(log.next >= this.#log.next, 'no position of a body is used twice', this.#options.failed)
     invariant(log.oldest <= log.next, 'the sweep passes only positions that were used', this.#options.failed)

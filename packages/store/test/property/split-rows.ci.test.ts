@@ -147,7 +147,7 @@ const step = fc.oneof(
     arbitrary: fc.record({
       do: fc.constant('write'),
       rows: fc.uniqueArray(row, { minLength: 1, selector: ({ key }) => key }),
-      sync: fc.boolean(),
+      sync: fc.constantFrom(false, false, false, true),
     }),
   },
   {
@@ -202,9 +202,10 @@ class World {
       return { cancel() {}, hold() {}, release() {} }
     }
     this.#timers = []
+    // A sweep syncs, so only a process that rarely sweeps has many unsynced batches.
     this.#sweeper = (await Sweeper.open(this.#engine.open(), {
       clock: { after } as Clock,
-      limits: { ...DEFAULT_LIMITS, minBodyBytes: MIN_BODY_BYTES, minSweepBytes: 1 },
+      limits: { ...DEFAULT_LIMITS, minBodyBytes: MIN_BODY_BYTES, minSweepBytes: this.#random.below(3) ? 1 : 50_000 },
       isSplit: this.#storedFormat === FORMATS.split,
       layout: () => this.#layout,
       failed: (error) => expect(error).toMatchObject({ code: 'STORE_FAILED' }),
@@ -372,9 +373,11 @@ class World {
 
   /** Ends all faults, and checks that a lap leaves exactly the current rows, and that a join leaves the plain map. */
   async finish(): Promise<void> {
-    const restart = { do: 'crash', isPowerCut: false, ticks: 0, logRow: 'intact' } as const
     this.#engine.failures = []
-    await this.#crash({ ...restart, layout: 'unchanged' })
+    this.#engine.unreadable.clear()
+    this.#layout = 'unchanged'
+    // A sweep that has begun may still meet a fault.
+    await this.#tryLap()
     await this.#sweeper.lap()
     await this.readAll()
     const heads = KEYS.flatMap((_, number) => this.#headOf(number) ?? [])
@@ -403,7 +406,7 @@ it('[BODY-1] [BODY-4] split rows behave like a plain map, under failed writes, c
       for (const each of steps) await world.perform(each)
       await world.finish()
     }),
-    { numRuns: runs(750) },
+    { numRuns: runs(1_000) },
   )
   for (const [name, count] of Object.entries(reached)) expect(count, name).toBeGreaterThan(0)
 })
