@@ -11,19 +11,24 @@ fail() {
   exit 1
 }
 
-# need <command> <package>…: finds a command, or installs Debian's packages, in CI or with INSTALL=1 only.
-need() {
-  local command=$1
+# install_packages <missing thing> <package>…: installs Debian's packages, in CI or with INSTALL=1 only.
+install_packages() {
+  local missing=$1
   shift
-  if command -v "$command" >/dev/null; then return; fi
-  [[ -n ${CI:-}${INSTALL:-} ]] || fail "$command is missing. Install $*, or set INSTALL=1"
+  [[ -n ${CI:-}${INSTALL:-} ]] || fail "$missing is missing. Install $*, or set INSTALL=1"
   local as_root=()
   [[ $(id -u) == 0 ]] || as_root=(sudo -n)
   {
     "${as_root[@]}" apt-get update -qq
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=600 install -qq -y --no-install-recommends "$@"
   } >"$dir/install.log" 2>&1 || fail "apt-get could not install $*. See $dir/install.log"
-  command -v "$command" >/dev/null || fail "$command is missing, although $* is installed"
+}
+
+# need <command> <package>…: finds a command, or installs the packages that have it.
+need() {
+  if command -v "$1" >/dev/null; then return; fi
+  install_packages "$@"
+  command -v "$1" >/dev/null || fail "$1 is missing, although ${*:2} is installed"
 }
 
 # A port that nobody listens on.
