@@ -61,6 +61,9 @@ export const writeLibrary = async (lib) => {
   }
   omitInternalMembers(paths.filter((path) => path.endsWith('.d.ts')).map((path) => join(lib, path)))
 
+  const { describeHttpApi } = await import('@sojourn/gateway')
+  writeFileSync(join(lib, 'openapi.json'), `${JSON.stringify(describeHttpApi(), undefined, 2)}\n`)
+
   const entries = Object.values(workspaces.get('sojourn').exports).flatMap((entry) =>
     entry.import ? posix.join('sojourn', entry.import.default) : [],
   )

@@ -1,37 +1,53 @@
 /**
  * Serves one `POST /calls` request (an "exchange"). It runs the calls in the body concurrently, and streams each answer
  * back as a line of JSON as soon as it is ready. The listener counts and limits an exchange like a connection.
- * Answers to writes go into the *reply cache* (`host.requestReplies`), so that a retry does not apply them twice.
+ * If the request has a name, the answers to its writes are kept, so that a retry does not apply them twice.
  *
  * A request to `POST /calls/<name>` is an exchange with a single call, whose outcome decides the HTTP status.
  */
 import type { ServerResponse } from 'node:http'
-import type { Call, SessionApi } from '@sojourn/core/internal'
+import type { Call, CallDeclaration, SessionApi } from '@sojourn/core/internal'
 import { asUncertain, httpStatusOf, SojournError } from '@sojourn/core/internal'
+import { decodeBody } from '@sojourn/net'
 import {
   type CALLS_BODY,
   callFromJson,
+  declarationIn,
   errorToJson,
   itemToJson,
   type JsonAnswer,
   type JsonOf,
   type JsonServer,
+  repeatedPartOf,
   resultToJson,
 } from '@sojourn/wire'
 import { toClientError } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
-import { ConnectionQuota } from './connection-quota.js'
+import { ConnectionQuota, checkScope } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
-import type { ClientReplies, ReplyCache, ReplyTarget } from './reply-cache.js'
-import { parseSingleCall, singleErrorToJson, singleResultToJson } from './single-call.js'
-import type { Bearer } from './tokens.js'
+import { callWithIdCheck } from './mistaken-id.js'
+import { keepsAnswer, NamedRequest } from './named-request.js'
+import type { ReplyTarget } from './reply-cache.js'
+import { declarationAt, parseSingleCall, singleErrorToJson, singleResultToJson } from './single-call.js'
+import { allows, type Bearer } from './tokens.js'
 
-export type CallsBody = JsonOf<typeof CALLS_BODY>
+export interface ParsedBatch extends JsonOf<typeof CALLS_BODY> {
+  /** The size of the body. */
+  readonly bytes: number
+  /** True if our `fetch` client has sent it, which must get the same results as a client with a socket. */
+  readonly isFromClient: boolean
+}
 
 /** Returns the bytes that carry one entry of a list. */
 type EncodeItem = (item: object) => Buffer
 
 const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
+
+const STATUS_DIGITS = 3
+const SERVICE_UNAVAILABLE = 503
+
+/** The answer to a single call begins with its status, so that the reply cache keeps both. */
+const toSingleAnswer = (status: number, text: string): Buffer => Buffer.from(`${status}${text}\n`)
 
 export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #host: ConnectionHost
@@ -40,8 +56,12 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
-  /** Set if the request has writes and an id (`body.name`), which the client sends again with each retry. */
-  #replyCacheEntry: ReturnType<ReplyCache['connect']> | undefined
+  /** Set if the request has writes and a name, which the client sends again with each retry. */
+  #named: NamedRequest | undefined
+  /** True if this server has received the named request before. */
+  #isRepeat = false
+  #isSingle = false
+  #checksIds = true
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #lastReadAt = 0
@@ -76,10 +96,15 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#quota.setFrameBytes(bytes)
   }
 
-  /** Sends a first line that describes the server, and starts all calls. @param bytes the size of the body */
-  serve(body: CallsBody, bytes: number): void {
+  /** Sends a first line that describes the server, and starts all calls. @throws REQUEST_DIFFERS */
+  serve(batch: ParsedBatch): void {
     const { serverId, region, now, limits, version, prober } = this.#host
-    const { calls, probe } = body
+    const { calls, name, probe } = batch
+    const hasWrites = calls
+      .map(declarationIn)
+      .some((call) => keepsAnswer(call) && allows(this.#principal.scope, call.scope))
+    if (name !== undefined && hasWrites) this.#arrive(name, calls.map(repeatedPartOf))
+    this.#checksIds = !batch.isFromClient
     this.#inFlight = calls.length + (probe ? 1 : 0)
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
@@ -90,92 +115,120 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     )
     if (this.#inFlight === 0) this.#response.end()
     if (probe) void prober.answer(probe).then((result) => this.answer(toJsonLine({ call: calls.length, result })))
-    for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, body, bytes / calls.length)
+    for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, batch)
   }
 
-  /** Makes one call, and answers with its result or error. A list is streamed as one JSON array. */
-  async serveSingle(name: string, body: string): Promise<void> {
+  /**
+   * Makes one call, and answers with its result or error. A list is streamed as one JSON array.
+   * @param path the part of the URL after `/calls/`
+   * @param key the header `Idempotency-Key`
+   */
+  async serveSingle(path: string, body: Buffer, key: string | undefined): Promise<void> {
+    this.#isSingle = true
     this.#inFlight = 1
     this.#host.totals.requests++
     this.#response.setHeader('content-type', 'application/json').setHeader('cache-control', 'no-store')
     let itemCount = 0
     const encodeItem = (item: object) => Buffer.from((itemCount++ === 0 ? '[' : ',\n') + JSON.stringify(item))
-    let text: string
+    let begunIn: NamedRequest | undefined
     try {
-      const call = parseSingleCall(name, body)
-      const result = await this.#perform(call, body.length, this, encodeItem)
-      if (call.declaration.returns === 'list') text = itemCount === 0 ? '[]' : ']'
-      else text = JSON.stringify(singleResultToJson(call.declaration, result))
+      const declaration = declarationAt(path)
+      checkScope(this.#principal, declaration)
+      const json = parseSingleCall(declaration, decodeBody(body))
+      if (key !== undefined && keepsAnswer(declaration)) this.#arrive(key, json)
+      if (this.#isRepeat) return this.#answerRepeat(declaration, 0)
+      begunIn = this.#named
+      begunIn?.replies.beginWrite(0, begunIn)
+      const result = await this.#perform(callFromJson(json), body.length, begunIn, encodeItem)
+      const listEnd = itemCount === 0 ? '[]' : ']'
+      const text = declaration.returns === 'list' ? listEnd : JSON.stringify(singleResultToJson(declaration, result))
+      this.#finish(begunIn, 0, toSingleAnswer(200, text))
     } catch (cause) {
       this.#host.reportIfBug(cause)
       // The status has been sent with the first item, and a partial list must not look complete.
       if (itemCount > 0) return this.destroy()
       const error = toClientError(cause)
-      this.#response.statusCode = httpStatusOf(error.code)
-      text = JSON.stringify(singleErrorToJson(error))
+      const status = httpStatusOf(error.code)
+      this.#finish(begunIn, 0, toSingleAnswer(status, JSON.stringify(singleErrorToJson(error))))
+      // Clients repeat a call after this status in the hope that the cause has passed.
+      if (status === SERVICE_UNAVAILABLE && !error.mayHaveApplied) begunIn?.forget()
     }
-    this.answer(Buffer.from(`${text}\n`))
+  }
+
+  /** Registers the request under its name. @throws REQUEST_DIFFERS */
+  #arrive(name: string, content: unknown): void {
+    const { request, isRepeat } = NamedRequest.arrive(this.#host, { name, token: this.#principal.name, content }, this)
+    this.#named = request
+    this.#isRepeat = isRepeat
+    // The connection may have ended together with the body.
+    if (this.#isEnded) request.leave(this.#host, this)
+  }
+
+  /** Sends the answer that a write got in an earlier request, now or when it is ready. @throws CONNECTION_LOST */
+  #answerRepeat(call: CallDeclaration, callIndex: number): void {
+    if (!this.#named!.answerRepeat(callIndex, this))
+      throw connectionLostError(call, 'and the server no longer has its answer')
+    this.#host.totals.answeredFromMemory++
+  }
+
+  /** Sends the answer of a call. @param begunIn the named request in which the call is registered, if any */
+  #finish(begunIn: NamedRequest | undefined, callIndex: number, answer: Buffer): void {
+    if (begunIn) begunIn.replies.finishWrite(callIndex, this, answer)
+    else this.answer(answer)
   }
 
   /** Returns false if this server or another one may have received the request before. A retry has an `ageMs`. */
-  #isFirstDelivery({ server, ageMs }: CallsBody): boolean {
+  #isFirstDelivery({ server, ageMs }: ParsedBatch): boolean {
     const { clock, limits, requestReplies } = this.#host
     if (ageMs === undefined) return true
     return server !== undefined && !requestReplies.mayHaveForgotten(clock.monotonic() - ageMs - limits.maxSilenceMs)
   }
 
-  /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
-  async #runCall(json: unknown, callIndex: number, body: CallsBody, bytes: number): Promise<void> {
-    const { totals, reportIfBug, requestReplies } = this.#host
-    let cachedReplies: ClientReplies | undefined
+  /** Runs one call of a batch, and sends its answer. */
+  async #runCall(json: unknown, callIndex: number, batch: ParsedBatch): Promise<void> {
+    const declaration = declarationIn(json)
+    let begunIn: NamedRequest | undefined
     let answer: Omit<JsonAnswer, 'call'>
     let mayHaveRunElsewhere = false
-    totals.requests++
+    this.#host.totals.requests++
     try {
+      if (keepsAnswer(declaration)) {
+        if (this.#isRepeat) return this.#answerRepeat(declaration, callIndex)
+        begunIn = this.#named
+        begunIn?.replies.beginWrite(callIndex, begunIn)
+      }
+      mayHaveRunElsewhere = declaration?.changes === true && !this.#isFirstDelivery(batch)
+      if (declaration) checkScope(this.#principal, declaration)
       const call = callFromJson(json)
-      // Only writes have these two retry policies, and only their answers go into the reply cache.
-      const { repeat: retryPolicy } = call.declaration
-      if ((retryPolicy === 'same server' || retryPolicy === 'anywhere') && body.name !== undefined) {
-        this.#replyCacheEntry ??= requestReplies.connect(body.name, this.#principal.name)
-        cachedReplies = this.#replyCacheEntry.replies
-      }
-      // The server has received this request before, so it is a retry.
-      if (cachedReplies && this.#replyCacheEntry?.isKnown) {
-        if (!cachedReplies.answerRetry(callIndex, this))
-          throw connectionLostError(call, 'and the server no longer has its answer')
-        totals.answeredFromMemory++
-        return
-      }
-      cachedReplies?.beginWrite(callIndex, this)
-      mayHaveRunElsewhere = call.declaration.changes && !this.#isFirstDelivery(body)
       // The session itself shows whether a login or rotation with a next id was applied.
-      if (mayHaveRunElsewhere && retryPolicy === 'same server' && call.context.nextId === undefined)
-        throw connectionLostError(call, 'and another server may have received it')
+      if (mayHaveRunElsewhere && call.declaration.repeat === 'same server' && call.context.nextId === undefined)
+        throw connectionLostError(call.declaration, 'and another server may have received it')
       const encodeItem = (item: object) => toJsonLine({ call: callIndex, item })
-      const result = await this.#perform(call, bytes, cachedReplies ?? this, encodeItem)
+      const result = await this.#perform(call, batch.bytes / batch.calls.length, begunIn, encodeItem)
       answer = { result: resultToJson(call.declaration, result) }
     } catch (error) {
-      reportIfBug(error)
+      this.#host.reportIfBug(error)
       const clientError = toClientError(error)
       answer = { error: errorToJson(mayHaveRunElsewhere ? asUncertain(clientError) : clientError) }
     }
-    const line = toJsonLine({ call: callIndex, ...answer })
-    if (cachedReplies) cachedReplies.finishWrite(callIndex, this, line)
-    else this.answer(line)
+    this.#finish(begunIn, callIndex, toJsonLine({ call: callIndex, ...answer }))
   }
 
   /**
    * Admits a call, and runs it on the session API.
-   * @param caller identifies the call while it waits for other regions, so that it can be abandoned
+   * @param bytes the call's share of the body, for memory accounting
+   * @param begunIn if set, the call keeps waiting for other regions after this connection has ended, for a repeat
    * @throws SCOPE_REFUSED, OVERLOADED, and the errors of the session API
    */
-  async #perform(call: Call, bytes: number, caller: object, encodeItem: EncodeItem): Promise<unknown> {
+  async #perform(call: Call, bytes: number, begunIn: NamedRequest | undefined, encode: EncodeItem): Promise<unknown> {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
-      const result = call.withContext({ caller }).on(this.#sessions)
-      if (declaration.returns !== 'list') return await result
-      await this.#streamList(result as AsyncIterable<object>, encodeItem)
+      const ownCall = call.withContext({ caller: begunIn?.replies ?? this })
+      const isList = declaration.returns === 'list'
+      const result = this.#checksIds && !isList ? callWithIdCheck(ownCall, this.#sessions) : ownCall.on(this.#sessions)
+      if (!isList) return await result
+      await this.#streamList(result as AsyncIterable<object>, encode)
       return null
     } finally {
       this.#quota.releaseRequest(reservation)
@@ -196,8 +249,9 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     }
   }
 
-  answer(line: Uint8Array): void {
-    this.#write(line)
+  answer(encoded: Uint8Array): void {
+    if (this.#isSingle) this.#response.statusCode = Number(String.fromCharCode(...encoded.subarray(0, STATUS_DIGITS)))
+    this.#write(this.#isSingle ? encoded.subarray(STATUS_DIGITS) : encoded)
     if (--this.#inFlight === 0) this.#response.end()
   }
 
@@ -257,14 +311,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#isEnded = true
     this.#resumeLists()
     this.#quota.close()
-    const { requestReplies, clock, abandon, connections } = this.#host
-    if (this.#replyCacheEntry) requestReplies.disconnect(this.#replyCacheEntry.replies, clock.monotonic(), false)
-    abandon(this)
-    connections.remove(this)
+    this.#named?.leave(this.#host, this)
+    this.#host.abandon(this)
+    this.#host.connections.remove(this)
   }
 }
 
-const connectionLostError = ({ name }: Call, reason: string): SojournError =>
+const connectionLostError = ({ name }: CallDeclaration, reason: string): SojournError =>
   new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${reason}`, {
     mayHaveApplied: true,
   })

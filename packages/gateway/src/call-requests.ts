@@ -1,20 +1,34 @@
 /**
  * The HTTP routes `POST /calls` and `POST /calls/<name>`, for clients that keep no connection open, such as edge
- * functions and curl. This file authenticates and validates a request, and then hands it to a `CallExchange`.
+ * functions and curl, and their description. This file authenticates and validates a request, and then hands it to a
+ * `CallExchange`.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, SojournError } from '@sojourn/core/internal'
-import { parseJson, type RequestHandler, readBody } from '@sojourn/net'
+import {
+  BEARER_CHALLENGE,
+  decodeBody,
+  parseJsonBody,
+  type RequestHandler,
+  readBodyBytes,
+  sendHttpResponse,
+} from '@sojourn/net'
 import { CALLS_BODY, CALLS_PATH, checkJson, errorToJson } from '@sojourn/wire'
 import { toClientError } from './answers.js'
-import { CallExchange } from './call-exchange.js'
+import { CallExchange, type ParsedBatch } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
 import { overloadedError } from './limits.js'
+import { describeHttpApi, OPENAPI_PATH } from './openapi.js'
 
 const SINGLE_CALL_PREFIX = `${CALLS_PATH}/`
 
+const UNAUTHORIZED = 401
+const METHOD_NOT_ALLOWED = 405
 /** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
+
+/** Every version of our `fetch` client begins a body like this. The released ones have no other sign. */
+const CLIENT_BODY_START = /^\{"name":"[\da-f]{32}",/
 
 /** Rejects the whole body if it has too many calls, because each rejection would cost an answer. @throws OVERLOADED */
 const checkCallCount = (body: unknown, limit: number): void => {
@@ -34,11 +48,38 @@ const checkVersion = (body: unknown, limit: number): void => {
   throw new SojournError('LINK_VERSION', message, { limit })
 }
 
+/** @throws FRAME_INVALID, INVALID_DATA, OVERLOADED, LINK_VERSION */
+const parseBatch = ({ limits, version }: ConnectionHost, body: Buffer, key: string | undefined): ParsedBatch => {
+  const text = decodeBody(body)
+  const json = parseJsonBody(text)
+  checkCallCount(json, limits.maxInFlight)
+  checkVersion(json, version)
+  const fields = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
+  return { ...fields, name: fields.name ?? key, bytes: body.length, isFromClient: CLIENT_BODY_START.test(text) }
+}
+
+/** Returns the methods of a route, or undefined if there is no such route. */
+const methodsAt = (url: string): readonly string[] | undefined => {
+  if (url === CALLS_PATH || url.startsWith(SINGLE_CALL_PREFIX)) return ['POST']
+  return url === OPENAPI_PATH ? ['GET', 'HEAD'] : undefined
+}
+
 export const callRequests = (host: ConnectionHost): RequestHandler => ({
   maxConnections: host.limits.maxConnections,
   answer(request, response, onAuthenticated) {
-    if (request.url !== CALLS_PATH && !request.url?.startsWith(SINGLE_CALL_PREFIX)) return false
-    serve(host, request, response, onAuthenticated).catch((error: unknown) => refuse(host, response, error))
+    const { headers, method = '', url = '' } = request
+    const methods = methodsAt(url)
+    if (methods === undefined) return false
+    // Only browsers send Origin, and a web page must never hold a server token.
+    if (headers.origin !== undefined) {
+      refuse(host, response, new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions'))
+    } else if (!methods.includes(method)) {
+      response.setHeader('allow', methods.join(', '))
+      const error = new SojournError('FRAME_INVALID', `this route takes ${methods[0]} requests`)
+      refuse(host, response, error, METHOD_NOT_ALLOWED)
+    } else {
+      serve(host, request, response, onAuthenticated).catch((error: unknown) => refuse(host, response, error))
+    }
     return true
   },
 })
@@ -49,36 +90,28 @@ const serve = async (
   response: ServerResponse,
   onAuthenticated: () => void,
 ): Promise<void> => {
-  const { headers, method, url = '' } = request
-  // Only browsers send Origin, and a web page must never hold a server token.
-  if (headers.origin !== undefined)
-    throw new SojournError('SCOPE_REFUSED', 'web pages cannot call a server of sessions')
-  if (method !== 'POST') throw new SojournError('FRAME_INVALID', `${CALLS_PATH} takes POST requests`)
+  const { headers, url = '' } = request
   const { limits, connections, totals } = host
   const token = /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1] ?? ''
   const principal = host.authenticate(token, 'send Authorization: Bearer and a token')
   if (connections.isDraining) throw new SojournError('UNAVAILABLE', 'the server is stopping')
   onAuthenticated()
+  if (url === OPENAPI_PATH) return sendHttpResponse(response, { json: describeHttpApi() }, request.method === 'HEAD')
   const exchange = connections.add(new CallExchange(host, response, principal, token))
   connections.admit(exchange)
   totals.accepted++
-  const { maxFrameBytes } = limits
-  // Charge the body to the memory budget before reading it.
-  exchange.setReceivedBytes(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
-  const text = await readBody(request, maxFrameBytes)
+  const body = await readBodyBytes(request, limits.maxFrameBytes, (bytes) => exchange.setReceivedBytes(bytes))
   exchange.setReceivedBytes(0)
-  totals.bytesIn += text.length
-  if (url !== CALLS_PATH) return exchange.serveSingle(url.slice(SINGLE_CALL_PREFIX.length), text)
-  const json = parseJson(text, 'the body')
-  checkCallCount(json, limits.maxInFlight)
-  checkVersion(json, host.version)
-  const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
-  if (body.server === undefined || body.server === host.serverId) exchange.serve(body, text.length)
+  totals.bytesIn += body.length
+  const key = headers['idempotency-key']?.toString() || undefined
+  if (url !== CALLS_PATH) return exchange.serveSingle(url.slice(SINGLE_CALL_PREFIX.length), body, key)
+  const batch = parseBatch(host, body, key)
+  if (batch.server === undefined || batch.server === host.serverId) exchange.serve(batch)
   else
     refuse(host, response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)
 }
 
-const refuse = (host: ConnectionHost, response: ServerResponse, cause: unknown, status?: number): void => {
+const refuse = (host: ConnectionHost, response: ServerResponse, cause: unknown, givenStatus?: number): void => {
   host.reportIfBug(cause)
   const error = toClientError(cause)
   host.countRefusal(error.code)
@@ -86,7 +119,9 @@ const refuse = (host: ConnectionHost, response: ServerResponse, cause: unknown, 
     response.destroy()
     return
   }
+  const status = givenStatus ?? httpStatusOf(error.code)
+  const challenge = status === UNAUTHORIZED && BEARER_CHALLENGE
   response.removeHeader('keep-alive')
-  response.writeHead(status ?? httpStatusOf(error.code), { 'content-type': 'application/json', connection: 'close' })
+  response.writeHead(status, { 'content-type': 'application/json', connection: 'close', ...challenge })
   response.end(`${JSON.stringify({ error: errorToJson(error) })}\n`)
 }

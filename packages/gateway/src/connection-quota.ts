@@ -19,6 +19,15 @@ export interface RequestReservation {
 /** The call options that decide whether a call waits for other regions. */
 type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
 
+/** @throws SCOPE_REFUSED if the token does not allow the call */
+export const checkScope = ({ scope }: Bearer, call: CallDeclaration): void => {
+  if (allows(scope, call.scope)) return
+  throw new SojournError(
+    'SCOPE_REFUSED',
+    `${call.name} needs the scope ${call.scope}, and the token has ${scope}. Use a token with that scope`,
+  )
+}
+
 export class ConnectionQuota {
   readonly #host: ConnectionHost
   readonly #evict: (error: SojournError) => void
@@ -82,12 +91,8 @@ export class ConnectionQuota {
    * @param dataBytes the size of the call's data
    * @throws SCOPE_REFUSED, OVERLOADED
    */
-  admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): RequestReservation {
-    if (!allows(scope, call.scope))
-      throw new SojournError(
-        'SCOPE_REFUSED',
-        `${call.name} needs the scope ${call.scope}, and the token has ${scope}. Use a token with that scope`,
-      )
+  admit(principal: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): RequestReservation {
+    checkScope(principal, call)
     const { maxInFlight } = this.#host.limits
     if (this.#inFlight >= maxInFlight)
       throw overloadedError(

@@ -23,6 +23,7 @@ export {
   WEIGHTS,
 } from './limits.js'
 export { CLIENTS_NOTICE, type ClientListener, listenForClients } from './listener.js'
+export { describeHttpApi } from './openapi.js'
 export {
   allows,
   type Bearer,

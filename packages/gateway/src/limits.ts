@@ -21,10 +21,10 @@ export const WEIGHTS = {
 
 export const CLIENT_LIMITS = {
   maxConnections: limit(1_024, 'Authenticated clients. Beyond it: `OVERLOADED`'),
-  maxHandshakes: limit(256, 'Unauthenticated connections. A new one closes the one that was silent longest'),
+  maxHandshakes: limit(1_024, 'Unauthenticated connections. A new one closes the one that was silent longest'),
   maxHandshakesPerAddress: limit(
-    64,
-    'Unauthenticated connections from one address (IPv6: one /64 network). Raise it if all clients come through one proxy',
+    512,
+    'Unauthenticated connections from one address (IPv6: one /64 network). Raise it for a larger connection pool, or if all clients come through one proxy',
   ),
   maxSilenceMs: limit(15_000, 'Milliseconds that a client may take to authenticate, or be silent'),
   maxTokenPercent: limit(50, 'Percent of the `…InAll` limits that clients with one token may use'),
@@ -53,7 +53,7 @@ export const CLIENT_LIMITS = {
     8 * MB,
   ),
   maxAwayClients: limit(1_024, 'Disconnected clients whose answers are kept'),
-  maxAwayRequests: limit(8_192, 'Answered HTTP requests (`POST /calls`) whose answers are kept'),
+  maxAwayRequests: limit(8_192, 'Answered HTTP requests with a `name` or `Idempotency-Key` whose answers are kept'),
   maxAwayMs: limit(60_000, 'Milliseconds that these are kept'),
   maxWatched: limit(10_000, 'Sessions in the near cache of one client'),
   maxWatchedBytesInAll: budgeted(

@@ -10,13 +10,14 @@ import {
   type ListenForClientsOptions,
   type ListenForSockets,
 } from './connection-host.js'
+import { OPENAPI_PATH } from './openapi.js'
 
 /** How long the WebSocket handshake may take. */
 const UPGRADE_TIMEOUT_MS = 5_000
 /** The first line of the response to an unknown path. Other servers recognize a client port by it. */
 export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
 const CALLS_NOTICE = `It also takes calls over HTTP: POST ${CALLS_PATH}/<name>, with Authorization: Bearer <token> and the arguments as JSON.
-The calls are ${PUBLIC_CALLS.join(', ')}.
+The calls are ${PUBLIC_CALLS.join(', ')}. GET ${OPENAPI_PATH} describes them.
 See "HTTP API" in the manual, at /manual/ of the admin port.
 `
 

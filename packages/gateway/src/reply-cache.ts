@@ -120,6 +120,12 @@ export class ClientReplies {
     }
   }
 
+  /** True for a write that has begun, and has no answer yet. */
+  isRunning(number: number): boolean {
+    const entry = this.#writes.get(number)
+    return entry !== undefined && entry.answer === undefined
+  }
+
   /** Answers a retried write, now or when it finishes. Returns false if the write is no longer in the cache. */
   answerRetry(number: number, target: ReplyTarget): boolean {
     const entry = this.#writes.get(number)

@@ -2,18 +2,21 @@
  * The requests and answers of `POST /calls/<name>`, which makes one call for curl, or for a program without our client.
  * So a session has the fields of the session API here, and none of those that a batch adds for the `fetch` client.
  */
-import type { Call, CallDeclaration, Session } from '@sojourn/core/internal'
+import type { CallDeclaration, Session } from '@sojourn/core/internal'
 import { CALLS, dataToJson, formatValue, isPlainObject, SojournError, sessionNotFound } from '@sojourn/core/internal'
-import { parseJson } from '@sojourn/net'
-import { callFromJson, errorToJson, PUBLIC_CALLS } from '@sojourn/wire'
+import { parseJsonBody } from '@sojourn/net'
+import { errorToJson, type JsonCall, PUBLIC_CALLS } from '@sojourn/wire'
 
 /** `by` has a default, and `endSubject` can take the option `sid` in place of a subject. */
-const OPTIONAL_PARAMETERS = ['by', 'subject']
+export const OPTIONAL_PARAMETERS = ['by', 'subject']
 
 const invalidRequest = (message: string) => new SojournError('INVALID_OPTION', message)
 
-/** @throws INVALID_OPTION */
-const declarationAt = (path: string): CallDeclaration => {
+/**
+ * @param path the part of the URL after `/calls/`
+ * @throws INVALID_OPTION
+ */
+export const declarationAt = (path: string): CallDeclaration => {
   if (path.includes('?'))
     throw invalidRequest('the URL has a query. Send the arguments and options as JSON in the body')
   const name = PUBLIC_CALLS.find((name) => path === name || path === `${name}/`)
@@ -22,24 +25,23 @@ const declarationAt = (path: string): CallDeclaration => {
 }
 
 /**
- * Parses a request. The session API validates the values later.
- * @param path the part of the URL after `/calls/`
+ * Parses a request into the form that a call has in a batch. The session API validates the values later.
  * @throws INVALID_OPTION, INVALID_DATA; FRAME_INVALID if the body is not JSON
  */
-export const parseSingleCall = (path: string, text: string): Call => {
-  const { name, parameters, options } = declarationAt(path)
-  const body = text.trim() === '' ? {} : parseJson(text, 'the body')
+export const parseSingleCall = ({ name, parameters, options }: CallDeclaration, text: string): JsonCall => {
+  const body = text.trim() === '' ? {} : parseJsonBody(text)
   const fields: string[] = options.rules.size > 0 ? [...parameters, 'options'] : [...parameters]
   const usage = `${name} takes ${fields.length > 0 ? `{ ${fields.join(', ')} }` : 'no arguments'}`
   if (!isPlainObject(body)) throw invalidRequest(`the body must be a JSON object: ${usage}`)
-  const unknown = Object.keys(body).find((field) => !fields.includes(field))
+  const isUnset = (field: string) => field === 'options' && body.options === null
+  const unknown = Object.keys(body).find((field) => !fields.includes(field) && !isUnset(field))
   if (unknown !== undefined) {
     const problem = options.rules.has(unknown) ? 'belongs in "options"' : 'is unknown'
     throw invalidRequest(`the body has the field ${formatValue(unknown)}, which ${problem}: ${usage}`)
   }
   const missing = parameters.find((field) => !OPTIONAL_PARAMETERS.includes(field) && body[field] === undefined)
   if (missing) throw invalidRequest(`${missing} is missing: ${usage}`)
-  return callFromJson({ ...body, call: name })
+  return { ...body, call: name }
 }
 
 const sessionToJson = (session: Session<object>): object => {

@@ -4,5 +4,5 @@
  */
 import type * as Http from 'node:http'
 
-export const loadHttp = (): Pick<typeof Http, 'Agent' | 'createServer' | 'request'> =>
+export const loadHttp = (): Pick<typeof Http, 'Agent' | 'createServer' | 'IncomingMessage' | 'request'> =>
   process.getBuiltinModule('node:http')

@@ -65,12 +65,17 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
 }
 
 /**
- * Reads the whole body of a request or a response as text.
- * @example const call = parseJson(await readBody(request), 'the body')
+ * Reads the whole body of a request or a response.
+ * @example const text = decodeBody(await readBodyBytes(request))
  * @param maxBytes default 64 KB
+ * @param onProgress called after each chunk, with the number of bytes that have arrived
  * @throws FRAME_TOO_LARGE; FRAME_INVALID if it is incomplete
  */
-export const readBody = async (message: AsyncIterable<Buffer>, maxBytes = MAX_REQUEST_BYTES): Promise<string> => {
+export const readBodyBytes = async (
+  message: AsyncIterable<Buffer>,
+  maxBytes = MAX_REQUEST_BYTES,
+  onProgress?: (bytes: number) => void,
+): Promise<Buffer> => {
   const chunks: Buffer[] = []
   let bytes = 0
   try {
@@ -79,12 +84,22 @@ export const readBody = async (message: AsyncIterable<Buffer>, maxBytes = MAX_RE
       if (bytes > maxBytes)
         throw new SojournError('FRAME_TOO_LARGE', `a body of more than ${maxBytes} bytes`, { limit: maxBytes })
       chunks.push(chunk)
+      onProgress?.(bytes)
     }
   } catch (cause) {
     if (cause instanceof SojournError) throw cause
     throw new SojournError('FRAME_INVALID', 'the body is truncated', { cause })
   }
-  return Buffer.concat(chunks).toString('utf8')
+  return Buffer.concat(chunks)
+}
+
+/**
+ * Like {@link readBodyBytes}, as text.
+ * @example const status = parseJson(await readBody(answer), 'the answer')
+ */
+export const readBody = async (message: AsyncIterable<Buffer>, maxBytes?: number): Promise<string> => {
+  const body = await readBodyBytes(message, maxBytes)
+  return body.toString('utf8')
 }
 
 /**
@@ -140,6 +155,9 @@ export const parseJson = (text: string, name: string): unknown => {
   if (value === undefined) throw new SojournError('FRAME_INVALID', `${name} is not JSON`)
   return value
 }
+
+/** The header of a response with status 401. Without it, Java's HttpClient throws instead of returning the response. */
+export const BEARER_CHALLENGE = { 'www-authenticate': 'Bearer realm="sojourn"' } as const
 
 /** A response to send. The default status is 200. Its headers may override the default `cache-control: no-store`. */
 export type HttpAnswer = { readonly headers?: { readonly [name: string]: string } } & (

@@ -8,17 +8,20 @@ export { ConnectionBudget, type UnauthenticatedStatus } from './connection-budge
 export { type Fetch, systemFetch } from './fetch.js'
 export { FrameBatch } from './frame-batch.js'
 export {
+  BEARER_CHALLENGE,
   bodyOf,
   type HttpAnswer,
   MAX_BODY_BYTES,
   parseJson,
   readBody,
+  readBodyBytes,
   readLines,
   sendHttpRequest,
   sendHttpResponse,
   tryParseJson,
 } from './http.js'
 export { openEndpoint } from './http-endpoint.js'
+export { decodeBody, parseJsonBody } from './json-body.js'
 export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export {

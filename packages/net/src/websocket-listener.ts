@@ -13,6 +13,7 @@ import { type ListeningAddress, listenOn } from './listening.js'
 import type { CreateServer } from './tls.js'
 import { type SocketConnection, type SocketHandler, WebSocketConnection } from './websocket.js'
 import { loadWs } from './websocket-library.js'
+import { webSocketOnlyRequests } from './websocket-upgrade.js'
 
 /** Handles the plain HTTP requests to a WebSocket listener. */
 export interface RequestHandler {
@@ -121,6 +122,7 @@ const createHttpServer = (
   const admitted = requests && new AdmittedConnections(budget, requests.maxConnections, 'maxConnections', isIdle)
   return createServer(
     {
+      IncomingMessage: webSocketOnlyRequests(),
       headersTimeout: upgradeTimeoutMs,
       requestTimeout: upgradeTimeoutMs,
       keepAliveTimeout: requests ? IDLE_TIMEOUT_MS : upgradeTimeoutMs,

@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, posix } from 'node:path'
 import { promisify } from 'node:util'
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
+import { describeHttpApi } from '@sojourn/gateway'
 import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
 import { build } from 'rolldown'
@@ -86,12 +87,18 @@ describe('the tarball', () => {
   it('[PACK-1] the tarball contains the licence, the README and the build, and no leftovers of earlier builds or tests', () => {
     const sources = [...shippedWorkspaces().keys()].flatMap((name) => filesBelow(`packages/${name}/src`, 'ts'))
     const others = paths.filter((path) => !/\/dist\/pages\/|\.c?js$/.test(path))
-    expect(others.sort()).toEqual([...sources.map(typesFileOf), 'LICENSE', 'README.md', 'package.json'].sort())
+    const documents = ['LICENSE', 'README.md', 'package.json', 'lib/openapi.json']
+    expect(others.sort()).toEqual([...sources.map(typesFileOf), ...documents].sort())
     // Each bundled module begins with a comment that names it. A second instance would have its own classes and state.
     const bundled = codeFiles().flatMap((path) => packed(path).match(/(?<=^\/\/ )\w+\/dist\/.*(?=\.js$)/gm) ?? [])
     const unseen = new Set(sources)
     expect(bundled).toContain('core/dist/errors/errors')
     expect(bundled.filter((name) => !unseen.delete(`packages/${name.replace('/dist/', '/src/')}.ts`))).toEqual([])
+  })
+
+  it('[EDGE-10] the tarball has the OpenAPI description that a server serves', () => {
+    const { paths, components } = JSON.parse(packed('lib/openapi.json'))
+    expect(describeHttpApi()).toEqual(expect.objectContaining({ paths, components }))
   })
 
   it('[PACK-1] the paths that the code resolves at run time lead to files of the tarball', () => {

@@ -51,6 +51,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: transcript of the first shop': ['console'],
   'run: framework': ['js', 'ts'],
   'run: transcript of the HTTP API': ['console'],
+  'run: service in another language': ['python', 'go', 'java'],
   'run: client': ['js', 'ts'],
   'run: app from redis': ['js'],
   'run: types only, for the module declares and does nothing': ['ts'],

@@ -24,7 +24,8 @@ it('[EDGE-5] the curl lines of the manual print what it shows, and the admin por
   await until(() => tryParseJson(printed) !== undefined, 'the cluster to start')
   const { regions, tokens } = JSON.parse(printed)
 
-  const lines = snippetsOfPage('docs/reference/http.md').flatMap(({ code }) => code.trim().split('\n'))
+  const transcripts = snippetsOfPage('docs/reference/http.md').filter(({ language }) => language === 'console')
+  const lines = transcripts.flatMap(({ code }) => code.trim().split('\n'))
   const script = lines.flatMap((line) => (line.startsWith('$ ') ? line.slice(2) : [])).join('\n')
   const shown = lines.filter((line) => !line.startsWith('$ '))
   const env = { URL: regions.eu.clients.replace('ws:', 'http:'), TOKEN: tokens.app }

@@ -84,8 +84,21 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   services: {
     about: 'brokers, other languages, other session stores and the browser',
-    needs: ['postgres', 'redis', 'mongod', 'memcached', 'languages', 'kafka', 'nats', 'rabbitmq', 'chromium'],
-    commands: [`${VITEST} test/services/sinks test/services/protocols test/services/stores test/services/browser`],
+    needs: [
+      'postgres',
+      'redis',
+      'mongod',
+      'memcached',
+      'languages',
+      'http-clients',
+      'kafka',
+      'nats',
+      'rabbitmq',
+      'chromium',
+    ],
+    commands: [
+      `${VITEST} test/services/sinks test/services/protocols test/services/http test/services/stores test/services/browser`,
+    ],
   },
   nemesis: {
     about: 'real servers and processes under faults; Porcupine checks the histories of processes',

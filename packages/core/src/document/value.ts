@@ -4,7 +4,7 @@
  */
 import { SojournError } from '../errors/errors.js'
 import { formatValue } from '../errors/wording.js'
-import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
+import { base64, fromBase64, isBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES, ITEM_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import { type KeyOrder, SORTED } from './order/key-order.js'
@@ -296,7 +296,10 @@ const unescapeKey = (key: string): string => {
 
 const decodeSpecialValue = (kind: string, body: unknown): Value => {
   if (kind === '$date' && typeof body === 'number' && Math.abs(body) <= 8.64e15) return new Date(body)
-  if (kind === '$bytes' && typeof body === 'string') return fromBase64(body)
+  if (kind === '$bytes' && typeof body === 'string') {
+    if (!isBase64(body)) throw new MalformedError('the value of $bytes is not Base64')
+    return fromBase64(body)
+  }
   if (kind === '$number' && body === '-0') return -0
   throw new MalformedError(UNKNOWN_SPECIAL_VALUE)
 }

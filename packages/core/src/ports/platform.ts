@@ -50,5 +50,11 @@ export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') 
 export const base64 = (bytes: Uint8Array): string =>
   Buffer?.from(bytes).toString('base64') ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
 
+/** True for Base64 in either alphabet, with or without padding and line breaks. `Buffer` skips all other characters. */
+export const isBase64 = (text: string): boolean => {
+  const digits = text.replace(/[ \t\r\n]/g, '').replace(/==?$/, '')
+  return digits.length % 4 !== 1 && !/[^\w+/-]/.test(digits)
+}
+
 export const fromBase64 = (text: string): Uint8Array =>
   new Uint8Array(Buffer?.from(text, 'base64') ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0)))

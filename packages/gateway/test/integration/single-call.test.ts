@@ -138,7 +138,7 @@ describe('[EDGE-5] POST /calls/<name>', () => {
       status: 426,
       text: expect.stringMatching(/POST \/calls\/.*create, get/s),
     })
-    expect(await send('GET', '/calls/count')).toEqual({ status: 400, text: expect.stringContaining('takes POST') })
+    expect(await send('GET', '/calls/count')).toEqual({ status: 405, text: expect.stringContaining('takes POST') })
     expect((await send('POST', '/calls', '{"calls":[{"call":"delete"}]}')).text).toContain('create, get')
   })
 })

@@ -3,7 +3,7 @@
  * code is sent when a stream starts, so a later error becomes the last item of the stream.
  */
 import { type Clock, httpStatusOf, isSojournError, pause } from '@sojourn/core/internal'
-import type { HttpAnswer } from '@sojourn/net'
+import { BEARER_CHALLENGE, type HttpAnswer } from '@sojourn/net'
 
 /** An idle stream sends a comment after this long, so that proxies keep it open. */
 const KEEP_ALIVE_MS = 5_000
@@ -110,5 +110,7 @@ export const toErrorAnswer = (error: unknown, onError: ErrorHandler): HttpAnswer
     return { status: 500, json: { error: { code: 'BUG', message: 'the server failed. Its log has the error' } } }
   }
   const { name: _, cause: __, ...fields } = error
-  return { status: httpStatusOf(error.code), json: { error: { ...fields, code: error.code, message: error.message } } }
+  const status = httpStatusOf(error.code)
+  const json = { error: { ...fields, code: error.code, message: error.message } }
+  return { status, json, ...(status === 401 && { headers: BEARER_CHALLENGE }) }
 }

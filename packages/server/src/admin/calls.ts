@@ -3,7 +3,7 @@
  * validates the input, runs the handler, encodes the result, and writes sensitive calls to the audit log.
  */
 import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal'
-import { type HttpAnswer, parseJson, readBody } from '@sojourn/net'
+import { decodeBody, type HttpAnswer, parseJsonBody, readBodyBytes } from '@sojourn/net'
 import {
   ADMIN_ROUTES,
   type AdminAnswer,
@@ -107,7 +107,7 @@ export const adminRouteCreator = (options: AdminCallOptions): CreateAdminRoute =
         const { isAuthenticated, bearer, token } = checkAccess() ?? {}
         if (isAuthenticated) onAuthenticated()
         const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closeSignal() }
-        const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
+        const body = method === 'POST' ? parseJsonBody(decodeBody(await readBodyBytes(request))) : undefined
         const input = adminRequest(route, url.searchParams, body)
         const run = async () => {
           if (route.answer === 'events') countStream(caller.signal)

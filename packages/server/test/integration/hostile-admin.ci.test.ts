@@ -2,6 +2,7 @@
 import { connect } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { type Flags, type Server, startServer, TOKENS } from '#support/regions/servers.js'
+import { until } from '#support/until.js'
 
 const started = async (flags: Flags = {}) => {
   const server = await startServer('eu', ':memory:', { flags })
@@ -78,6 +79,29 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     expect(await server.stop()).toBe('done')
     expect(server.log.at(-1)).toContain('"stopped"')
     for (const answer of waiting) expect(statusOf(await answer)).toBe(404)
+  })
+
+  it('[EDGE-7] every port answers a request that offers HTTP/2 like one that does not', async () => {
+    await using server = await started({ 'identity.port': '0', 'links.port': '0', 'clients.port': '0' })
+    await until(() => server.status().listeners.clients, 'clients to be let in')
+    const offer = 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade, close\r\nUpgrade: h2c\r\n\r\n'
+    for (const name of ['admin', 'identity', 'links', 'clients'] as const) {
+      const { port } = server.status().listeners[name]!
+      const usual = await say(server, request('GET /livez HTTP/1.1'), port)
+      expect(statusOf(await say(server, offer, port)), name).toBe(statusOf(usual))
+    }
+  })
+
+  it('the admin listener refuses a body in Latin-1, and its 401 has a challenge', async () => {
+    await using server = await started()
+    const body = JSON.stringify({ call: 'endSubject', subject: 'josé' })
+    const head = request(
+      'POST /session HTTP/1.1',
+      `Authorization: Bearer ${TOKENS.admin}`,
+      `Content-Length: ${body.length}`,
+    )
+    expect(await say(server, Buffer.from(head + body, 'latin1'))).toMatch(/^HTTP\/1.1 400 .*the body is not UTF-8/s)
+    expect((await server.ask('/digests')).headers.get('www-authenticate')).toBe('Bearer realm="sojourn"')
   })
 
   it('the admin listener gives different error messages for a missing token and an unknown token', async () => {

@@ -251,6 +251,7 @@ describe('[HOST-5] unauthenticated TLS connections', () => {
         'clients.port': '0',
         ...tlsOf('clients', 'eu'),
         'clients.limits.maxHandshakes': String(limit ?? 256),
+        'clients.limits.maxHandshakesPerAddress': '64',
       }
       const server = await startServer('eu', ':memory:', { flags })
       await until(() => server.status().listeners.clients, 'clients to be let in')

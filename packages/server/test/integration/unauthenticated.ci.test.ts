@@ -78,7 +78,8 @@ describe('[HOST-5] unauthenticated connections', () => {
   ])(
     '100 unauthenticated connections, opened %s, neither block new clients nor evict existing ones',
     async (_as, says) => {
-      await using servers = await openServers(['eu'])
+      const flags = { 'clients.limits.maxHandshakesPerAddress': '64' }
+      await using servers = await openServers(['eu'], { options: { flags } })
       const eu = servers.get('eu')
       const clientOf = (): Promise<Client> => connect({ url: eu.url('clients'), token: TOKENS.write })
       const early = await clientOf()

@@ -16,6 +16,7 @@ import {
   formatValue,
   LazySession,
   messageOf,
+  type OptionTable,
   type Parameter,
   type Session,
   SojournError,
@@ -36,7 +37,8 @@ import {
 } from '../json.js'
 import { MAX_REGION_BYTES } from '../region-name.js'
 import { MAX_SHARDS } from '../shard-of.js'
-import { holdsData, isJsonContext, type JsonError, type JsonSession } from './json-calls.js'
+import { holdsData, isJsonContext, type JsonCall, type JsonError, type JsonSession } from './json-calls.js'
+import { jsonForVersion, UNREPORTED_VERSION } from './json-versions.js'
 import { fromTwoCopies } from './two-copies.js'
 
 /** The calls that only Sojourn's own middleware and `mergeDocument` make. */
@@ -72,6 +74,35 @@ const WITHIN = list(struct({ path: text(), object: text() }))
 /** The option `lists`: the identities of the arrays that the caller has read, and each element's index back then. */
 const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(wholeNumber()) })) })
 
+/** Returns the declaration of the call that the JSON names, if there is one. It looks at no argument. */
+export const declarationIn = (json: unknown): CallDeclaration | undefined =>
+  isObject(json) && typeof json.call === 'string' && Object.hasOwn(CALLS, json.call)
+    ? CALLS[json.call as CallName]
+    : undefined
+
+/** Removes the options that are `null`, also from groups. Most languages write an unset field like that. */
+const withoutNulls = (options: Fields, table: OptionTable): Fields => {
+  const given = Object.entries(options).filter(([, value]) => value !== null)
+  return Object.fromEntries(
+    given.map(([name, value]) => {
+      const group = table.rules.get(name)?.inside
+      return [name, group && isObject(value) ? withoutNulls(value, group) : value]
+    }),
+  )
+}
+
+/**
+ * Returns the part of a call that is the same in each repeat of its request. Our client leaves the context and later
+ * options out of a repeat if an older server has answered in between.
+ */
+export const repeatedPartOf = (json: unknown): unknown => {
+  const declaration = declarationIn(json)
+  if (declaration === undefined) return json
+  const { options, context: _, ...namedArgs } = json as JsonCall
+  const given = isObject(options) ? withoutNulls(options, declaration.options) : {}
+  return jsonForVersion(UNREPORTED_VERSION, declaration, { ...namedArgs, options: given })
+}
+
 /**
  * Parses a call. Its arguments are validated later, by the session API.
  * @throws FRAME_INVALID, INVALID_DATA; LINK_VERSION for a call that this version does not have
@@ -79,20 +110,21 @@ const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text()
 export const callFromJson = (json: unknown): Call => {
   if (!isObject(json) || typeof json.call !== 'string')
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
-  const { call: name, options = {}, context, ...namedArgs } = json
-  if (!Object.hasOwn(CALLS, name as string))
+  const { call: name, options: optionsOrNull, context, ...namedArgs } = json
+  const options = optionsOrNull ?? {}
+  const call = declarationIn(json)
+  if (call === undefined)
     throw new SojournError(
       'LINK_VERSION',
       `the server has no call ${formatValue(name)}. Upgrade it, or use one of ${PUBLIC_CALLS.join(', ')}`,
     )
-  const call = CALLS[name as CallName]
   const unknownParameter = Object.keys(namedArgs).find((parameter) => !call.parameters.includes(parameter as Parameter))
   if (unknownParameter !== undefined || !isObject(options))
     throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.parameters, 'options (an object)'].join(', ')}`)
   const args = call.parameters.map((parameter) =>
     holdsData(parameter) ? dataFromJson(namedArgs[parameter]) : namedArgs[parameter],
   )
-  const callOptions = optionsFromJson(options)
+  const callOptions = optionsFromJson(withoutNulls(options, call.options))
   if (context !== undefined) addContext(callOptions, checkContext(call, context))
   return new Call(call.name, [...args, callOptions])
 }

@@ -1,0 +1,91 @@
+/**
+ * An HTTP request with writes that may arrive more than once. Its client names it, by the field `name` of a batch or
+ * the header `Idempotency-Key`. The first arrival makes the writes, and each repeat gets their answers from the reply
+ * cache. A repeat may come while the writes still run, so an answer goes to all arrivals that are waiting for it.
+ */
+import { hash } from 'node:crypto'
+import { type CallDeclaration, isPlainObject, SojournError } from '@sojourn/core/internal'
+import type { ConnectionHost } from './connection-host.js'
+import type { ClientReplies, ReplyTarget } from './reply-cache.js'
+
+/** True for the calls whose answers go into the reply cache: the writes, except for `touch`. */
+export const keepsAnswer = (call: CallDeclaration | undefined): call is CallDeclaration =>
+  call?.repeat === 'same server' || call?.repeat === 'anywhere'
+
+/** Deeper than any data that a session can hold. It protects the stack. */
+const MAX_COMPARED_DEPTH = 512
+
+/** Writes JSON with sorted keys, because a client that encodes a request again may order them differently. */
+const sortedJson = (value: unknown, depth: number): string => {
+  if (depth > MAX_COMPARED_DEPTH) return ''
+  if (Array.isArray(value)) return `[${value.map((item) => sortedJson(item, depth + 1))}]`
+  if (!isPlainObject(value)) return JSON.stringify(value)
+  const keys = Object.keys(value).sort()
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${sortedJson(value[key], depth + 1)}`)}}`
+}
+
+export interface RequestIdentity {
+  /** The name or key that the client has given. */
+  readonly name: string
+  /** The name of the token. Each token has its own request names. */
+  readonly token: string
+  /** The JSON that a repeat must have, too. */
+  readonly content: unknown
+}
+
+export class NamedRequest implements ReplyTarget {
+  /** A request lives as long as the reply cache keeps its entry. */
+  static readonly #byReplies = new WeakMap<ClientReplies, NamedRequest>()
+  readonly replies: ClientReplies
+  readonly #fingerprint: string
+  readonly #waiting = new Set<ReplyTarget>()
+
+  private constructor(replies: ClientReplies, fingerprint: string) {
+    this.replies = replies
+    this.#fingerprint = fingerprint
+  }
+
+  /**
+   * Registers an arrival, which must call `leave` when it ends.
+   * @returns the request, and whether an earlier arrival has made its writes
+   * @throws REQUEST_DIFFERS if the name belongs to a request with other content
+   */
+  static arrive(host: ConnectionHost, { name, token, content }: RequestIdentity, arrival: ReplyTarget) {
+    const fingerprint = hash('sha256', sortedJson(content, 0), 'base64')
+    // The hash bounds the memory for a long key.
+    const { replies } = host.requestReplies.connect(hash('sha256', name, 'base64'), token)
+    const earlier = NamedRequest.#byReplies.get(replies)
+    const request = earlier ?? new NamedRequest(replies, fingerprint)
+    if (request.#fingerprint !== fingerprint) {
+      request.leave(host, arrival)
+      throw new SojournError(
+        'REQUEST_DIFFERS',
+        'an earlier request had this name or Idempotency-Key, and other calls. No call was made. Give each request a new random one',
+      )
+    }
+    NamedRequest.#byReplies.set(replies, request)
+    request.#waiting.add(arrival)
+    return { request, isRepeat: earlier !== undefined }
+  }
+
+  /** Answers a repeated write, now or when it finishes. Returns false if its answer is no longer in the cache. */
+  answerRepeat(callIndex: number, arrival: ReplyTarget): boolean {
+    return this.replies.isRunning(callIndex) || this.replies.answerRetry(callIndex, arrival)
+  }
+
+  /** Sends the answer of a write that has just finished to all arrivals. */
+  answer(encoded: Uint8Array): void {
+    for (const arrival of this.#waiting) arrival.answer(encoded)
+  }
+
+  /** Frees the name of a single call that has written nothing, so that a repeat makes the call again. */
+  forget(): void {
+    this.replies.drop(0)
+    NamedRequest.#byReplies.delete(this.replies)
+  }
+
+  leave({ requestReplies, clock }: ConnectionHost, arrival: ReplyTarget): void {
+    this.#waiting.delete(arrival)
+    requestReplies.disconnect(this.replies, clock.monotonic(), false)
+  }
+}

@@ -1,0 +1,76 @@
+/** Calls over HTTP that have a cookie or a handle in place of an id. */
+import { connect } from '@sojourn/client/edge'
+import { sessionCookie } from '@sojourn/identity'
+import { afterEach, describe, expect, it } from 'vitest'
+import { ADMIN_TOKEN, ROUTES, serveHttp } from '#support/regions/http-calls.js'
+import { Opened } from '#support/regions/serve.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const SIGNATURE = 'a+b/'.padEnd(43, 'c')
+const keys = ['a key for the cookies of this test, 0123456789']
+
+describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
+  const refusal = (text: string) => ({
+    status: route === '/calls' ? 200 : 400,
+    error: { code: 'INVALID_OPTION', option: 'id', message: expect.stringContaining(text) },
+  })
+
+  it.each([undefined, 'an-id-of-the-app'])('a cookie is refused with the remedy (id: %s)', async (id) => {
+    const { call, replica } = await serveHttp(opened)
+    const session = await replica.create({}, { id })
+    const unsigned = sessionCookie().attributes(session, { after: session.written }).value
+    const signed = sessionCookie({ keys }).attributes(session).value
+    const { written } = session
+    const spareMarker = 's0123abcd.'
+    const middlewareCookies = [undefined, written, spareMarker, spareMarker + written].flatMap((after) =>
+      [{}, { keys }].map((options) => sessionCookie(options).attributes(session, { after, issuedAt: 1e12 }).value),
+    )
+    const cookies = [
+      ...middlewareCookies,
+      unsigned,
+      unsigned.replace('!', '%21'),
+      unsigned.replace('!', ':'),
+      `theme=dark; __Host-sid=${signed}; seen=1`,
+      encodeURIComponent(`s:${session.id}.${SIGNATURE}`),
+      `${session.id}.${SIGNATURE}`,
+      ...(id ? [] : [`__Host-sid=${session.id}`]),
+    ]
+    for (const cookie of cookies) {
+      const answer = await call(route, 'end', { id: cookie })
+      expect(answer, cookie).toMatchObject(refusal('up to the first "!"'))
+      expect(answer.error.message).not.toContain(session.id)
+    }
+    for (const name of ['get', 'touch', 'rotate', 'endOthers'])
+      expect(await call(route, name, { id: signed }), name).toMatchObject(refusal('is a cookie'))
+    expect(await call(route, 'update', { id: signed, patch: {} })).toMatchObject(refusal('is a cookie'))
+    expect(await replica.get(session.id)).toBeDefined()
+  })
+
+  it('the handle of a live session is named as such', async () => {
+    const { call, replica } = await serveHttp(opened)
+    const { handle } = await replica.create({})
+    for (const name of ['get', 'end'])
+      expect(await call(route, name, { id: handle })).toMatchObject(refusal('call endHandle'))
+    expect(await replica.isLive(handle)).toBe(true)
+  })
+
+  it("an app's own ids work, even if they look like a cookie or a handle", async () => {
+    const { call, replica } = await serveHttp(opened)
+    const other = await replica.create({})
+    const usualIds = ['0f'.repeat(16), 'a!b!c', `${other.id}:csrf`, `header.claims.${'s'.repeat(43)}`]
+    for (const id of [...usualIds, `${other.id}!${other.written}`]) {
+      await replica.create({}, { id })
+      expect((await call(route, 'end', { id })).result, id).toBe(true)
+    }
+    for (const id of usualIds) expect((await call(route, 'end', { id })).result, id).toBe(false)
+  })
+})
+
+it('[EDGE-1] the fetch client finds no session for a cookie, like a client with a socket', async () => {
+  const { port, replica } = await serveHttp(opened)
+  const client = opened.add(await connect({ url: `http://127.0.0.1:${port}`, token: ADMIN_TOKEN, timeout: '2m' }))
+  const { id, written } = await replica.create({})
+  expect(await client.get(`${id}!${written}`)).toBeUndefined()
+})

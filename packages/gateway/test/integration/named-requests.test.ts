@@ -1,0 +1,128 @@
+/** Requests that are repeated under an `Idempotency-Key`, or under the `name` of a batch. */
+import { SojournError } from '@sojourn/core'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { linesOf, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
+import { Gate, Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const withKey = (key: string) => ({ headers: { 'idempotency-key': key } })
+const KEY = withKey('5d1c7a52-0c53-4a39-9f0e-6f1f3d0b8a11')
+const DIFFERS = { status: 422, error: { code: 'REQUEST_DIFFERS' } }
+
+describe.each(ROUTES)('[EDGE-9] POST %s with an Idempotency-Key', (route) => {
+  it('a repeat gets the first answer and writes nothing, while another key writes again', async () => {
+    const { call, replica } = await serveHttp(opened)
+    const { id } = await replica.create({})
+    const first = await call(route, 'increment', { id, path: '/views' }, KEY)
+    expect(await call(route, 'increment', { path: '/views', id }, KEY)).toEqual(first)
+    expect((await call(route, 'increment', { id, path: '/views' }, withKey('b'))).result.data).toEqual({ views: 2 })
+    const login = () => call(route, 'elevate', { id, options: { subject: 'ada' } }, withKey('c'))
+    const { result } = await login()
+    expect((await login()).result.id).toBe(result.id)
+    expect(await replica.get(result.id)).toMatchObject({ subject: 'ada' })
+  })
+
+  it('the same key with another body, call or route is refused, and the first answer stays', async () => {
+    const { call, replica } = await serveHttp(opened)
+    const { id } = await replica.create({})
+    const other = await replica.create({})
+    await call(route, 'end', { id }, KEY)
+    expect(await call(route, 'end', { id: other.id }, KEY)).toMatchObject(DIFFERS)
+    expect(await call(route, 'rotate', { id }, KEY)).toMatchObject(DIFFERS)
+    expect(await call(ROUTES.find((each) => each !== route)!, 'end', { id }, KEY)).toMatchObject(DIFFERS)
+    expect((await call(route, 'end', { id }, KEY)).result).toBe(true)
+    expect(await replica.count()).toBe(1)
+  })
+
+  it('repeats that arrive during the write all get its answer, even if the first connection is lost', async () => {
+    const gate = new Gate()
+    const { call, port, listener, replica } = await serveHttp(opened, { around: gate.around })
+    const { path, body } = requestOf(route, 'create', { data: {} })
+    gate.shut()
+    const lost = startRequest(port, { path, ...KEY })
+    lost.outgoing.end(body)
+    await until(() => gate.held === 1, 'the write')
+    const repeats = [1, 2].map(() => call(route, 'create', { data: {} }, KEY))
+    await until(() => listener.status().totals.answeredFromMemory === 2, 'the repeats')
+    lost.outgoing.destroy()
+    await expect(lost.answer).rejects.toThrow()
+    gate.open()
+    const [second, third] = await Promise.all(repeats)
+    expect(second).toMatchObject({ status: 200, result: { id: third!.result.id } })
+    expect(await replica.count()).toBe(1)
+  })
+
+  it('a write that has missed its quorum is not made again', async () => {
+    const { call, replica } = await serveHttp(opened)
+    const error = new SojournError('QUORUM_UNMET', 'too few regions', { mayHaveApplied: true })
+    vi.spyOn(replica, 'create').mockRejectedValueOnce(error)
+    const first = await call(route, 'create', { data: {} }, KEY)
+    expect(first).toMatchObject({ status: route === '/calls' ? 200 : 503, error: { code: 'QUORUM_UNMET' } })
+    expect(await call(route, 'create', { data: {} }, KEY)).toEqual(first)
+  })
+
+  it('a repeat whose answer was too large to keep fails, and does not write again', async () => {
+    const { call, replica } = await serveHttp(opened, { limits: { maxRememberedBytes: 1_000 } })
+    const create = () => call(route, 'create', { data: { text: 'x'.repeat(1_000) } }, KEY)
+    await create()
+    expect((await create()).error).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
+    expect(await replica.count()).toBe(1)
+  })
+
+  it('a read is made again', async () => {
+    const { call, replica } = await serveHttp(opened)
+    expect((await call(route, 'count', {}, KEY)).result).toBe(0)
+    await replica.create({})
+    expect((await call(route, 'count', {}, KEY)).result).toBe(1)
+  })
+})
+
+it('[EDGE-9] a single call that got 503 and wrote nothing is made by its repeat, once', async () => {
+  const { call, replica } = await serveHttp(opened)
+  vi.spyOn(replica, 'create').mockRejectedValueOnce(new SojournError('OVERLOADED', 'a queue is full'))
+  const create = () => call('/calls/<name>', 'create', { data: {} }, KEY)
+  expect((await create()).status).toBe(503)
+  const second = await create()
+  expect(second.status).toBe(200)
+  expect(await create()).toEqual(second)
+})
+
+describe('[EDGE-9] the name of a batch', () => {
+  const serve = async () => {
+    const served = await serveHttp(opened)
+    const { id } = await served.replica.create({})
+    const post = async (calls: readonly object[], more = {}) => {
+      const body = JSON.stringify({ name: '0f'.repeat(16), calls, ...more })
+      const { status, text } = await served.send({ path: '/calls' }, body)
+      return { status, ...linesOf(text).at(-1) }
+    }
+    return { replica: served.replica, id, post, increment: { call: 'increment', id, path: '/views' } }
+  }
+
+  it('a batch that has the name of another one is refused as a whole', async () => {
+    const { replica, id, post, increment } = await serve()
+    await post([increment])
+    expect(await post([{ call: 'end', id }])).toMatchObject(DIFFERS)
+    expect(await post([increment, { call: 'end', id }])).toMatchObject(DIFFERS)
+    expect(await post([{ ...increment, options: { write: 'all' } }])).toMatchObject(DIFFERS)
+    expect(await replica.get(id)).toMatchObject({ data: { views: 1 } })
+  })
+
+  it('a repeat may lack the fields that our client omits once an older server has answered', async () => {
+    const { id, post } = await serve()
+    const call = { call: 'replace', id, next: { theme: 'dark' }, options: { base: {} } }
+    const first = await post([{ ...call, context: { readSet: ['/theme'] } }], { version: 17 })
+    expect(first.result.data).toEqual({ theme: 'dark' })
+    expect(await post([call], { ageMs: 5 })).toEqual(first)
+  })
+
+  it('data that is nested too deeply fails only its own call', async () => {
+    const { send } = await serveHttp(opened)
+    const { body } = requestOf('/calls', 'create', `{"data":{"a":${'['.repeat(50_000)}${']'.repeat(50_000)}}}`)
+    const { status, text } = await send({ path: '/calls', ...KEY }, body)
+    expect([status, linesOf(text).at(-1).error.code]).toEqual([200, 'INVALID_DATA'])
+  })
+})
