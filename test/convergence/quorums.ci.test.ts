@@ -141,6 +141,8 @@ const steps = fc.record({
   idAge: fc.constantFrom(0, 0, 0, 0, 1, 2),
   value: fc.nat(1),
   subject: fc.constantFrom('ada', 'bob'),
+  /** If not 0, other requests use the session in every region, and begin this long before the call. */
+  busyMs: fc.constantFrom(0, 0, 12, 20),
 })
 type Step = typeof steps extends fc.Arbitrary<infer Value> ? Value : never
 
@@ -161,6 +163,12 @@ const histories = fc
   .array(fc.array(steps, { maxLength: 30, size: 'max' }), { minLength: 3, maxLength: 3 })
   .map((parts) => parts.flat())
 
+/** Random histories rarely have this: a near region writes while the far one is reading, and the far one writes next. */
+const BUSY_HISTORY = ['set a field', 'increment', 'update with a function'].flatMap((call): Step[] => [
+  { call: 'increment', region: 0, idAge: 0, value: 0, subject: 'ada', busyMs: 20 },
+  { call, region: 1, idAge: 0, value: 1, subject: 'ada', busyMs: 0 },
+])
+
 /** Counts, lists, `isLive` and `endAll` see only their own region, so they are compared once all regions are in sync. */
 const expectSameSessions = async (sessions: SessionApi, { live, issued }: Model) => {
   expect(await sessions.count()).toBe(live.length)
@@ -173,13 +181,22 @@ const expectSameSessions = async (sessions: SessionApi, { live, issued }: Model)
   expect(await sessions.endAll()).toBe(live.length)
 }
 
+/** Makes prior reads, and makes a client hold back its later calls. A logout or a new id may fail these calls. */
+const useWithoutChange = (sessions: SessionApi, id: string): Promise<unknown> =>
+  Promise.allSettled([sessions.touch(id), sessions.get(id, { read: 'local' }), sessions.update(id, () => {})])
+
 const check = async (plan: ClusterPlan, history: readonly Step[]) => {
   await using cluster = await openSlowCluster(plan)
   const model = new Model()
-  const first: Step = { call: 'create', region: 0, idAge: 0, value: 1, subject: 'ada' }
-  for (const [index, { call, region, idAge, ...values }] of [first, ...history].entries()) {
+  const first: Step = { call: 'create', region: 0, idAge: 0, value: 1, subject: 'ada', busyMs: 0 }
+  const traffic: Promise<unknown>[] = []
+  for (const [index, { call, region, idAge, busyMs, ...values }] of [first, ...history].entries()) {
     const args = { ...(model.issued.at(-1 - idAge) ?? model.issued[0]!), ...values }
     const opened = model.live.find(({ id }) => id === args.id)
+    if (busyMs > 0 && opened) {
+      traffic.push(...cluster.apps.map((sessions) => useWithoutChange(sessions, opened.id)))
+      await cluster.sleep(busyMs)
+    }
     const expected = await outcomeOf(() => CALLS[call]!.model(opened, args, model))
     const actual = await outcomeOf(() => CALLS[call]!.real(cluster.apps[region % cluster.apps.length]!, args))
     expect(shown(actual), `call ${index}: ${call}`).toEqual(shown(expected))
@@ -189,6 +206,7 @@ const check = async (plan: ClusterPlan, history: readonly Step[]) => {
       Object.assign(expected, model.issued.at(-1))
     }
   }
+  await Promise.all(traffic)
   await cluster.settled()
   await expectSameSessions(cluster.apps[1]!, model)
 }
@@ -202,7 +220,7 @@ const WAY_NAMES = {
 
 for (const way of WAYS)
   test(
-    `[QUO-10] with overlapping quorums, calls in a row have the results of one store, ${WAY_NAMES[way]}`,
+    `[QUO-10] [QUO-18] with overlapping quorums, calls in a row have the results of one store, also in a busy session, ${WAY_NAMES[way]}`,
     () =>
       fc.assert(
         fc.asyncProperty(
@@ -210,7 +228,10 @@ for (const way of WAYS)
           fc.noBias(histories),
           (cluster, history) => check({ ...cluster, way }, history),
         ),
-        { numRuns: Math.max(2, runs(way === 'embedded' ? 10 : 4)) },
+        {
+          numRuns: 1 + Math.max(2, runs(way === 'embedded' ? 10 : 4)),
+          examples: [[LAGGING_CLUSTERS[0]!, BUSY_HISTORY]],
+        },
       ),
     runs(10) * 120_000,
   )

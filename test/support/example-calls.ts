@@ -79,6 +79,9 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   isNewId: true,
   mergedEntries: '1'.repeat(36),
   mergeLogHash: HANDLE,
+  waitedMs: 250,
+  sender: HANDLE,
+  isUntimed: true,
   unlessAfter: `${HANDLE}.1z`,
 }
 

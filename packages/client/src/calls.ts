@@ -8,7 +8,15 @@
  *   waits for the spare channel (route.ts).
  */
 import { blameClockOf, type Clock, isLogout, SojournError, type Timer } from '@sojourn/core/internal'
-import { type Answer, adaptToServer, type ClientRequest, callOf, type FailedAnswer, ROUTING } from '@sojourn/wire'
+import {
+  type Answer,
+  adaptToServer,
+  type ClientRequest,
+  callOf,
+  type FailedAnswer,
+  ROUTING,
+  wireOptionsIn,
+} from '@sojourn/wire'
 import { type NumberedItem, NumberTable } from './by-number.js'
 import { callNameOf, connectionLostError, errorOf, isRead, uncertaintyOf, unsendableError } from './call-errors.js'
 import {
@@ -35,6 +43,8 @@ interface PendingCall extends QueuedCall<PendingCall>, NumberedItem, RetriedCall
   readonly timing: CallTiming
   /** See {@link Calls.deadline}. For a long-running call, it is extended while the server is connected. */
   deadline: number
+  /** When the call, or its first step, was made. Undefined for a single request that has not had to wait. */
+  heldSince: number | undefined
   readonly resolve: (value: unknown) => void
   readonly reject: (error: unknown) => void
   /** The connection on which its answer is awaited. */
@@ -144,6 +154,7 @@ export class Calls {
         timing,
         retriesUntil: Number.NEGATIVE_INFINITY,
         deadline,
+        heldSince: undefined,
         resolve: resolve as (value: unknown) => void,
         reject,
         channel: undefined,
@@ -162,8 +173,15 @@ export class Calls {
       // A pending call keeps the process alive.
       else if (this.#calls.size === 1) this.#timer?.hold()
       if (previous) this.#queues.passOn(previous, call)
+      if (timing.step) call.heldSince = this.#firstStepTimeOf(call, previous)
       this.#start(call)
     })
+  }
+
+  /** An update's function may itself update another session, whose step must not count as made before it was. */
+  #firstStepTimeOf(step: PendingCall, previous: PendingCall | undefined): number | undefined {
+    const isSameCall = previous !== undefined && cachedSessionKeyOf(previous) === cachedSessionKeyOf(step)
+    return isSameCall ? previous.heldSince : this.#blameClock.monotonic()
   }
 
   #start(call: PendingCall): void {
@@ -172,7 +190,10 @@ export class Calls {
     // behind it.
     if (channel === undefined) return
     if (endsManySessions(call.request)) this.#waitForWritesElsewhere(call, channel)
-    if (this.#queues.enqueueIfBlocked(call)) return
+    if (this.#queues.enqueueIfBlocked(call)) {
+      call.heldSince ??= this.#blameClock.monotonic()
+      return
+    }
     this.#writes.assignId(call, channel)
     if (mayContinue(call, channel)) this.#queues.block(call)
     this.#send(call, channel)
@@ -197,7 +218,7 @@ export class Calls {
   /** @param keepsNumber true for a retry at the server that may have received the request under this number */
   #send(call: PendingCall, channel: Channel, keepsNumber = false): void {
     if (!keepsNumber && call.number <= this.#highestSentNumber) this.#renumber(call)
-    const request = adaptToServer(call.request, channel.can)
+    const request = adaptToServer(this.#withWaitTime(call), channel.can)
     const refusal = unsendableError(call, request, channel)
     if (refusal) {
       this.#fail(call, refusal)
@@ -212,6 +233,15 @@ export class Calls {
     if (keepsNumber && channel !== this.#options.routeOf(channel)?.current) return
     // The server handles requests in order, so later calls need not wait for the answer.
     if (!mayContinue(call, channel)) this.#startUnblockedCalls(call)
+  }
+
+  /** Returns the request. If a change has been held back, it says for how long, so that it can share a prior read. */
+  #withWaitTime({ request, heldSince }: PendingCall): ClientRequest {
+    if (heldSince === undefined || !('waitedMs' in callOf(request).fields)) return request
+    const heldMs = Math.floor(this.#blameClock.monotonic() - heldSince)
+    if (heldMs <= 0) return request
+    const options = wireOptionsIn(request)
+    return { ...request, options: { ...options, waitedMs: (options.waitedMs ?? 0) + heldMs } } as ClientRequest
   }
 
   /** Handles the notice that a write has committed. It cannot run again, so later calls need not wait for its quorum. */

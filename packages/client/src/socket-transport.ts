@@ -60,6 +60,7 @@ export class SocketTransport implements CallTransport {
   readonly random: Random
   isRouting = false
   recognizesNextIds = false
+  sendsWaitTimes = false
   lifetimes: Lifetimes = { idleTimeoutMs: 0, maxLifetimeMs: 0 }
   readonly #settings: ClientSettings
   readonly #calls: Calls
@@ -110,6 +111,7 @@ export class SocketTransport implements CallTransport {
         this.#connectionCount++
         this.isRouting = channel.can(ROUTING)
         this.recognizesNextIds = channel.can('repeatedLogins')
+        this.sendsWaitTimes = channel.can('waitTimes')
         const isOtherRegion = channel.welcome.region !== this.#region
         this.#region = channel.welcome.region
         this.lifetimes = lifetimesIn(channel.welcome)

@@ -78,6 +78,8 @@ export interface CallTransport {
   readonly isRouting?: boolean
   /** True if the server recognizes a repeated login or rotation by its next id. */
   readonly recognizesNextIds?: boolean
+  /** True if the server learns how long a change was held back, and may serve it by a read from that time. */
+  readonly sendsWaitTimes?: boolean
   /** True if each request may reach another region, as behind a load balancer. */
   readonly isConnectionless?: boolean
   /** True while new calls fail at once, because no server can be reached. */

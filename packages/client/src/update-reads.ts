@@ -95,6 +95,8 @@ export class UpdateReads {
 
   /** Call it for a write that has just been sent without `readAt`. If it succeeds, the server has made its prior read. */
   trackPriorRead(answer: Promise<Session<object>>): void {
+    // Such a server may use a read that began before this write was sent, and itself shares it with later ones.
+    if (this.#transport.sendsWaitTimes) return
     const servesUntil = this.#now
     answer.then(
       ({ written }) => this.#remember(this.#priorReadName, { servesUntil, written }),

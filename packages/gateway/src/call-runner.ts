@@ -1,6 +1,6 @@
 /** Runs the requests of one connection on the session API, and builds the smallest answer that its client understands. */
 import type { Call, CallContext, LazySession, Session, SessionApi } from '@sojourn/core/internal'
-import { addContext, fieldsOf, withContext } from '@sojourn/core/internal'
+import { addContext, fieldsOf, isAboveLocal, UNKNOWN_SENDER, withContext } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { type Answer, type ClientRequest, callFromRequest, type EditsRequest, type GetRequest } from '@sojourn/wire'
 import { answerOf, hasDocuments, revisionOf, type SessionDetail } from './answers.js'
@@ -9,17 +9,28 @@ import type { ConnectionHost } from './connection-host.js'
 
 const LOCAL_READ = { read: 'local' } as const
 
+type Sender = Pick<CallContext, 'sender' | 'isUntimed'>
+
 export class CallRunner {
   readonly sessionDetail: SessionDetail
   readonly #host: ConnectionHost
   readonly #sessions: SessionApi
   readonly #cacheTracker: CacheTracker
+  /** Undefined if no write has a prior read, so that the calls of such a region pay nothing for it. */
+  readonly #sender: Sender | undefined
 
-  constructor(host: ConnectionHost, sessions: SessionApi, cacheTracker: CacheTracker, sessionDetail: SessionDetail) {
+  constructor(
+    host: ConnectionHost,
+    sessions: SessionApi,
+    cacheTracker: CacheTracker,
+    sessionDetail: SessionDetail,
+    sender: Sender,
+  ) {
     this.#host = host
     this.#sessions = sessions
     this.#cacheTracker = cacheTracker
     this.sessionDetail = sessionDetail
+    this.#sender = isAboveLocal(host.levels.read) ? sender : undefined
   }
 
   /**
@@ -34,6 +45,9 @@ export class CallRunner {
     if (lacksBase && dataRead === undefined) return { type: 'needsBase', number }
     const call = callFromRequest(request, caller, dataRead)
     if (onCommitted) addContext(call.options!, { onCommitted })
+    // A process of the region passes on the senders of its own clients.
+    if (this.#sender && call.options && call.context.sender === undefined)
+      addContext(call.options, 'sender' in call.declaration.fields ? this.#sender : { sender: UNKNOWN_SENDER })
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache =
       request.type === 'get' ? request.watch && caller === undefined : this.#cacheTracker.releaseForWrite(call)
@@ -55,7 +69,8 @@ export class CallRunner {
 
   /** Returns the session's data, if it is still the data that the client has edited. */
   async #dataAt({ id, at, options }: EditsRequest): Promise<object | undefined> {
-    const readOptions = options.batch === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch: options.batch })
+    const { batch, sender = this.#sender?.sender } = options
+    const readOptions = (batch ?? sender) === undefined ? LOCAL_READ : withContext(LOCAL_READ, { batch, sender })
     const session = await this.#sessions.get(id, readOptions)
     return at !== undefined && session?.written === at ? fieldsOf(session) : undefined
   }

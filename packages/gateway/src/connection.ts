@@ -188,7 +188,8 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const sessions = this.#host.sessionsFor(principal)
     this.#cacheTracker = new CacheTracker(this.#host, this)
     const sessionDetail = this.can('identity') && SESSION_DETAILS.find(this.can)!
-    this.#runner = new CallRunner(this.#host, sessions, this.#cacheTracker, sessionDetail)
+    const sender = this.can('waitTimes') ? { sender: client } : { sender: client, isUntimed: true }
+    this.#runner = new CallRunner(this.#host, sessions, this.#cacheTracker, sessionDetail, sender)
     if (!this.can(ROUTING)) this.#writeIds = new ClientWriteIds(token)
     this.#scans = new Scans(sessions, this.#quota, (capability) => this.can(capability))
     this.#quota.assignToToken(principal.name)

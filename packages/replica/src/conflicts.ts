@@ -4,10 +4,12 @@
  */
 import {
   type Conflict,
+  ConflictSet,
   type DataOptions,
   FORMATS,
   isAtOrBelow,
   KEY_EXPIRY_FIELD,
+  type Pointer,
   pointerSet,
   type SessionKey,
   warnOnce,
@@ -94,6 +96,23 @@ export class Conflicts {
     if (!conflicts?.length) return
     // The adapters for keys have none of the options that the warning recommends.
     const hasRemedy = !(entry && KEY_EXPIRY_FIELD in (this.#context.store.viewOf(entry)?.fields ?? {}))
+    this.#reportOnceJournaled(key, conflicts, done, origin, hasRemedy)
+  }
+
+  /** Reports the changes of other regions that a patch's second commit has overwritten. No declaration prevents that. */
+  reportOverwritten({ key, done }: CommitResult, pointers: readonly Pointer[]): void {
+    const conflicts = new ConflictSet()
+    for (const pointer of pointers) conflicts.add(pointer, 'overwritten')
+    if (conflicts.list) this.#reportOnceJournaled(key, conflicts.list, done, 'local', /* hasRemedy */ false)
+  }
+
+  #reportOnceJournaled(
+    key: SessionKey,
+    conflicts: readonly Conflict[],
+    done: CommitResult['done'],
+    origin: string,
+    hasRemedy: boolean,
+  ): void {
     const report = () => {
       for (const conflict of conflicts) this.#report(key, conflict, origin, hasRemedy)
     }

@@ -3,7 +3,15 @@
  * so a lagging region is just as stale for a client as for an embedded app, however slow the machine is.
  */
 import { connect } from '@sojourn/client'
-import { type Deferred, deferred, type Level, type SessionApi, SessionCalls } from '@sojourn/core/internal'
+import {
+  type Deferred,
+  deferred,
+  type Level,
+  type SessionApi,
+  SessionCalls,
+  sleep,
+  systemClock,
+} from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
 import { ANYBODY } from '../regions/entry-point.js'
@@ -61,7 +69,15 @@ export const openSlowCluster = async ({ distancesMs, read, write, way }: Cluster
     const listener = await listenForClients({ replica, sessions: embed(replica), tokens: ANYBODY, listen: { port: 0 } })
     const { port } = opened.add(listener).address
     ports.push(port)
-    if (way === 'socket') return opened.connect({ url: `ws://127.0.0.1:${port}`, timeout: '1m' })
+    // A client says how long a call has waited, so its clock must run as fast as the server's.
+    const clock = { ...systemClock, monotonic: () => replica.runtime.clock.monotonic() }
+    if (way === 'socket')
+      return opened.connect({
+        url: `ws://127.0.0.1:${port}`,
+        timeout: '1m',
+        connection: { timeout: '5m' },
+        ports: { clock },
+      })
     const send = (url: string, init: object) => fetch(way === 'balancer' ? balance(url) : url, init)
     return opened.add(await connect({ url: `http://127.0.0.1:${port}`, timeout: '1m', ports: { fetch: send } }))
   }
@@ -71,6 +87,7 @@ export const openSlowCluster = async ({ distancesMs, read, write, way }: Cluster
     /** The session API of each region. */
     apps,
     now: () => regions.all[0]!.now(),
+    sleep: (ms: number) => withTimePassing(() => sleep(regions.all[0]!.runtime.clock, ms, true)),
     settled: () => withTimePassing(regions.settled),
     cutAll: () => withTimePassing(regions.cutAll),
     [Symbol.asyncDispose]: () => opened.close(),

@@ -5,9 +5,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const ROUND_TRIP_MS = 200
 const READ = { read: 'majority' } as const
+/** The client protocol of 0.8.0. */
+const LAST_UNTIMED_VERSION = 18
 const WRITE = { write: 'majority' } as const
 
-/** Returns three apps in eu: the process that runs its shards, another process, and a client. */
+/** Returns the apps in eu: the process that runs its shards, two other processes, and clients of two releases. */
 const open = async (level: 'local' | 'majority', transport: 'socket' | 'fetch' = 'socket') => {
   const linkMs = ROUND_TRIP_MS / 2
   const cluster = new FailoverCluster(1, { transport, shards: 2, siblingRuns: 'none', farMs: linkMs, linkMs })
@@ -18,14 +20,19 @@ const open = async (level: 'local' | 'majority', transport: 'socket' | 'fetch' =
   await cluster.start({ consistency: { read: level, write: level }, servers: ['eu-1'] })
   const { region: owner, options } = cluster.server('eu-1')
   const { secret, location, shards, memory } = options
-  const { region: worker } = await cluster.open('eu-2', {
-    secret,
-    location,
-    shards,
-    memory,
-    processes: { runsShards: false },
-  } as typeof options)
-  const apps = { owner, worker, client: cluster.client } as Record<'owner' | 'worker' | 'client', SessionApi>
+  const openWorker = async (name: string) => {
+    const workerOptions = { secret, location, shards, memory, processes: { runsShards: false } }
+    return (await cluster.open(name, workerOptions as typeof options)).region
+  }
+  const apps = {
+    owner,
+    worker: await openWorker('eu-2'),
+    'second worker': await openWorker('eu-3'),
+    client: cluster.client,
+    'second client': await cluster.connect('second'),
+    'old client': await cluster.connect('old', LAST_UNTIMED_VERSION),
+    'second old client': await cluster.connect('second old', LAST_UNTIMED_VERSION),
+  } satisfies Record<string, SessionApi>
   return { cluster, apps, us: cluster.server('us-1').region }
 }
 
@@ -63,26 +70,30 @@ const STREAMS: Record<'local' | 'majority', Record<string, Calls>> = {
 }
 
 describe.each(['majority', 'local'] as const)('with the default level %s', (level) => {
-  it.each([[['client']], [['worker']], [['client', 'worker', 'owner']]] as const)(
-    '[QUO-18] the waits of overlapping calls do not add up: %j',
-    async (senders) => {
-      const { cluster, apps } = await open(level)
-      for (const [name, calls] of Object.entries(STREAMS[level])) {
-        const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
-        const answers = []
-        for (let step = 0; step < 30; step++) {
-          answers.push(Promise.allSettled(senders.flatMap((sender) => calls(apps[sender], id, step))))
-          await cluster.after(ROUND_TRIP_MS / 4)
-        }
-        const lastCallAt = cluster.time.now
-        const failures = (await Promise.all(answers)).flat().filter(({ status }) => status === 'rejected')
-        expect.soft(failures.slice(0, 1), name).toEqual([])
-        expect.soft(cluster.time.now - lastCallAt, name).toBeLessThan(5 * ROUND_TRIP_MS)
+  it.each([
+    [['client']],
+    [['worker']],
+    [['old client']],
+    [['client', 'worker', 'owner']],
+    [['client', 'second client', 'worker', 'second worker']],
+    [['old client', 'second old client', 'client', 'owner']],
+  ] as const)('[QUO-18] the waits of overlapping calls do not add up: %j', async (senders) => {
+    const { cluster, apps } = await open(level)
+    for (const [name, calls] of Object.entries(STREAMS[level])) {
+      const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
+      const answers = []
+      for (let step = 0; step < 30; step++) {
+        answers.push(Promise.allSettled(senders.flatMap((sender) => calls(apps[sender], id, step))))
+        await cluster.after(ROUND_TRIP_MS / 4)
       }
-    },
-  )
+      const lastCallAt = cluster.time.now
+      const failures = (await Promise.all(answers)).flat().filter(({ status }) => status === 'rejected')
+      expect.soft(failures.slice(0, 1), name).toEqual([])
+      expect.soft(cluster.time.now - lastCallAt, name).toBeLessThan(5 * ROUND_TRIP_MS)
+    }
+  })
 
-  it.each(['client', 'worker'] as const)(
+  it.each(['client', 'worker', 'old client'] as const)(
     '[QUO-18] in a partition, the logout of a %s is stored behind its updates',
     async (sender) => {
       const { cluster, apps, us } = await open(level)

@@ -73,14 +73,24 @@ export interface SentContext {
   readonly mergedEntries?: string | undefined
   /** With `mergedEntries`: the hash of the log that the caller read. With another log, the write fails with SESSION_CHANGED. */
   readonly mergeLogHash?: string | undefined
+  /**
+   * For a change: the whole milliseconds for which clients and routers have held it back. A prior read that began
+   * within that time serves it (ADR 135).
+   */
+  readonly waitedMs?: number | undefined
+  /**
+   * Names the client that made the call. A server adds it if writes may need a prior read, so that the call need not
+   * wait for the reads of other senders.
+   */
+  readonly sender?: string | undefined
+  /** Goes with `sender`: that client is of an earlier version, and never sends `waitedMs`. */
+  readonly isUntimed?: boolean | undefined
 }
 
 /** The whole context. The parts that it adds to {@link SentContext} stay in their process. */
 export interface CallContext extends SentContext {
   /** On a server: the client that the call came from. It may be any object, and is only compared by identity. */
   readonly caller?: object | undefined
-  /** For `update`: how long the call has waited in its region's router, before it was given to a client. */
-  readonly waitedMs?: number | undefined
   /** In a replica: the quorum read that precedes this write. */
   readonly priorRead?: PriorRead | undefined
   /**
@@ -94,6 +104,9 @@ export interface CallContext extends SentContext {
    */
   readonly onCommitted?: ((committed: { readonly done: Promise<unknown> | undefined }) => void) | undefined
 }
+
+/** The `sender` of a call that cannot carry one between processes. No call overtakes it. */
+export const UNKNOWN_SENDER = ''
 
 /** The key of the context in a call's options. It is registered, because a bundle may contain two copies of this file. */
 const CONTEXT = Symbol.for('sojourn.context')

@@ -145,6 +145,14 @@ const READ_AT_FIELD = sentContext('position', WRITE_POSITION_RULE, SINCE_PRIOR_R
 /** An older server would apply a document's changes without recording them, and so again at the next merge. */
 const SINCE_MERGE_LOGS = refusedBefore(19, 'mergeLogs', 'merges of Automerge documents')
 
+/** An older server shares prior reads by its own rule. */
+const SINCE_WAIT_TIMES = omittedBefore(19, 'waitTimes')
+const SENDER_FIELDS = {
+  sender: regionContext('hex', SINCE_WAIT_TIMES),
+  isUntimed: regionContext('flag', SINCE_WAIT_TIMES),
+}
+const CHANGE_SENDER_FIELDS = { ...SENDER_FIELDS, waitedMs: regionContext('number', SINCE_WAIT_TIMES) }
+
 /**
  * The position of a field in its row is its position on the wire. So add a new field at the end of the row, with the
  * next version of the protocol, and never remove one.
@@ -212,6 +220,7 @@ const ROWS = {
         SINCE_IDENTITY,
       ),
       batch: BATCH_FIELD,
+      ...SENDER_FIELDS,
     },
   },
 
@@ -229,6 +238,7 @@ const ROWS = {
       writeId: WRITE_ID_FIELD,
       merge: MERGE_OPTION,
       batch: BATCH_FIELD,
+      ...CHANGE_SENDER_FIELDS,
     },
   },
 
@@ -277,6 +287,7 @@ const ROWS = {
       dataHash: sentContext('hex', HEX_RULE, omittedBefore(18, 'dataHashes')),
       mergedEntries: sentContext('mergeLog', MERGE_LOG_RULE, SINCE_MERGE_LOGS),
       mergeLogHash: sentContext('hex', HEX_RULE, SINCE_MERGE_LOGS),
+      ...CHANGE_SENDER_FIELDS,
     },
   },
 
@@ -292,6 +303,7 @@ const ROWS = {
       batch: BATCH_FIELD,
       atomic: { ...ATOMIC_OPTION, since: SINCE_INCREMENT_OPTIONS },
       merge: { ...MERGE_OPTION, since: SINCE_INCREMENT_OPTIONS },
+      ...CHANGE_SENDER_FIELDS,
     },
   },
 
@@ -309,6 +321,7 @@ const ROWS = {
       writeId: WRITE_ID_FIELD,
       batch: BATCH_FIELD,
       readAt: READ_AT_FIELD,
+      ...CHANGE_SENDER_FIELDS,
     },
   },
 
@@ -388,6 +401,7 @@ const ROWS = {
       merge: MERGE_OPTION,
       writeId: WRITE_ID_FIELD,
       batch: BATCH_FIELD,
+      ...CHANGE_SENDER_FIELDS,
     },
   },
 

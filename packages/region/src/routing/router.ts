@@ -341,17 +341,26 @@ export class Router {
     if (!owner.recognizesNextIds) routed.call = writes.forOlderOwner(routed.call)
     routed.call = writes.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
+    const waitedMs = this.#waitedMsOf(routed, startedAt)
     if (mayRerun(routed.call) || (routed.call.name === 'update' && routed.call.options?.read)) {
       const onCommitted = mayRerun(routed.call) ? () => this.#letLaterCallsPass(routed, owner) : undefined
-      return routed.call.withContext({ batch, onCommitted, waitedMs: this.clock.monotonic() - startedAt }).on(owner)
+      return routed.call.withContext({ batch, onCommitted, waitedMs }).on(owner)
     }
-    const call =
-      batch && routed.call.declaration.options.rules.size > 0 ? routed.call.withContext({ batch }) : routed.call
+    let { call } = routed
+    if (waitedMs !== undefined) call = call.withContext({ batch, waitedMs })
+    else if (batch && call.declaration.options.rules.size > 0) call = call.withContext({ batch })
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
     // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
     if (isBarrier(call) && owner.isRouting) return call.withContext({ shard }).on(owner)
     return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
+  }
+
+  /** Returns the time for which a change has been held back, here and in its client. Undefined if it has not waited here. */
+  #waitedMsOf(routed: RoutedCall, startedAt: number): number | undefined {
+    const { declaration, context } = routed.call
+    if (!this.#waiting.has(routed) || !('waitedMs' in declaration.fields)) return undefined
+    return (context.waitedMs ?? 0) + Math.floor(this.clock.monotonic() - startedAt)
   }
 
   /** Ends the wait for an update that has committed. Later calls would otherwise wait for its quorum, too. */

@@ -10,6 +10,7 @@ import {
   type MaybePromise,
   type SessionKey,
   type SubjectHash,
+  UNKNOWN_SENDER,
   withContext,
 } from '@sojourn/core/internal'
 import type { RecordRead, RecordStore } from '@sojourn/store'
@@ -54,10 +55,18 @@ interface PendingLogin {
  * A call's *effect* is a promise that resolves once later calls would see its change. Most calls take effect
  * immediately. Logouts and logins first read records or ask other regions, so later calls on their sessions wait until
  * they have committed. Effects are kept by session key or subject hash, and only while their call is pending.
+ *
+ * Only the calls of one *sender* have an order. A client sends the steps of its updates one by one, and if each waited
+ * for the prior reads of other senders, those waits would add up. So a client's read or change that needs no prior read
+ * overtakes the waiting reads and changes of others. It overtakes nothing else, such as a logout (ADR 135).
  */
 export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */
   readonly #effects = new Map<string, Promise<void>>()
+  /** For each session, the senders of the calls that wait in {@link runForSender}. Undefined stands for this process. */
+  readonly #waitingSenders = new Map<string, (string | undefined)[]>()
+  /** The keys of each other pending effect. No call overtakes those. */
+  readonly #barriers = new Set<readonly string[]>()
   readonly #pendingEndAlls = new Set<PendingEndAll>()
   /** The logins in progress. The store may not list their sessions under their subjects yet. */
   readonly pendingLogins = new Set<PendingLogin>()
@@ -71,14 +80,50 @@ export class CallOrder {
   runInOrder<T>(key: string, call: () => MaybePromise<T>): MaybePromise<T> {
     const earlier = this.#earlierEffect(key)
     if (earlier === undefined) return call()
+    const { answer, effect } = this.#runAfter(earlier, call)
+    this.#appendBarrier([key], effect)
+    return answer
+  }
+
+  /**
+   * Like {@link runInOrder}, for a read or change, which may overtake those of other senders and be overtaken by them.
+   * @param priorRead must end before the call starts
+   */
+  runForSender<T>(
+    key: string,
+    sender: string | undefined,
+    call: () => MaybePromise<T>,
+    priorRead?: Promise<unknown>,
+  ): MaybePromise<T> {
+    if (priorRead) this.#appendEffect([key], ignoreRejection(priorRead))
+    const earlier = this.#earlierEffect(key)
+    if (earlier === undefined || (!priorRead && this.#mayOvertake(key, sender))) return call()
+    const { answer, effect } = this.#runAfter(earlier, call)
+    const senders = this.#waitingSenders.get(key) ?? []
+    senders.push(sender)
+    this.#waitingSenders.set(key, senders)
+    void effect.then(() => {
+      senders.shift()
+      if (senders.length === 0) this.#waitingSenders.delete(key)
+    })
+    this.#appendEffect([key], effect)
+    return answer
+  }
+
+  #mayOvertake(key: string, sender: string | undefined): boolean {
+    if (sender === undefined || sender === UNKNOWN_SENDER || this.#pendingEndAlls.size > 0) return false
+    if (this.#waitingSenders.get(key)?.some((other) => other === sender || other === UNKNOWN_SENDER)) return false
+    return ![...this.#barriers].some((keys) => keys.includes(key))
+  }
+
+  #runAfter<T>(earlier: Promise<void>, call: () => MaybePromise<T>): { answer: Promise<T>; effect: Promise<void> } {
     // The result is wrapped, so that the next call waits for this one to take effect, not to finish.
     const started = earlier.then(() => {
       this.#lateCommit = undefined
       return { answer: call(), lateCommit: this.#lateCommit }
     })
-    const effect = started.then(({ lateCommit }) => lateCommit)
-    this.blockUntil(key, effect)
-    return started.then(({ answer }) => answer)
+    const effect = ignoreRejection(started.then(({ lateCommit }) => lateCommit))
+    return { answer: started.then(({ answer }) => answer), effect }
   }
 
   /** Makes later calls wait for a write that must first read its record, also those that are already waiting. */
@@ -101,7 +146,7 @@ export class CallOrder {
     const earlierEffects = new Set(awaitedKeys.map((key) => this.#earlierEffect(key)))
     earlierEffects.delete(undefined)
     const { promise: effect, resolve: release } = deferred()
-    this.#appendEffect(blockedKeys, effect)
+    this.#appendBarrier(blockedKeys, effect)
     const onCommitted: CallContext['onCommitted'] = ({ done }) => void ignoreRejection(done).then(() => release())
     try {
       if (earlierEffects.size > 0) {
@@ -121,7 +166,13 @@ export class CallOrder {
 
   /** Makes later calls on a session wait for `effect`. */
   blockUntil(key: string, effect: Promise<unknown>): void {
-    this.#appendEffect([key], ignoreRejection(effect))
+    this.#appendBarrier([key], ignoreRejection(effect))
+  }
+
+  #appendBarrier(keys: readonly string[], effect: Promise<void>): void {
+    this.#barriers.add(keys)
+    void effect.then(() => this.#barriers.delete(keys))
+    this.#appendEffect(keys, effect)
   }
 
   #appendEffect(keys: readonly string[], effect: Promise<void>): void {

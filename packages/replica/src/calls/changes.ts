@@ -235,18 +235,20 @@ export class Changes {
     const options = { write, timeout, touch: false }
     const dataOptions = this.dataOptions(given)
     const commitAgain = async (rewrite: Rewrite) => {
-      const { store } = this.#runtime
+      const { store, conflicts } = this.#runtime
       const { resolved } = target
       const reading = await store.read(resolved.key)
       // A logout or a new id has come in between. The old id must not count as reused.
       if (reading.state !== 'held' || this.#commits.decideRetry(resolved, {}, reading) !== UNCHANGED) return undefined
       const planned = rewrite(store.viewOf(reading)!.fields)
       if (!planned) return undefined
+      let latest: ReturnType<Rewrite>
       const secondWriteFor = (data: Data) => {
-        const { base = data, next = data } = rewrite(data) ?? {}
-        return writeBetween(base, next, dataOptions)
+        latest = rewrite(data)
+        return writeBetween(latest?.base ?? data, latest?.next ?? data, dataOptions)
       }
-      const commit = this.#prepare(target, options, secondWriteFor, undefined, planned.time)
+      const report: OnWritten = (committed) => conflicts.reportOverwritten(committed, latest?.overwritten ?? [])
+      const commit = this.#prepare(target, options, secondWriteFor, report, planned.time)
       return commit(options)
     }
     let completion: Promise<R | undefined> | undefined

@@ -4,12 +4,13 @@
  * A write is decided on the local record. If the previous write's quorum left this region out, that record is stale: an
  * update would compute from old data, or find no session. So if both the write's level and the region's read level are
  * above `local`, the write makes a *prior read*, and later calls on its session wait for that. So does an
- * update with the option `read`.
+ * update with the option `read`. A change that a client has held back may use a finished read (`finished-reads.ts`).
  *
  * If the prior read misses its quorum, the write is stored nevertheless. It succeeds only if the regions return within
  * its timeout, and turn out to have nothing that it has missed. Only an update with `read` fails without a write.
  */
 import type {
+  CallContext,
   MaybePromise,
   MissedRead,
   PriorRead,
@@ -19,6 +20,7 @@ import type {
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
+  andThen,
   contextOf,
   deferred,
   isAboveLocal,
@@ -39,6 +41,7 @@ import type { Runtime } from '../runtime.js'
 import { copyOptions, withOwnValues } from './arguments.js'
 import type { CallOrder } from './call-order.js'
 import { fetchFromQuorum } from './cutoff-records.js'
+import { FinishedReads } from './finished-reads.js'
 import { SharedRead, SharedReads } from './shared-reads.js'
 
 /** Decides and commits a change, with the options that its prior read has completed. */
@@ -48,6 +51,7 @@ export class PriorReads {
   readonly shared: SharedReads
   readonly #runtime: Runtime
   readonly #order: CallOrder
+  readonly #finished: FinishedReads
   /** Ends each pending read early. `limits.maxPendingQuorums` bounds their number. */
   readonly #cancels = new Set<() => void>()
 
@@ -55,6 +59,7 @@ export class PriorReads {
     this.#runtime = runtime
     this.#order = order
     this.shared = new SharedReads(runtime.settings.limits.maxPendingQuorums)
+    this.#finished = new FinishedReads(runtime.settings.limits.maxPendingQuorums)
   }
 
   /**
@@ -67,31 +72,58 @@ export class PriorReads {
     return this.#waitFor(key, options, this.#readFor(key, need, options))
   }
 
-  /** Commits a change in its order, after its prior read if it needs one. Overlapping changes may share it. */
+  /** Commits a change in its order, after its prior read if it needs one. */
   runChange<T>(key: SessionKey, given: UpdateOptions, commit: CommitChange<T>): MaybePromise<T> {
     const need = this.#needOf(given)
     const commitIfRead = given.read === undefined ? commit : this.#requireRead(key, given, commit)
-    const isConditional = contextOf(given).unlessAfter !== undefined
+    const context = contextOf(given)
+    const isConditional = context.unlessAfter !== undefined
     let options = given
     if (this.#order.isPending(key)) {
       options = copyOptions(given)
-      if (isConditional) this.shared.expectQueue(key)
+      if (isConditional) this.shared.expectQueue(key, context)
     }
-    let read: SharedRead | undefined
-    if (need > 1 && !this.#hasRead(options)) {
-      read = this.#sharedRead(key, need, this.#readTimeoutMs(options), isConditional)
-      options = this.#waitFor(key, options, read.tally)
+    if (need === 1 || this.#hasRead(options))
+      return this.#order.runForSender(key, context.sender, () => commitIfRead(options))
+    const timeoutMs = this.#readTimeoutMs(options)
+    if (context.isUntimed) {
+      const read = this.#sharedRead(key, context, need, timeoutMs, isConditional)
+      return read.shareUntil(this.#runAfter(read.outcome ?? read.tally, key, options, commitIfRead), isConditional)
     }
-    const answer = this.#order.runInOrder(key, () => commitIfRead(options))
-    return read ? read.shareUntil(answer, isConditional) : answer
+    const read = this.#finishedRead(key, context, need, timeoutMs) ?? this.#readForChanges(key, need, timeoutMs)
+    return this.#runAfter(read, key, options, commitIfRead)
   }
 
-  #sharedRead(key: SessionKey, need: number, timeoutMs: number, isConditional: boolean): SharedRead {
-    const latest = this.shared.get(key, need)
+  #runAfter<T>(read: MaybePromise<QuorumTally>, key: SessionKey, given: UpdateOptions, commit: CommitChange<T>) {
+    const { options, reading } = this.#withOutcome(key, given, read)
+    return this.#order.runForSender(key, contextOf(options).sender, () => commit(options), reading)
+  }
+
+  /** Returns the outcome of a read that serves a change which was held back, if there is one. */
+  #finishedRead(key: SessionKey, { waitedMs }: CallContext, need: number, timeoutMs: number): QuorumTally | undefined {
+    if (!waitedMs) return undefined
+    // The time on the network is left out, so the call was made even earlier.
+    const madeAt = this.#runtime.clock.monotonic() - waitedMs
+    return this.#finished.find(key, need, madeAt, timeoutMs)
+  }
+
+  /** Returns the read for a change of an earlier client. */
+  #sharedRead(key: SessionKey, context: CallContext, need: number, timeoutMs: number, isConditional: boolean) {
+    const latest = this.shared.get(key, context, need)
     if (latest?.serves(timeoutMs, isConditional)) return latest
-    // The read has no caller, so that one client's disconnection does not end it for the others.
-    const read = new SharedRead(this.#runtime.clock, timeoutMs, this.#read(key, need, timeoutMs))
-    this.shared.set(key, need, read)
+    const read = new SharedRead(this.#runtime.clock, timeoutMs, this.#readForChanges(key, need, timeoutMs))
+    this.shared.set(key, context, need, read)
+    return read
+  }
+
+  /** Starts a read that other changes may use, too. It has no caller, so one client's disconnection does not end it. */
+  #readForChanges(key: SessionKey, need: number, timeoutMs: number): Promise<QuorumTally> {
+    const { clock } = this.#runtime
+    const startedAt = clock.monotonic()
+    const read = this.#read(key, need, timeoutMs)
+    void read.then((tally) =>
+      this.#finished.add(key, need, { tally, startedAt, endedAt: clock.monotonic(), timeoutMs }),
+    )
     return read
   }
 
@@ -108,16 +140,22 @@ export class PriorReads {
   }
 
   /** Makes the next calls on a session wait for a read. Returns options whose context will then have its outcome. */
-  #waitFor<O extends WriteOptions>(key: SessionKey, options: O, read: Promise<QuorumTally>): O {
+  #waitFor<O extends WriteOptions>(key: SessionKey, given: O, read: Promise<QuorumTally>): O {
+    const { options, reading } = this.#withOutcome(key, given, read)
+    this.#order.blockUntil(key, reading!)
+    return options
+  }
+
+  /** Returns options whose context has the outcome of a read: at once, or when `reading` resolves. */
+  #withOutcome<O extends WriteOptions>(key: SessionKey, given: O, read: MaybePromise<QuorumTally>) {
     const { settings, clock } = this.#runtime
-    const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
+    const deadline = clock.monotonic() + callTimeoutMs(settings, given.timeout)
     const priorRead: PriorRead = { missed: undefined }
-    const reading = read.then((tally) => {
+    const reading = andThen(read, (tally): undefined => {
       if (verdictOf(tally) !== 'met')
         priorRead.missed = { key, tally, remainingMs: Math.max(0, deadline - clock.monotonic()) }
     })
-    this.#order.blockUntil(key, reading)
-    return withContext(withOwnValues(options), { priorRead })
+    return { options: withContext(withOwnValues(given), { priorRead }), reading }
   }
 
   /** True if the caller has just read the session, or knows that it cannot exist. */

@@ -52,12 +52,13 @@ export class Reads {
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
     if ((options?.read ?? this.#runtime.settings.read) === 'local')
       this.#commits.fetchIfCatchingUp(resolved.key, options)
+    const context = contextOf(options)
     if (options && order.isPending(resolved.key)) {
       options = copyOptions(options)
       // A client's update begins with such a read.
-      if (options.read === 'local') this.#commits.priorReads.shared.expectQueue(resolved.key)
+      if (options.read === 'local') this.#commits.priorReads.shared.expectQueue(resolved.key, context)
     }
-    const session = order.runInOrder(resolved.key, () => this.#read<T>(id, resolved, options))
+    const session = order.runForSender(resolved.key, context.sender, () => this.#read<T>(id, resolved, options))
     // An asynchronous read leaves the record in memory, so the next read will cache the id.
     if (cached === undefined && session !== undefined && !isThenable(session)) ids.add(id, resolved)
     return session
@@ -65,7 +66,8 @@ export class Reads {
 
   isLive(key: SessionKey): MaybePromise<boolean> {
     this.#commits.fetchIfCatchingUp(key)
-    return this.#commits.order.runInOrder(key, () => this.#commits.isLive(key))
+    // A change that overtakes this call cannot alter its result, so it needs no sender.
+    return this.#commits.order.runForSender(key, undefined, () => this.#commits.isLive(key))
   }
 
   mergeLog(key: SessionKey): MaybePromise<MergeLog> {

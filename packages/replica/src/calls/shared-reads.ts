@@ -1,9 +1,10 @@
 /**
- * Lets the overlapping changes of a session share one prior read (ADR 114).
+ * Lets the overlapping changes of an earlier client share one prior read (ADR 135).
  *
  * A client sends an update with a function as a *conditional* write, and holds back its later calls until that has
- * committed. If each change made its own read, a session would take one write in each round trip, and the calls in the
- * client's queue would time out, including a logout.
+ * committed. Before version 19 of the protocol, it does not say for how long, so `finished-reads.ts` cannot keep the
+ * waits in its queue from adding up. Its changes share a read that may have begun before they were made, but only with
+ * each other.
  *
  * A shared read can miss a confirmed write, so only a read that such an update has waited for is shared. Without one,
  * nothing is held back, and the reads of all changes run side by side.
@@ -11,7 +12,7 @@
  * A read is shared only while a change that uses it is unanswered, so calls that are made one after another each get
  * their own. Under a steady stream of changes, that would be for ever, so a read also expires.
  */
-import type { Clock, MaybePromise, QuorumTally, SessionKey } from '@sojourn/core/internal'
+import type { CallContext, Clock, MaybePromise, QuorumTally, SessionKey } from '@sojourn/core/internal'
 import { sleep, verdictOf } from '@sojourn/core/internal'
 
 /** How long a read can be shared after its end. */
@@ -20,6 +21,8 @@ const MAX_SHARED_MS = 1_000
 /** One prior read, and the changes that use it. */
 export class SharedRead {
   readonly tally: Promise<QuorumTally>
+  /** The value of `tally`, once the read has ended. */
+  outcome: QuorumTally | undefined
   readonly #clock: Clock
   readonly #timeoutMs: number
   #state: 'pending' | 'met' | 'missed' = 'pending'
@@ -38,6 +41,7 @@ export class SharedRead {
     const startedAt = clock.monotonic()
     void tally.then((outcome) => {
       const now = clock.monotonic()
+      this.outcome = outcome
       this.#state = verdictOf(outcome) === 'met' ? 'met' : 'missed'
       this.#expiresAt = now + MAX_SHARED_MS
       if (this.#hasQueue && this.#state === 'met')
@@ -79,32 +83,36 @@ export class SharedRead {
   }
 }
 
+const nameOf = (key: SessionKey, { sender }: CallContext): string => `${sender} ${key}`
+
 /** The latest reads. Only changes that need equally many regions share one, because a larger quorum fails sooner. */
 export class SharedReads {
   readonly #maxSessions: number
-  /** The reads of each session, by the number of regions that they need. The session with the latest read is last. */
-  readonly #reads = new Map<SessionKey, Map<number, SharedRead>>()
+  /** The reads of each sender and session, by the number of regions that they need. The latest read is last. */
+  readonly #reads = new Map<string, Map<number, SharedRead>>()
 
   constructor(maxSessions: number) {
     this.#maxSessions = maxSessions
   }
 
-  get(key: SessionKey, need: number): SharedRead | undefined {
-    return this.#reads.get(key)?.get(need)
+  get(key: SessionKey, context: CallContext, need: number): SharedRead | undefined {
+    return this.#reads.get(nameOf(key, context))?.get(need)
   }
 
-  set(key: SessionKey, need: number, read: SharedRead): void {
-    const reads = this.#reads.get(key) ?? new Map()
-    this.#reads.delete(key)
-    for (const [oldKey, oldReads] of this.#reads) {
+  set(key: SessionKey, context: CallContext, need: number, read: SharedRead): void {
+    const name = nameOf(key, context)
+    const reads = this.#reads.get(name) ?? new Map()
+    this.#reads.delete(name)
+    for (const [oldName, oldReads] of this.#reads) {
       if (this.#reads.size < this.#maxSessions && ![...oldReads.values()].every(({ isExpired }) => isExpired)) break
-      this.#reads.delete(oldKey)
+      this.#reads.delete(oldName)
     }
-    this.#reads.set(key, reads.set(need, read))
+    this.#reads.set(name, reads.set(need, read))
   }
 
   /** Call it when a step of a client's update must wait for earlier calls on its session. */
-  expectQueue(key: SessionKey): void {
-    for (const read of this.#reads.get(key)?.values() ?? []) read.expectQueue()
+  expectQueue(key: SessionKey, context: CallContext): void {
+    if (!context.isUntimed) return
+    for (const read of this.#reads.get(nameOf(key, context))?.values() ?? []) read.expectQueue()
   }
 }

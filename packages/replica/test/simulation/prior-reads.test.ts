@@ -137,7 +137,7 @@ it('[QUO-11] a write with a long timeout delays a logout by two seconds at most'
 it.each([
   ['a slow link', false],
   ['a silent link', true],
-])("[QUO-10] over %s, a client's overlapping updates wait for one read", async (_, isSilent) => {
+])("[QUO-10] over %s, an earlier client's overlapping updates wait for one read", async (_, isSilent) => {
   await using regions = await openRegions(['eu', 'us'], ALL, { latencyMs: () => 50 })
   const { eu } = regions
   const { id } = await eu.create({ n: 0 })
@@ -149,7 +149,12 @@ it.each([
   for (let n = 1; n <= 5; n++) {
     const { written } = (await eu.get(id, LOCAL_READ))!
     await eu.create({}, { timeout: '5ms' }).catch(() => {})
-    const options = withContext({ timeout: '150ms' } as const, { caller, unlessAfter: written })
+    const options = withContext({ timeout: '150ms' } as const, {
+      caller,
+      sender: 'old',
+      isUntimed: true,
+      unlessAfter: written,
+    })
     answers.push(
       eu.replace(id, { n }, options).then(
         () => 'done',

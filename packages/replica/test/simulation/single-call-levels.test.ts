@@ -1,11 +1,13 @@
 /** Calls that name their own levels, in regions whose default is `local`. */
-import { SojournError, sleep, type Update } from '@sojourn/core/internal'
+import { SojournError, sleep, UNKNOWN_SENDER, type Update, withContext } from '@sojourn/core/internal'
 import { describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
 const MAJORITY = { write: 'majority' } as const
+const OLD_CLIENT = { sender: 'old', isUntimed: true }
+const OLD_MAJORITY = withContext(MAJORITY, OLD_CLIENT)
 /** A client begins an update with such a read. */
-const START_OF_UPDATE = { read: 'local' } as const
+const START_OF_UPDATE = withContext({ read: 'local' } as const, OLD_CLIENT)
 const QUORUM_READS = { consistency: { read: 'majority' } }
 const ROUND_TRIP_MS = 40
 
@@ -48,6 +50,27 @@ describe('[QUO-16] a patch at a write quorum', () => {
     const took = Math.round((ap.now() - startedAt) / ROUND_TRIP_MS)
     expect([(await eu.get(id, { read: 'all' }))?.data, took]).toEqual([expected, roundTrips])
   })
+
+  it.each<[string, Record<string, unknown>, string[]]>([
+    ['a value', { role: 'guest' }, ['/role']],
+    ['a deletion', { role: null }, ['/role']],
+    ['nothing', { other: 1 }, []],
+  ])(
+    '[CONFLICT-1] reports that its second commit has overwritten %s of another region',
+    async (_, missed, pointers) => {
+      await using regions = await open()
+      const { eu, ap } = regions
+      const { id, handle, data } = await eu.create({ role: 'admin', lang: 'en' }, { write: 'all' })
+      const conflicts: object[] = []
+      for (const region of regions.all) region.on('conflict', (conflict) => conflicts.push(conflict))
+      await eu.update(id, missed, MAJORITY)
+      await ap.update(id, { ...data, theme: 'dark' }, MAJORITY)
+      await regions.settled()
+      expect(conflicts).toMatchObject(
+        pointers.map((pointer) => ({ handle, pointer, kind: 'overwritten', origin: 'local' })),
+      )
+    },
+  )
 
   it('holds if its value arrives from another region while it waits for an earlier call', async () => {
     await using regions = await open()
@@ -483,30 +506,93 @@ describe('[QUO-18] a shared read', () => {
     expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ admin: false, seen: 1 })
   })
 
-  it('is renewed every second under a steady stream of writes', async () => {
+  it('of an earlier client is renewed every second under a steady stream of writes', async () => {
     await using regions = await open(QUORUM_READS)
     const { ap } = regions
     const { id } = await ap.create({}, { write: 'all' })
     const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
     const writes = []
     for (let n = 0; n < 100; n++) {
-      writes.push(ap.update(id, { n, gone: null }, MAJORITY), ap.get(id, START_OF_UPDATE))
+      writes.push(ap.update(id, { n, gone: null }, OLD_MAJORITY), ap.get(id, START_OF_UPDATE))
       await sleep(ap.runtime.clock, 25)
     }
     await Promise.all(writes)
     expect(askRegions).toHaveBeenCalledTimes(3)
   })
 
-  it('does not pass the short timeout of one write on to another', async () => {
+  it('of an earlier client does not pass the short timeout of one write on to another', async () => {
     await using regions = await open(QUORUM_READS)
     const { eu, ap } = regions
     const { id } = await eu.create({ a: 0 }, { write: 'all' })
     await eu.update(id, { a: 1 }, MAJORITY)
-    ap.update(id, { gone: null }, { ...MAJORITY, timeout: '5ms' }).catch(() => {})
+    ap.update(id, { gone: null }, { ...OLD_MAJORITY, timeout: '5ms' }).catch(() => {})
     void ap.get(id, START_OF_UPDATE)
-    await ap.update(id, { a: 0 }, MAJORITY)
+    await ap.update(id, { a: 0 }, OLD_MAJORITY)
     expect((await eu.get(id, { read: 'all' }))?.data).toEqual({ a: 0 })
   })
+
+  it.each([
+    ['the app', {}],
+    ['a client that has held it back since the confirmed write', { sender: 'new', waitedMs: 1 }],
+    ['another earlier client', { sender: 'other', isUntimed: true }],
+  ])('in a busy session does not serve a later function of %s', async (_, context) => {
+    await using regions = await open(QUORUM_READS)
+    const { eu, ap } = regions
+    const redeem = vi.fn((draft: Record<string, unknown>) => void delete draft.coupon)
+    const redeemOnce = (draft: Record<string, unknown>) => (draft.coupon ? redeem(draft) : undefined)
+    const { id } = await eu.create({ coupon: 'X' }, { write: 'all' })
+    const traffic = [ap.increment(id, '/views', 1, OLD_MAJORITY), ap.get(id, START_OF_UPDATE)]
+    await sleep(ap.runtime.clock, 1.25 * ROUND_TRIP_MS)
+    await eu.update(id, redeemOnce, MAJORITY)
+    await sleep(ap.runtime.clock, 1)
+    await Promise.all([ap.update(id, redeemOnce, withContext(MAJORITY, context)), ...traffic])
+    expect(redeem).toHaveBeenCalledOnce()
+  })
+
+  it.each([
+    ['serves a change that was made before it began', 1, 1],
+    ['does not serve a change that was made after it began', -1, 2],
+  ])('%s', async (_, earlierMs, readCount) => {
+    await using regions = await open(QUORUM_READS)
+    const { ap } = regions
+    const { clock, reads } = ap.runtime
+    const { id } = await ap.create({}, { write: 'all' })
+    const askRegions = vi.spyOn(reads, 'askRegions')
+    const startedAt = clock.monotonic()
+    await ap.update(id, { n: 1 }, MAJORITY)
+    const waitedMs = Math.round(clock.monotonic() - startedAt) + earlierMs
+    await ap.update(id, { n: 2 }, withContext(MAJORITY, { sender: 'new', waitedMs }))
+    expect(askRegions).toHaveBeenCalledTimes(readCount)
+  })
+
+  it('does not pass the miss of a short timeout on to a change that was held back', async () => {
+    await using regions = await open(QUORUM_READS)
+    const { ap } = regions
+    const { id } = await ap.create({}, { write: 'all' })
+    await ap.update(id, { n: 1 }, { ...MAJORITY, timeout: '5ms' }).catch(() => {})
+    const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
+    const updated = ap.update(id, { n: 2 }, withContext(MAJORITY, { sender: 'new', waitedMs: 100 }))
+    expect((await ap.get(id, { read: 'local' }))?.data).toEqual({ n: 2 })
+    expect(askRegions).toHaveBeenCalledOnce()
+    await updated
+  })
+})
+
+it.each([
+  ['overtakes the waiting change of another sender', 'a', 'b', { n: 0 }],
+  ['waits for a change of its own sender', 'a', 'a', { n: 1 }],
+  ['waits for a change whose sender is unknown', UNKNOWN_SENDER, 'b', { n: 1 }],
+])("[QUO-18] a client's read %s, and never overtakes a logout", async (_, writer, reader, data) => {
+  await using regions = await open(QUORUM_READS)
+  const { ap } = regions
+  const { id } = await ap.create({ n: 0 }, { write: 'all' })
+  const read = () => ap.get(id, withContext({ read: 'local' } as const, { sender: reader }))
+  const [, whileChanging] = await Promise.all([
+    ap.update(id, { n: 1 }, withContext(MAJORITY, { sender: writer })),
+    read(),
+  ])
+  const [, whileEnding] = await Promise.all([ap.end(id, MAJORITY), read()])
+  expect([whileChanging?.data, whileEnding]).toEqual([data, undefined])
 })
 
 it.each([

@@ -82,14 +82,22 @@ export class FailoverCluster extends Deployment {
     await this.after(this.random.between(100, 2_000))
   }
 
-  /** Starts a client on the app's machine. @param label distinguishes its random numbers from those of other clients */
-  connect(label: string): Promise<Client> {
+  /**
+   * Starts a client on the app's machine.
+   * @param label distinguishes its random numbers from those of other clients
+   * @param maxVersion makes it a client of an earlier release
+   */
+  connect(label: string, maxVersion?: number): Promise<Client> {
     const { servers = SERVERS } = this.#options
     const { network, app } = this
     const ports = { clock: app.clock, random: this.random.fork(label) }
     return connect(
       this.setting.transport === 'socket'
-        ? { urls: servers.map((name) => `wss://${name}:${CLIENT_PORT}`), ports: { ...ports, dial: this.#dial } }
+        ? {
+            urls: servers.map((name) => `wss://${name}:${CLIENT_PORT}`),
+            ports: { ...ports, dial: this.#dial },
+            ...(maxVersion && { connection: { maxVersion } }),
+          }
         : {
             urls: servers.map((name) => `https://${name}:${HTTP_PORT}`),
             ports: { ...ports, fetch: simulatedFetch(network, app) },
