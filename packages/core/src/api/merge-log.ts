@@ -17,10 +17,8 @@ const ENTRY_DIGITS = RANK_DIGITS + WRITER_DIGITS
 export const MAX_MERGE_LOG_ENTRIES = 256
 export const MAX_MERGE_LOG_DIGITS = MAX_MERGE_LOG_ENTRIES * ENTRY_DIGITS
 
-export const MERGE_LOG_RULE = /* @__PURE__ */ textRule(
-  'a merge log',
-  (log) => log.length <= MAX_MERGE_LOG_DIGITS && log.length % ENTRY_DIGITS === 0 && /^[0-9a-f]*$/.test(log),
-)
+/** A join skips all that is no entry, so only the length needs a check. */
+export const MERGE_LOG_RULE = /* @__PURE__ */ textRule('a merge log', (log) => log.length <= MAX_MERGE_LOG_DIGITS)
 
 /** For `sojourn/automerge`, not for applications. */
 export interface MergeLogCall {
@@ -30,8 +28,7 @@ export interface MergeLogCall {
 
 /** Returns the highest rank of each writer in a log, or in several that were concatenated. The highest comes first. */
 export const ranksIn = (log: MergeLog): ReadonlyMap<string, string> => {
-  const entries: string[] = []
-  for (let end = ENTRY_DIGITS; end <= log.length; end += ENTRY_DIGITS) entries.push(log.slice(end - ENTRY_DIGITS, end))
+  const entries: string[] = log.match(new RegExp(`[0-9a-f]{${ENTRY_DIGITS}}`, 'g')) ?? []
   entries.sort().reverse()
   const ranks = new Map<string, string>()
   for (const entry of entries) {

@@ -27,3 +27,8 @@ it('[AM-4] merge logs join in any order to one bounded log, whose bytes win in a
   })
   fc.assert(property, { numRuns: runs(200) })
 })
+
+it('[AM-4] a join keeps only whole entries of the text that a client has sent', () => {
+  const valid = '1'.repeat(RANK_DIGITS + WRITER_DIGITS)
+  expect(join(valid, 'z'.repeat(valid.length), 'abc')).toBe(valid)
+})
