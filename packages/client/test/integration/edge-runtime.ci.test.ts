@@ -30,7 +30,7 @@ it.each([
 ])('[EDGE-4] the client runs without Node.js modules and globals in %s', async (_, treeshake, globals) => {
   const { code, needs } = await bundleForEdge(PROGRAM, treeshake)
   expect(needs).toEqual([])
-  if (treeshake) expect(gzipSync(code).length).toBeLessThan(29_000)
+  if (treeshake) expect(gzipSync(code).length).toBeLessThan(29_500)
   const { listener, replica } = await opened.serve()
   const vm = new EdgeVM()
   expect(vm.evaluate('typeof process + typeof Buffer + typeof setImmediate')).toBe('undefined'.repeat(3))

@@ -143,7 +143,7 @@ const SINCE_PRIOR_READS = omittedBefore(18, 'priorReads')
 const READ_AT_FIELD = sentContext('position', WRITE_POSITION_RULE, SINCE_PRIOR_READS)
 
 /** An older server would apply a document's changes without recording them, and so again at the next merge. */
-const SINCE_MERGE_LOGS = refusedBefore(19, 'mergeLogs', 'merge logs')
+const SINCE_MERGE_LOGS = refusedBefore(19, 'mergeLogs', 'merges of Automerge documents')
 
 /** An older server shares prior reads by its own rule. */
 const SINCE_WAIT_TIMES = omittedBefore(19, 'waitTimes')
