@@ -64,6 +64,8 @@ export class SegmentJournal implements Required<Journal> {
   #hasTornTail = false
   /** The descriptors of earlier segments that still have unsynced entries. */
   #unsyncedFiles: number[] = []
+  /** The earlier segments that the opening has found. A killed process may have left them unsynced. */
+  #inheritedSegments: Segment[]
   #isDirectoryUnsynced = true
   /** The running sync, and the one that starts after it. */
   #syncing: Promise<void> | undefined
@@ -74,6 +76,7 @@ export class SegmentJournal implements Required<Journal> {
     this.#directory = directory
     this.#segmentBytes = segmentBytes
     this.#segments = segments
+    this.#inheritedSegments = segments.slice(0, -1)
     this.#earlierSegmentBytes = segments.slice(0, -1).reduce((sum, { bytes }) => sum + bytes, 0)
     this.#file = file
     this.#head = head
@@ -190,6 +193,7 @@ export class SegmentJournal implements Required<Journal> {
     this.#unsyncedFiles = []
     this.#isDirectoryUnsynced = false
     try {
+      if (this.#inheritedSegments.length > 0) await this.#syncInheritedSegments()
       for (const descriptor of [...rotatedFiles, file]) await syncData(descriptor)
       if (isDirectoryUnsynced) await syncDirectory(this.#directory)
       for (const descriptor of rotatedFiles) closeSync(descriptor)
@@ -198,6 +202,17 @@ export class SegmentJournal implements Required<Journal> {
       this.#isDirectoryUnsynced ||= isDirectoryUnsynced
       throw fileError('syncing the journal', error)
     }
+  }
+
+  /** Opens one file at a time, because the backlog of a peer can have hundreds. */
+  async #syncInheritedSegments(): Promise<void> {
+    for (const segment of this.#inheritedSegments) {
+      const isDropped = segment.first < this.#segments[0]!.first
+      if (isDropped) continue
+      const file = openSync(segment.path, 'r+')
+      await syncData(file).finally(() => closeSync(file))
+    }
+    this.#inheritedSegments = []
   }
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
