@@ -5,6 +5,7 @@
  */
 import {
   expiresAt,
+  invariant,
   invisibleEverywhereAt,
   isThenable,
   type LiveRecord,
@@ -126,6 +127,7 @@ export class Reaper {
       const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
       if (isNewlyExpired && record.kind === 'live') this.#reportExpiry(key, reading, record)
       if (purgeAt > now) return
+      this.#checkGarbage(key, reading, now)
       // With an archive, the purge waits until the archive has the session.
       const delayedUntil = clock.mayPurge
         ? outbox.purgeGate?.delayedUntil(reading, purgeAt, now, store.isShortOfRoom)
@@ -133,6 +135,16 @@ export class Reaper {
       if (delayedUntil === undefined) this.#purge(key, now)
       else store.postponeCheck(key, delayedUntil)
     }
+  }
+
+  /** Checks that a record may be purged. It reads the deadlines itself, so that a wrong `purgeAt` cannot mislead it. */
+  #checkGarbage(key: SessionKey, { record, sequence }: Entry, now: number): void {
+    const { store, reportFault } = this.#context
+    const isLatest = sequence >= (store.index.sequenceOf(key) ?? 0)
+    invariant(isLatest, 'garbage collection judges the latest state of a record', reportFault)
+    if (record.kind === 'ended')
+      invariant(record.end.retainUntil <= now, 'a tombstone stays while its session could be live', reportFault)
+    else invariant(expiresAt(record) <= now, 'garbage collection purges no live session', reportFault)
   }
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {

@@ -49,7 +49,7 @@ export interface RecordStoreOptions {
   readonly rowLayout?: () => RowLayout
   /** Returns true if another process will open the store next, and can finish joining its rows. Default: false. */
   readonly hasSuccessor?: () => boolean
-  /** Called when a batch or checkpoint could not be written. */
+  /** Called when a batch or checkpoint could not be written, or an invariant is broken. */
   readonly failed: (error: unknown) => void
   /** Called once when another owner has taken the store, before waiting and later calls fail with STORE_FENCED. */
   readonly fenced: (error: SojournError) => void

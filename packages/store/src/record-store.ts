@@ -15,6 +15,7 @@ import {
   documentOf,
   expiresAt,
   type FeedId,
+  invariant,
   invisibleEverywhereAt,
   isThenable,
   longestLifeMs,
@@ -41,6 +42,7 @@ import {
   purgeCommit,
   type TransactOptions,
 } from './journal/commit.js'
+import { checkNextState } from './journal/commit-invariants.js'
 import type { FeedLog } from './journal/feed-log.js'
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
@@ -49,7 +51,7 @@ import type { RecoveryResult } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry, RecordBookmark, RecordRead } from './records/entry.js'
 import { type JournaledRead, type ReadPurpose, RecordReader } from './records/reader.js'
-import { indexChangeOf, rowOf } from './records/row.js'
+import { indexChangeOf, type RecordRow, rowOf } from './records/row.js'
 
 /**
  * The records of one replica. All reads and changes go through it.
@@ -333,6 +335,7 @@ export class RecordStore {
       const bytes = entry?.size ?? 0
       return { key, decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
+    if (reading.state === 'held') checkNextState(reading.record, next, this.#options.failed)
     // `lease` is the item type of a renewal.
     const isEssential = next.kind === 'ended' || decision.item?.type === 'lease' || decision.onlyDeletes === true
     if (!isEssential && options.source === undefined) this.#parts.room.admit()
@@ -414,17 +417,17 @@ export class RecordStore {
 
   /** @internal Called when the journal has these commits. */
   onAppended(commits: readonly PendingCommit[]): void {
-    const { clock } = this.#options
+    const { clock, failed } = this.#options
     const committedAt = clock.monotonic()
     const now = clock.now()
     const { feedLog, writer } = this.#parts
     feedLog.add(writer.head, commits)
     for (const commit of commits) {
       const { key, sequence, row, item, itemOrigin: origin } = commit
+      if (row) invariant(sequence > this.#journaledThrough, 'the sequences of commits grow', failed)
       this.#journaledThrough = Math.max(this.#journaledThrough, sequence)
       if (row && item) {
-        // `put` returns false if it replaces a record, whose old data must be erased from the files in time.
-        if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.onDataReplaced()
+        this.#indexRow(commit, row, now)
         this.#parts.checkpoint.put(key, row)
         this.tail.push({ key, sequence, origin, committedAt, item })
         feedLog.addRecord(row.encoded.length)
@@ -437,6 +440,16 @@ export class RecordStore {
     }
     this.#parts.checkpoint.poll()
     this.#options.committed(commits)
+  }
+
+  #indexRow({ key, base }: Commit, row: RecordRow, now: number): void {
+    const index = this.#index
+    // A commit that replaces a corrupt record has no base.
+    const isRepair = base === 0 && index.corrupt > 0 && index.isCorrupt(key)
+    const replaced = index.put(key, indexChangeOf(row, now))
+    invariant(isRepair || base === (replaced ?? 0), 'a commit builds on the indexed state', this.#options.failed)
+    // The old data must be erased from the files in time.
+    if (replaced !== undefined) this.#parts.erasure.onDataReplaced()
   }
 
   /** @internal Called when the journal has refused these commits. */

@@ -10,12 +10,14 @@ import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
 import { spliceList } from '../document/encoded/list-splice.js'
 import { spliceEdits } from '../document/encoded/splice.js'
+import { checkSplicedEdits } from '../document/encoded/splice-invariants.js'
 import { ROOT_SCOPE } from '../document/field-slot.js'
 import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
 import { type KeyOrder, SORTED } from '../document/order/key-order.js'
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
 import { SojournError, sessionNotFound } from '../errors/errors.js'
+import { checksCostlyInvariants } from '../errors/invariant.js'
 import { withFirstHandle } from '../logins/first-handle.js'
 import { type NewIdentity, newIdentity } from '../logins/identity.js'
 import { withProviderLink } from '../logins/provider-session.js'
@@ -251,6 +253,7 @@ const editRecord = (
       ? spliceList(current.bytes, actorFor, first, data, timeAfter)
       : spliceEdits(current.bytes, actorFor, edits, timeAfter))
   if (spliced) {
+    if (checksCostlyInvariants()) checkSplicedEdits(current.bytes, edits, options, spliced)
     const { document, change, sets } = spliced
     return { record: new CompactRecord(document, current), changes: [change], sets }
   }

@@ -8,11 +8,13 @@ import type { Change, ChangeLimits } from '../document/automerge/op.js'
 import { ConflictSet } from '../document/conflict.js'
 import { splicePeerList } from '../document/encoded/peer-list-splice.js'
 import { spliceChange } from '../document/encoded/splice.js'
+import { checkSplicedChange } from '../document/encoded/splice-invariants.js'
 import { applyChange, changeFault, covers, readinessOf } from '../document/fold.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
+import { checksCostlyInvariants } from '../errors/invariant.js'
 import { compareAuthentications, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf } from '../logins/provider-session.js'
 import { decodeRecord, type RecordLimits } from './codec.js'
@@ -189,16 +191,16 @@ const mergeChanges = (
   // Fast path: apply a single simple change to the encoded document.
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
-    const withList = !hasView && splicePeerList(current.bytes, first.change, first.hash, changes[0]!.context)
-    if (withList) return { record: new CompactRecord(withList, current), change: first.change, event: UPDATED }
-    const spliced = spliceChange(current.bytes, first.change, first.hash, changes[0]!.context)
-    if (spliced)
-      return {
-        record: new CompactRecord(spliced.document, current),
-        sets: spliced.sets,
-        change: first.change,
-        event: UPDATED,
-      }
+    const { change, hash } = first
+    const { context } = changes[0]!
+    const withList = hasView ? undefined : splicePeerList(current.bytes, change, hash, context)
+    const spliced = withList
+      ? { document: withList, sets: undefined }
+      : spliceChange(current.bytes, change, hash, context)
+    if (spliced) {
+      if (checksCostlyInvariants()) checkSplicedChange(current.bytes, first, context, spliced.document)
+      return { record: new CompactRecord(spliced.document, current), sets: spliced.sets, change, event: UPDATED }
+    }
   }
   const before = current.document
   let document = before

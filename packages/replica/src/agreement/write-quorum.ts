@@ -5,6 +5,7 @@
  */
 import {
   withAnswer as addAnswer,
+  invariant,
   isThenable,
   type QuorumTally,
   quorumUnmet,
@@ -110,8 +111,13 @@ export class WriteQuorum {
     result: unknown,
     caller: object | undefined,
   ): Promise<void> {
-    const { settings, clock } = this.#context
+    const { settings, clock, store, reportFault } = this.#context
     const { sequence, key, otherKeys = [] } = commit
+    invariant(
+      sequence <= store.committed,
+      'a region counts toward a quorum only when its journal has the write',
+      reportFault,
+    )
     let tally = startTally(need, settings.members, settings.region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
@@ -179,6 +185,8 @@ export class WriteQuorum {
   }
 
   #settle(write: PendingWrite, error?: SojournError): void {
+    const isMet = write.tally.answered.length >= write.tally.need
+    invariant(isMet || error !== undefined, 'a write is confirmed only by its quorum', this.#context.reportFault)
     this.#waitingWrites.delete(write)
     this.#holders.set(write.commit, write.tally.answered)
     write.timer.cancel()

@@ -40,7 +40,7 @@ test('[QUO-1] [QUO-2] [QUO-5] [QUO-7] a write waits exactly until enough members
       const clock = manualClock()
       const peers = new Set(PEERS)
       const quorum = new WriteQuorum(
-        { clock, settings: { region: 'eu', members: 4, peers, limits } } as never,
+        { clock, store: { committed: 5 }, settings: { region: 'eu', members: 4, peers, limits } } as never,
         () => {},
       )
       const acked = new Map<string, number>()

@@ -6,6 +6,7 @@ export type IndexView = Pick<
   | 'size'
   | 'has'
   | 'get'
+  | 'sequenceOf'
   | 'isCorrupt'
   | 'isDue'
   | 'originOf'

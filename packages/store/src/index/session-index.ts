@@ -123,10 +123,14 @@ export class SessionIndex {
     return slot < 0 ? undefined : this.#columns.originAt(slot)
   }
 
-  /** Adds or updates a committed record, and moves it to the end of the feed. Returns true if the key is new. */
-  put(key: SessionKey, change: IndexChange): boolean {
+  /**
+   * Adds or updates a committed record, and moves it to the end of the feed. Returns the sequence of the state that it
+   * replaces, or undefined if the key is new.
+   */
+  put(key: SessionKey, change: IndexChange): number | undefined {
     let slot = this.#find(key)
     const isNew = slot < 0
+    const replaced = isNew ? undefined : this.#columns.sequences[slot]!
     if (isNew) slot = this.#addSearched()
     else {
       this.#removeFromTotals(slot)
@@ -149,7 +153,7 @@ export class SessionIndex {
     // Nearly every request extends the deadline. Keeping the earlier due time saves a heap update, and the check at
     // that time schedules the next one.
     if (!(this.#dueHeap.timeOf(slot) <= change.dueAt)) this.#dueHeap.set(slot, change.dueAt)
-    return isNew
+    return replaced
   }
 
   #addSearched(): number {

@@ -11,6 +11,7 @@
 import {
   andThen,
   type FeedId,
+  invariant,
   isThenable,
   type SessionKey,
   SojournError,
@@ -245,9 +246,11 @@ export class Inbound {
 
   /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
-    const { progress } = this.#context
+    const { progress, reportFault } = this.#context
     const completedAcks = this.#pendingAcks.splice(0, count)
-    for (const { through, coversWholeFeed } of completedAcks) {
+    for (const { through, coversWholeFeed, unwrittenSegments, missingRecords } of completedAcks) {
+      invariant(unwrittenSegments === 0, 'a region acknowledges only commits that its journal has', reportFault)
+      invariant(missingRecords.size === 0, 'a region acknowledges no delta whose record it lacks', reportFault)
       if (coversWholeFeed) progress.advance(this.feed, through)
       else progress.recordScan(this.feed, through)
     }

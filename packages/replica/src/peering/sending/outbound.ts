@@ -9,7 +9,7 @@
  * - `needs`: entries were left out because the peer gets them directly. It must have them before it acknowledges.
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
-import { type FeedId, isThenable, type Timer, type VectorEntry, yieldToLoop } from '@sojourn/core/internal'
+import { type FeedId, invariant, isThenable, type Timer, type VectorEntry, yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'
 import type { Segment } from '@sojourn/wire'
 import type { LinkContext } from '../link-host.js'
@@ -442,8 +442,12 @@ export class Outbound {
    */
   #sendSegment(mode: Segment['mode'], vectorAtPosition: readonly VectorEntry[] = []): void {
     const { lanes, frameCache, peer } = this.#options
-    const { progress, store } = this.#context
+    const { progress, store, reportFault } = this.#context
     const through = this.#position
+    const isInOrder = this.#sentThrough <= through && through <= store.committed
+    invariant(isInOrder, 'a link sends its feed in order, and only commits that the journal has', reportFault)
+    const isOfScan = mode === 'catchup' || mode === 'caughtup'
+    invariant(isOfScan === this.#isInScan, 'a link sends deltas only after the end of a scan', reportFault)
     const items = this.#items
     // Our vector applies to the peer only once it has our whole feed.
     const reachesHead = through >= store.committed && mode !== 'catchup'
