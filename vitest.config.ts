@@ -148,6 +148,7 @@ export default defineConfig(({ mode }) => ({
     setupFiles: [
       'test/support/runs.ts',
       'test/support/invariants.ts',
+      'test/support/failing-cases.ts',
       ...(SOJOURN_COUNT_CASES ? ['test/convergence/counted-cases.ts'] : []),
     ],
     // Keeps compiled sources in node_modules, by their content.

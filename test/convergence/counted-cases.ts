@@ -4,7 +4,13 @@
  */
 import fc from 'fast-check'
 import { beforeEach } from 'vitest'
+import { installOnce } from '#support/failing-cases.js'
 import { takeCounts } from './situations.js'
+
+/** A case that hangs fails after this time, so that it is printed. Two of them fit into the timeout of a test. */
+const MAX_CASE_MS = 130_000
+
+installOnce('caseTimeout', fc.timeout(MAX_CASE_MS))
 
 beforeEach(({ task }) => {
   const meta = task.meta as { cases?: number; situations?: object }

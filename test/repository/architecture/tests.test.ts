@@ -29,6 +29,8 @@ describe('[CI-2] the tests', () => {
       for (const path of supportOf(source)) if (!reached.has(path)) reached.set(path, readSource(path))
     // `until` reads the clock only to end a test that hangs.
     reached.delete('test/support/until.ts')
+    // This one reads it only to stop shrinking a property that has failed.
+    reached.delete('test/support/failing-cases.ts')
     const measuring = /(cpuUsage|memoryUsage|hrtime|performance\.now)\(|Date\.now\(\) - [a-z]|--expose[-]gc/
     expect(pathsOf(reached.values(), measuring), 'count the work instead, or name the test NAME.ci.test.ts').toEqual([])
   })
