@@ -19,6 +19,7 @@ const CALLS = {
   'changes the idle timeout': 2,
   'logs in': 4,
   'logs out': 1,
+  'logs out everywhere': 1,
   reads: 4,
 }
 const FAULTS = {

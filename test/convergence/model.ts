@@ -32,6 +32,12 @@ interface LoggedWrite extends Write {
   readonly holders: Set<Name>
 }
 
+/** A logout of a user everywhere. It ends the sessions with a login up to its time, once a region has both. */
+export interface SubjectEnd {
+  readonly time: number
+  readonly holders: Set<Name>
+}
+
 export class SessionModel {
   readonly handle: string
   /** No login extends the session beyond this time, so its tombstone must stay until then. */
@@ -68,6 +74,25 @@ export class SessionModel {
       if (hasData && !keepers.some((name) => holders.has(name))) this.isPredictable = false
       for (const name of side) holders.add(name)
     }
+  }
+
+  /**
+   * [CUT-1] Applies a logout of the user that these regions have, after {@link replicate}. Returns true if it has ended
+   * the session. The outcome is open if it races a later login, or the garbage collection of an expired session.
+   */
+  endBy({ time }: SubjectEnd, side: readonly Name[], now: number): boolean {
+    const at = side[0]!
+    const writes = this.#writesIn(at)
+    // A creation has no device, and no user.
+    const logins = writes.filter(({ login }) => login?.device !== undefined)
+    if (writes.some(({ end }) => end) || !logins.some((login) => login.time <= time)) return false
+    if (this.stateIn(at, now).state !== 'live' || logins.at(-1)!.time > time) {
+      this.isPredictable = false
+      return false
+    }
+    this.add(at, now, { end: { keptUntil: this.lastPossibleDeadline } })
+    this.replicate(side, now)
+    return true
   }
 
   stateIn(at: Name, now: number) {

@@ -18,10 +18,9 @@ export const play = async (cluster: Cluster, { names, granularity, steps }: Hist
 
   const compareWithModel = async () => {
     await cluster.settle()
-    const { sides } = cluster
+    for (const user of USERS) for (const side of cluster.sides) users[user].replicate(side)
     for (const user of USERS)
       for (const session of users[user].sessions) {
-        for (const side of sides) session.replicate(side, clock.minute)
         if (!session.isPredictable) continue
         for (const name of names) {
           const predicted = session.stateIn(name, clock.minute)

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Session, SojournError, Update, UpdateOptions } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { type Cluster, MINUTE } from './cluster.js'
-import { neededFor, type Step } from './histories.js'
+import { type Name, neededFor, type Step } from './histories.js'
 import {
   IDLE_TIMEOUT,
   type LivePrediction,
@@ -12,6 +12,7 @@ import {
   MAX_LIFETIME,
   SessionModel,
   type Shop,
+  type SubjectEnd,
   type Write,
 } from './model.js'
 import { reached } from './situations.js'
@@ -25,6 +26,7 @@ const timeoutFor = (isPossible: boolean) => (isPossible ? '30s' : '20ms')
 export class Shopper {
   /** All sessions of this user. Calls use the last one. */
   readonly sessions: SessionModel[] = []
+  readonly #subjectEnds: SubjectEnd[] = []
   readonly #cluster: Cluster
   readonly #granularity: number
 
@@ -41,7 +43,19 @@ export class Shopper {
     return this.#cluster.clock.minute
   }
 
+  /** Gives each of these regions the writes and logouts of the others, in the model. */
+  replicate(side: readonly Name[]): void {
+    for (const session of this.sessions) session.replicate(side, this.#now)
+    for (const end of this.#subjectEnds) {
+      if (!side.some((name) => end.holders.has(name))) continue
+      for (const name of side) end.holders.add(name)
+      for (const session of this.sessions)
+        if (session.endBy(end, side, this.#now)) reached('a session that a logout everywhere has ended')
+    }
+  }
+
   async call(call: Call): Promise<void> {
+    if (call.action === 'logs out everywhere') return this.#logOutEverywhere(call)
     if (call.action === 'starts a session' || !this.#session.isPredictable) return this.#start(call)
     if (call.action === 'reads') return this.#read(call)
     if (call.action === 'logs out') return this.#logOut(call)
@@ -157,6 +171,17 @@ export class Shopper {
     )
     const keptUntil = state === 'unknown' ? this.#now + 2 * MAX_LIFETIME : this.#session.lastPossibleDeadline
     if (!changesNothing) this.#session.add(call.at, this.#now, { end: { keptUntil } })
+  }
+
+  /** [CUT-1] It needs no session, and fails only if it misses its level. */
+  async #logOutEverywhere({ at, level, user }: Call): Promise<void> {
+    const { regions } = this.#cluster
+    const need = neededFor(level, regions.names)
+    const isPossible = this.#cluster.sideOf(at).length >= need
+    const ending = regions[at].endSubject(user, { write: level, timeout: timeoutFor(isPossible) })
+    if (isPossible) await ending
+    else await assert.rejects(ending, { code: 'QUORUM_UNMET', need, mayHaveApplied: true })
+    this.#subjectEnds.push({ time: this.#now, holders: new Set([at]) })
   }
 
   /**

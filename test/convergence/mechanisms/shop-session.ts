@@ -23,13 +23,17 @@ export class ShopSession {
     this.handle = handle
   }
 
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
   /** Reads a region's own record. Unlike `get`, this never asks a peer. */
   async storedIn(region: Replica) {
     const { data, ...rest } = await region.inspect(this.handle, [''])
     return { ...rest, data: data?.[''] as Shop | undefined }
   }
 
-  async write(region: Replica, { action, items }: Step): Promise<void> {
+  async write(region: Replica, { action, items }: Pick<Step, 'action' | 'items'>): Promise<void> {
     if (action === 'pick a theme') await region.update(this.id, { theme: ++this.#theme })
     if (action === 'touch') await region.touch(this.id)
     if (action === 'count a view') {
@@ -63,8 +67,17 @@ export class ShopSession {
   async checkIn(region: Replica, merges: boolean): Promise<void> {
     const { state, data } = await this.storedIn(region)
     assert.equal(state, this.#isEnded ? 'ended' : 'live')
-    if (!data) return
-    const { cart, ...fields } = data
+    if (data) this.#checkData(data, merges)
+  }
+
+  /** Checks that a read shows every write, whether or not its region had them. */
+  async checkRead(region: Replica, merges: boolean): Promise<void> {
+    const session = await region.get<Shop>(this.id)
+    assert.equal(session === undefined, this.#isEnded, `a read finds ${session ? 'an ended' : 'no'} session`)
+    if (session) this.#checkData(session.data, merges)
+  }
+
+  #checkData({ cart, ...fields }: Shop, merges: boolean): void {
     assert.deepEqual(fields, { theme: this.#theme, views: this.#views })
     for (const item of ITEMS) {
       const countIn = (items: Item[]) => items.filter((other) => other === item).length

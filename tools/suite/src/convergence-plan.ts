@@ -23,7 +23,7 @@ export const GROUPS = [
   {
     name: 'expiry',
     title: 'Expiry and garbage collection',
-    files: [...ofCore('lifetime', 'deadlines', 'renewal'), ...ofClusters('garbage-collection')],
+    files: [...ofCore('lifetime', 'deadlines', 'renewal'), ...ofClusters('garbage-collection', 'ends')],
   },
   {
     name: 'quorums',
@@ -34,12 +34,21 @@ export const GROUPS = [
       ...ofClusters('racing-quorums', 'quorums'),
     ],
   },
-  { name: 'replication', title: 'Replication without repairs', files: ofClusters('mechanisms/feeds') },
+  {
+    name: 'replication',
+    title: 'Replication without repairs',
+    files: ofClusters('mechanisms/feeds', 'mechanisms/lookups'),
+  },
   { name: 'repairs', title: 'Repairs without replication', files: ofClusters('mechanisms/repairs') },
   {
     name: 'recovery',
     title: 'Crashes and power cuts without peers',
     files: [...ofStore('recovery', 'saved-index'), ...ofClusters('mechanisms/crashes')],
+  },
+  {
+    name: 'files',
+    title: 'The real files of the journal and of LevelDB',
+    files: [...ofStore('journal-sync'), ...ofClusters('lost-files')],
   },
   { name: 'model', title: 'Two to five regions in virtual time', files: ofClusters('virtual-regions') },
   { name: 'simulated', title: 'Simulated clusters', files: ofClusters('simulated-clusters') },
@@ -54,8 +63,12 @@ export const SITUATIONS = {
   'an absolute expiry': 'model',
   'a renewal that arrived after the expiry': 'model',
   'a collected tombstone': 'model',
+  'a session that a logout everywhere has ended': 'model',
+  'an end that outlasted the idle timeout': 'expiry',
   'an interrupted scan': 'replication',
+  'a read during a catch-up': 'replication',
   'a crash during a checkpoint': 'recovery',
+  'a loss of rows': 'files',
 }
 
 export type Situation = keyof typeof SITUATIONS
