@@ -15,7 +15,7 @@ it('[CONV-5] the command prints each property with its cases and its seed', asyn
   expect(code).toBe(0)
 })
 
-it("[SIM-4] the model finds the page's seeded bug, and shrinks it to the page's steps", async () => {
+it("[SIM-4] the model's histories find the page's seeded bug, and shrink it to the page's steps", async () => {
   const shown = snippetsOfPage('docs/guide/convergence.md').find(({ language }) => language === 'console')!.code
   const stepsIn = (text: string) => text.match(/^ +\d+\. .*/gm)
   const { code, stdout } = await convergence(/ -- (.*)/.exec(shown)![1]!)

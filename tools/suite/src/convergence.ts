@@ -53,7 +53,12 @@ class Report {
 
   fail(errors: readonly { message?: string }[]): void {
     this.failed++
-    for (const { message = '' } of errors) console.log(`\n${message.replace(/^/gm, '      ')}\n`)
+    let shown = ''
+    for (const { message = '' } of errors) {
+      // A broken invariant fails both its case and its test.
+      if (!shown.includes(message)) console.log(`\n${message.replace(/^/gm, '      ')}\n`)
+      shown += message
+    }
   }
 
   showFile(file: string, module: TestModule | undefined): void {
