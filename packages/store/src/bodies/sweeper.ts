@@ -23,12 +23,12 @@ const MAX_BURST_BYTES = 32 * 1024 * 1024
 /** If writes outrun a sweep, each of its turns takes this many times the dead bytes that they have gained. */
 const CATCH_UP_FACTOR = 4
 /**
- * A sweep frees its space each time it has passed this share of the live bytes, which even a full disk has in reserve,
- * or this share of the free space. Each time also empties LevelDB's write buffer, so it should be rare.
+ * A sweep frees its space each time it has passed a *stretch* of the log. That also empties LevelDB's write buffer, so
+ * stretches are long. One takes this share of the free space, or of the live bytes, which a full disk has in reserve.
  */
-const RECLAIM_SHARE = 1 / 8
-const MIN_RECLAIM_BYTES = 1024 * 1024
-const MAX_RECLAIM_BYTES = 32 * 1024 * 1024
+const STRETCH_SHARE = 1 / 8
+const MIN_STRETCH_BYTES = 1024 * 1024
+const MAX_STRETCH_BYTES = { inReserve: 32 * 1024 * 1024, inFreeSpace: 96 * 1024 * 1024 }
 /** The pause after a burst or join that has failed. */
 const RETRY_MS = 10_000
 
@@ -152,7 +152,7 @@ export class Sweeper {
     const rows = this.#rows
     if (!rows.isSplit) return
     this.#checkOpen()
-    this.#local.checkSpace(2 * this.#reclaimBytes)
+    this.#local.checkSpace(2 * this.#stretchBytes)
     const end = await rows.beginLap()
     const skippedBefore = rows.skippedBodies
     await this.#sweep(end, () => {
@@ -181,24 +181,25 @@ export class Sweeper {
   async #sweep(end: number, goesOn: () => boolean): Promise<void> {
     const rows = this.#rows
     const deadAtStart = rows.log.deadBytes
-    const reclaimBytes = this.#reclaimBytes
+    const stretchBytes = this.#stretchBytes
     let unreclaimedBytes = 0
     while (rows.isSplit && rows.log.oldest < end && goesOn()) {
       this.#checkOpen()
       const catchUpBytes = (rows.log.deadBytes - deadAtStart) * CATCH_UP_FACTOR
-      const bytes = await rows.sweep(end, Math.min(catchUpBytes, reclaimBytes))
+      const bytes = await rows.sweep(end, Math.min(catchUpBytes, MAX_BURST_BYTES, stretchBytes))
       this.#sweptBytes += bytes
       unreclaimedBytes += bytes
-      if (unreclaimedBytes < Math.max(reclaimBytes, MIN_RECLAIM_BYTES)) continue
+      if (unreclaimedBytes < Math.max(stretchBytes, MIN_STRETCH_BYTES)) continue
       unreclaimedBytes = 0
       await this.#reclaim()
     }
     if (unreclaimedBytes > 0) await this.#reclaim()
   }
 
-  get #reclaimBytes(): number {
-    const bytes = Math.max(this.#rows.log.liveBytes, this.#spareBytes ?? 0) * RECLAIM_SHARE
-    return Math.min(Math.ceil(bytes), MAX_RECLAIM_BYTES)
+  get #stretchBytes(): number {
+    const inReserve = Math.min(this.#rows.log.liveBytes * STRETCH_SHARE, MAX_STRETCH_BYTES.inReserve)
+    const inFreeSpace = Math.min((this.#spareBytes ?? 0) * STRETCH_SHARE, MAX_STRETCH_BYTES.inFreeSpace)
+    return Math.ceil(Math.max(inReserve, inFreeSpace))
   }
 
   /** This shard's part of the free space, without dead bodies. Undefined if it is unknown. */

@@ -24,7 +24,7 @@ import {
   repairLevel,
   translateError,
 } from './level-opening.js'
-import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rewrittenBytesIn } from './write-buffer.js'
+import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 const ROWS_PER_CHUNK = 1_024
 const BYTES_PER_CHUNK = 1024 * 1024
@@ -205,7 +205,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   get #nextBufferBytes(): number {
     if (this.#maxBufferBytes === undefined) return this.#bufferBytes
-    const rowBytes = rewrittenBytesIn(this.#level.getProperty('leveldb.sstables'))
+    const rowBytes = rowBytesIn(this.#level.getProperty('leveldb.sstables'))
     return nextBufferBytes(this.#bufferBytes, rowBytes, Math.min(this.#maxBufferBytes, this.#diskBufferBytes))
   }
 

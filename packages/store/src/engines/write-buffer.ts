@@ -19,19 +19,24 @@ const MAX_AMPLIFICATION = 3
 /** A buffer shrinks only by this factor or more, because rows move between levels, and each change reopens LevelDB. */
 const SHRINK_FACTOR = 4
 
-/** Matches a table whose first key is not that of a body, which begins with `b`. */
+/** Match a table by its first key. That of a body begins with `b`. */
+const TABLE_WITH_BODIES = /^ \d+:\d+\['b/m
 const TABLE_WITHOUT_BODIES = /^ \d+:(\d+)\['(?!b)/gm
 
+/** Beside bodies, the other rows get only about this share of the buffer. */
+const SHARE_BESIDE_BODIES = 1 / 4
+
 /**
- * Estimates the size of the rows without bodies, by the largest level below level 0. All levels together would also
- * count replaced rows, which grow with the buffer.
+ * Estimates the size of the rows that a buffer must be in proportion to, by the largest level below level 0. All levels
+ * together would also count replaced rows, which grow with the buffer.
  * @param listing the property `leveldb.sstables`: for each level its tables, with their bytes and keys
  */
-export const rewrittenBytesIn = (listing: string): number => {
+export const rowBytesIn = (listing: string): number => {
   const [, , ...levels] = listing.split(/^--- level \d+ ---$/m)
   const bytesOf = (level: string) =>
     Array.from(level.matchAll(TABLE_WITHOUT_BODIES)).reduce((sum, [, bytes]) => sum + Number(bytes), 0)
-  return Math.max(0, ...levels.map(bytesOf))
+  const bytes = Math.max(0, ...levels.map(bytesOf))
+  return TABLE_WITH_BODIES.test(listing) ? bytes / SHARE_BESIDE_BODIES : bytes
 }
 
 /** Returns the next size for a buffer of `current` bytes. It grows by doubling. */
