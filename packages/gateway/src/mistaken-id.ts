@@ -16,7 +16,9 @@ const ENCODED_CHARACTER = /%(?:21|2b|2f|3a)/gi
 /** Each one matches a cookie's value, also after its name or within a Cookie header. */
 const COOKIE_PATTERNS = [
   // Sojourn's cookie with the position of a write. A spare cookie has a marker before that.
-  /[!:](?:s[\da-f]{8}\.)?[\da-f]{32}\.[\da-z]{1,11}(?:$|[!:;"])/,
+  /!(?:s[\da-f]{8}\.)?[\da-f]{32}\.[\da-z]{1,11}(?:$|[!;"])/,
+  // Its older format, with an id that Sojourn has made.
+  /[\w-]{22}\.[\w-]{22}:[\da-f]{32}\.[\da-z]{1,11}(?:$|[:;"])/,
   // Sojourn's cookie without a position, and with its time.
   /!(?:s[\da-f]{8}\.)?![\da-z]{1,10}(?:$|[!;"])/,
   // Sojourn's cookie with nothing but its name and an id.
@@ -24,20 +26,25 @@ const COOKIE_PATTERNS = [
   // The cookie of express-session.
   /(?:^|[="])s:[^;="]+\.[\w+/]{43}(?:$|[;"])/,
 ]
-/** The cookie of @fastify/session. Other tokens look the same. */
-const SIGNED_ID = /^([^;=]+)\.[\w+/]{43}$/
+/** An app's own ids may look like these cookies, too. Each pattern captures the id in the cookie. */
+const AMBIGUOUS_PATTERNS = [
+  // The cookie of @fastify/session.
+  /^([^;=]+)\.[\w+/]{43}$/,
+  // The older format of Sojourn's cookie, with an id that the app has chosen.
+  /^([^;=:]+):[\da-f]{32}\.[\da-z]{1,11}(?:$|:)/,
+]
 
 const isCookie = async (text: string, sessions: SessionApi): Promise<boolean> => {
   const value = text.slice(0, MAX_COOKIE_CHARS).trim().replace(ENCODED_CHARACTER, decodeURIComponent)
   if (COOKIE_PATTERNS.some((pattern) => pattern.test(value))) return true
-  const signedId = SIGNED_ID.exec(value)?.[1]
-  return signedId !== undefined && sessions.isLive(sessionKey(signedId))
+  const innerId = AMBIGUOUS_PATTERNS.map((pattern) => pattern.exec(value)?.[1]).find((id) => id !== undefined)
+  return innerId !== undefined && sessions.isLive(sessionKey(innerId))
 }
 
 /** Returns the mistake with its remedy, or undefined if the text may be an id. */
 const mistakeIn = async (id: string, sessions: SessionApi): Promise<string | undefined> => {
   if (hasHandleForm(id) && (await sessions.isLive(id)))
-    return 'is the handle of a session, not its id. With a handle, call endHandle or isLive'
+    return 'is the handle of a session, not its id. With a handle, call endHandle, updateHandle or isLive'
   if (await isCookie(id, sessions))
     return `is a cookie, not the id in it. Check its signature if it has one, and send only the id, which in Sojourn's cookie is the value up to the first "!". See "The app's cookie" in "HTTP API" of the manual`
   return undefined

@@ -32,10 +32,11 @@ describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
       unsigned,
       unsigned.replace('!', '%21'),
       unsigned.replace('!', ':'),
+      `${unsigned.replace('!', ':')}:${'s'.repeat(43)}`,
       `theme=dark; __Host-sid=${signed}; seen=1`,
       encodeURIComponent(`s:${session.id}.${SIGNATURE}`),
       `${session.id}.${SIGNATURE}`,
-      ...(id ? [] : [`__Host-sid=${session.id}`]),
+      ...(id ? [] : [`__Host-sid=${session.id}`, `__Host-sid=${session.id}:${written}`]),
     ]
     for (const cookie of cookies) {
       const answer = await call(route, 'end', { id: cookie })
@@ -59,7 +60,8 @@ describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
   it("an app's own ids work, even if they look like a cookie or a handle", async () => {
     const { call, replica } = await serveHttp(opened)
     const other = await replica.create({})
-    const usualIds = ['0f'.repeat(16), 'a!b!c', `${other.id}:csrf`, `header.claims.${'s'.repeat(43)}`]
+    const hex = '0f'.repeat(16)
+    const usualIds = [hex, `sess:${hex}.1798070400`, 'a!b!c', `${other.id}:csrf`, `header.claims.${'s'.repeat(43)}`]
     for (const id of [...usualIds, `${other.id}!${other.written}`]) {
       await replica.create({}, { id })
       expect((await call(route, 'end', { id })).result, id).toBe(true)
