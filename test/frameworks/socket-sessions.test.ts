@@ -100,6 +100,24 @@ it.each([false, true])(
   },
 )
 
+it.each([
+  { upgrade: 'h2c', isAccepted: false, code: 'SESSION_NOT_FOUND' },
+  { upgrade: 'TLS/1.2', isAccepted: false, code: 'SESSION_NOT_FOUND' },
+  { upgrade: 'WebSocket', isAccepted: false, code: undefined },
+  { upgrade: 'a-protocol-of-the-app', isAccepted: true, code: undefined },
+])(
+  '[WEB-43] a late login fails over HTTP, even if the client has offered an upgrade ($upgrade)',
+  async ({ upgrade, isAccepted, code }) => {
+    const response = new ServerResponse({ method: 'GET' } as IncomingMessage)
+    const handshake = { headers: { upgrade }, upgrade: isAccepted }
+    const { held, dropped } = await openSocket(response, false, handshake)
+    response.writeHead(200)
+    held.user = 'ada'
+    const error = (await saveByCallback(held)) as SojournError | undefined
+    expect([error?.code, dropped]).toEqual([code, ['late']])
+  },
+)
+
 it("[WEB-43] a long poll stores a login after regenerate(), such as Passport's", async () => {
   const { request, dropped } = await openSocket({}, false, LONG_POLL)
   await request.session.regenerate()

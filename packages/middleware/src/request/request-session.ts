@@ -49,9 +49,12 @@ const CLOSED_TEXT = 'changes were dropped: a handler was still running when the 
  */
 const MAX_REPLACED = 8
 
-/** True for the handshake of a WebSocket, and for a long poll of Socket.IO, which has `_query`. */
-const isOfSocket = (request: IncomingRequest): boolean =>
-  Boolean(headerOf(request.headers, 'upgrade')) || '_query' in request
+/**
+ * True for the handshake of a socket, and for a long poll of Socket.IO, which has `_query`. The header alone may be an
+ * offer that Node.js has ignored, such as the `Upgrade: h2c` of Java's client.
+ */
+const isOfSocket = (request: IncomingRequest & { readonly upgrade?: boolean }): boolean =>
+  request.upgrade === true || /websocket/i.test(headerOf(request.headers, 'upgrade') ?? '') || '_query' in request
 
 /** Attaches the session object to the request, and its successor after `destroy`. Without it, the object is reused. */
 export type ExposeSession = (session: AppSession) => void
