@@ -37,6 +37,8 @@ const browserPlatform = {
   /** Only the manual shows the meanings in the tables of errors, limits and options. */
   transform(code, id) {
     if (id.endsWith('/options/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
+    // Only tests check the costly invariants.
+    if (code.includes('checksCostlyInvariants()')) return code.replaceAll('checksCostlyInvariants()', 'false')
     // A meaning begins with a capital letter, and an error message does not.
     if (/option(s|-table)\.ts$/.test(id)) return code.replace(/(,\s*)'[A-Z][a-z]* [^'\n]+'(?=,?\s*\))/g, "$1''")
     return id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null
