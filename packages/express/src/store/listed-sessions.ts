@@ -15,7 +15,8 @@ const WHOLE_NUMBER = /^(?:0|[1-9]\d*)$/
 /** A list is searched for the ids from 0 to its length, and for this many more. */
 const EXTRA_NUMBERS = 1_000
 
-const REMEDY = 'To end a listed session, call destroy(session.id). To change one, call updateHandle of the session API'
+const REMEDY =
+  'To end a listed session, call destroy(session.id). To change sessions, list them with sessions() or sessionsOf() of the session API, and call updateHandle'
 
 /** Returns the handle in a listed id, or undefined for any other value. */
 export const listedHandleOf = (sid: unknown): SessionKey | undefined => {

@@ -13,7 +13,7 @@ const MESSAGES = {
   SOJOURN_LISTED_ID: () =>
     'store.get(), set() or touch() did nothing, because an id from store.all() only works with destroy(). The listed session already has its data. To change sessions, list them with sessions() or sessionsOf() of the session API, and call updateHandle',
   SOJOURN_LIST_POSITION: () =>
-    'the store got a number that looks like a position in the array of store.all(). A position ends or changes no session. If a save has stored a copy under it, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id). To change one, call updateHandle of the session API',
+    'the store got a number that looks like a position in the array of store.all(). A position ends or changes no session. If a save has stored a copy under it, destroy that copy, because its id can be guessed. To end a listed session, call destroy(session.id). To change sessions, list them with sessions() or sessionsOf() of the session API, and call updateHandle',
   SOJOURN_PARTLY_CLEARED: () =>
     'store.clear() does not end sessions that only the previous store has. Clear that store, too',
   SOJOURN_UNREAD_SAVE: () =>
