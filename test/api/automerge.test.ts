@@ -51,6 +51,12 @@ describe('[AM-1] exportDocument', () => {
     await refuses(exportDocument(sessions, id, { onyl: [] } as never), 'INVALID_OPTION')
   })
 
+  it('takes the index that `map` passes for no options', async () => {
+    const { sessions, id } = await exported({ views: 1 }, [])
+    const documents = await Promise.all([id].map(exportDocument.bind(null, sessions) as never))
+    expect(documents).toEqual([{ views: 1 }])
+  })
+
   it('gives two exports different actors, so that their edits merge', async () => {
     const { sessions, id, merge } = await exported({ cart: ['tea'] }, ['/cart'])
     const milk = await editedExport(sessions, id, (draft) => draft.cart.push('milk'))
@@ -103,6 +109,30 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
     expect(await merge()).toEqual({ assigned: { a: 2, b: 1 }, changed: { a: 2, b: 2 }, pair: [4, 5] })
   })
 
+  it('writes an assigned item whole, with its counter, while the counter of another item adds up', async () => {
+    const cart = [
+      { sku: 'tea', quantity: 3 },
+      { sku: 'jam', quantity: 3 },
+    ]
+    const { edit, merge, document } = await exported({ cart }, ['/cart'], ['/cart/*/quantity'])
+    const setTeaAndAddJam: Edit = (draft) => {
+      draft.cart[0] = { sku: 'tea', quantity: new A.Counter(1) }
+      draft.cart[1].quantity.increment(1)
+    }
+    await merge(A.change(reloaded(document), setTeaAndAddJam))
+    edit(setTeaAndAddJam)
+    expect((await merge()).cart).toEqual([
+      { sku: 'tea', quantity: 1 },
+      { sku: 'jam', quantity: 5 },
+    ])
+  })
+
+  it('keeps the order of keys in the items of a list', async () => {
+    const { edit, merge } = await exported({ cart: [{ sku: 'tea', quantity: 1 }] }, ['/cart'])
+    edit((draft) => draft.cart.push({ sku: 'jam', quantity: 2 }))
+    expect(JSON.stringify(await merge())).toBe('{"cart":[{"sku":"tea","quantity":1},{"sku":"jam","quantity":2}]}')
+  })
+
   it('converts every kind of value, and keeps the order of keys', async () => {
     const { edit, merge } = await exported({ note: 'tea', cart: { tea: 1, cup: 1 } }, ['/*'])
     const values = { at: new Date(5), bytes: Uint8Array.of(1), none: null, half: 0.5 }
@@ -152,6 +182,17 @@ describe('[AM-3] the option only of mergeDocument', () => {
     await update((draft) => Object.assign(draft, { user: { name: 'Ada', isBanned: true } }))
     edit((draft) => Object.assign(draft, { user: { name: 'Eve' }, shop: { theme: 'dark', vat: 0 }, admin: {} }))
     expect(await merge()).toEqual({ user: { name: 'Eve', isBanned: true }, shop: { theme: 'dark' } })
+  })
+
+  it('does not bring back a part of an object that the document has created, and the session has deleted', async () => {
+    const { edit, update, merge } = await exported({}, ['/address/city', '/address/street'])
+    edit((draft) => Object.assign(draft, { address: { hint: 'ignored' } }))
+    await merge()
+    edit((draft) => Object.assign(draft.address, { city: 'Rome', street: 'Via Appia' }))
+    expect(await merge()).toEqual({ address: { city: 'Rome', street: 'Via Appia' } })
+    await update((draft) => delete draft.address)
+    edit((draft) => Object.assign(draft.address, { street: 'Via Giulia' }))
+    expect(await merge()).toEqual({})
   })
 
   it('holds for an export that has shown more', async () => {

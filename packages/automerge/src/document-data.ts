@@ -46,14 +46,29 @@ export const indexesByObjectId = (base: readonly unknown[], next: readonly unkno
   return next.map((item) => indexes.get(objectIdOf(item)) ?? -1)
 }
 
+/** Names a set of keys, in whatever order they are. */
+const shapeOf = (keys: readonly string[]): string => JSON.stringify(keys.toSorted())
+
+/** Records the order of keys for each shape of object in a value. */
+const collectKeyOrders = (value: unknown, orders: Map<string, readonly string[]>): void => {
+  if (!Array.isArray(value) && !isPlainObject(value)) return
+  for (const child of Object.values(value)) collectKeyOrders(child, orders)
+  if (Array.isArray(value)) return
+  const keys = Object.keys(value)
+  orders.set(shapeOf(keys), keys)
+}
+
 /** Reads the states of one document, the earliest first. */
 export class DocumentReader {
   readonly #document: Doc<unknown>
   /** The keys of each object in the previous state. Automerge sorts keys, which must not look like a new order. */
   readonly #earlierKeys = new Map<string | null, readonly string[]>()
+  /** The session's order of keys, by shape, for the objects that have no previous state. */
+  readonly #storedKeys = new Map<string, readonly string[]>()
 
-  constructor(document: Doc<unknown>) {
+  constructor(document: Doc<unknown>, stored: DocumentFields) {
     this.#document = document
+    collectKeyOrders(stored, this.#storedKeys)
   }
 
   /** Returns the data that the document had at these heads. The session API validates it. */
@@ -80,8 +95,10 @@ export class DocumentReader {
 
   #toFields(object: DocumentFields, depth: number): DocumentFields {
     const objectId = Automerge.getObjectId(object)
-    const keptKeys = this.#earlierKeys.get(objectId)?.filter((key) => Object.hasOwn(object, key)) ?? []
-    const keys = [...new Set([...keptKeys, ...Object.keys(object)])]
+    const sortedKeys = Object.keys(object)
+    const knownKeys = this.#earlierKeys.get(objectId) ?? this.#storedKeys.get(shapeOf(sortedKeys)) ?? []
+    const keptKeys = knownKeys.filter((key) => Object.hasOwn(object, key))
+    const keys = [...new Set([...keptKeys, ...sortedKeys])]
     this.#earlierKeys.set(objectId, keys)
     return Object.fromEntries(keys.map((key) => [key, this.#toData(object[key], depth + 1)]))
   }

@@ -2,7 +2,15 @@
  * Finds out how a document was edited, beyond what its two states show: which objects were assigned, which lists were
  * changed in place, and which numbers are counters. `replace` needs that to merge the edits with other writes.
  */
-import { childOf, isPlainObject, type Lineage, matchElements, type Pointer, sameValue } from '@sojourn/core/internal'
+import {
+  childOf,
+  isPlainObject,
+  type Lineage,
+  matchElements,
+  NEW,
+  type Pointer,
+  sameValue,
+} from '@sojourn/core/internal'
 import { fieldOf, hasCounterAt, haveSameObjectId, indexesByObjectId, objectIdOf } from './document-data.js'
 import type { DataVersions } from './selection.js'
 
@@ -19,11 +27,14 @@ interface Place {
   readonly isInList: boolean
 }
 
+/** A client can send this many pointers in the option `counters`. */
+const MAX_COUNTER_POINTERS = 1_024
+
 export const editsBetween = (versions: DataVersions): DocumentEdits => {
   const assigned: Pointer[] = []
   const origins = new Map<Pointer, readonly number[]>()
   const lists: Pointer[] = []
-  const counters = new Set<Pointer>()
+  const counterPlaces: Place[] = []
 
   const visitFields = (base: unknown, next: object, { path, pattern, isInList }: Place) => {
     for (const [key, value] of Object.entries(next)) {
@@ -39,6 +50,8 @@ export const editsBetween = (versions: DataVersions): DocumentEdits => {
     if (isInPlace) origins.set(path, knownOrigins)
     if (isInPlace && !isInList) lists.push(pattern)
     for (const [index, from] of matchElements(items, next, knownOrigins).entries()) {
+      // A new item is written whole, even if it resembles a removed one. Its counters are then no differences.
+      if (isInPlace && objectIdOf(next[index]) && knownOrigins[index] === NEW) continue
       const place = { path: `${path}/${index}`, pattern: `${pattern}/*`, isInList: isInList || isInPlace }
       visit(items[from], next[index], hasCounterAt(next, index), place)
     }
@@ -46,7 +59,7 @@ export const editsBetween = (versions: DataVersions): DocumentEdits => {
 
   const visit = (base: unknown, next: unknown, isCounter: boolean, place: Place): void => {
     if (sameValue(base, next)) return
-    if (isCounter) counters.add(place.pattern)
+    if (isCounter) counterPlaces.push(place)
     if (Array.isArray(next)) visitItems(base, next, place)
     if (!isPlainObject(next)) return
     if (isPlainObject(base) && objectIdOf(base) !== objectIdOf(next)) assigned.push(place.path)
@@ -54,5 +67,8 @@ export const editsBetween = (versions: DataVersions): DocumentEdits => {
   }
 
   visitFields(versions.base, versions.next, { path: '', pattern: '', isInList: false })
+  // A pattern also covers the counters of assigned items, so it is the last resort.
+  const form = counterPlaces.length <= MAX_COUNTER_POINTERS ? 'path' : 'pattern'
+  const counters = new Set(counterPlaces.map((place) => place[form]))
   return { assigned, origins, lists, counters: [...counters] }
 }

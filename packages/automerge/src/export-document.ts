@@ -77,7 +77,8 @@ export const exportDocument = async (
   id: string,
   options: ExportDocumentOptions = {},
 ): Promise<Doc<Record<string, unknown>> | undefined> => {
-  checkOptions(options, EXPORT_TABLE, 'exportDocument')
+  // `ids.map(exportDocument.bind(null, sessions))` passes an index.
+  if (typeof options !== 'number') checkOptions(options, EXPORT_TABLE, 'exportDocument')
   const session = await sessions.get(id)
   if (!session) return undefined
   const handle = sessionKey(id)

@@ -41,7 +41,7 @@ const versionsOf = (
   { mergedHeads }: NewChanges,
   stored: DocumentFields,
 ): DataVersions => {
-  const reader = new DocumentReader(document)
+  const reader = new DocumentReader(document, stored)
   const exported = reader.dataAt([history.exportHash])
   identifyAll(exported, history.header.tokens, 'json')
   const isFirstMerge = mergedHeads.every((head) => head === history.exportHash)

@@ -63,6 +63,13 @@ const objectAt = (object: DocumentFields, key: string): DocumentFields => {
   return isPlainObject(value) ? value : {}
 }
 
+/** True if the session has had this object of a document: it was exported, or an earlier merge has created it. */
+const wasStored = (object: DocumentFields, selection: FieldSelection): boolean => {
+  if (tokenFor(object) !== undefined) return true
+  const created = graft({}, { base: {}, next: object }, selection).next
+  return Object.keys(created).length > 0
+}
+
 /**
  * Returns two states of the whole session that differ only where the document has changed a selected field. The other
  * fields are needed because an atomic object is written whole.
@@ -93,8 +100,8 @@ export const graft = (
       const grafted = graft(stored, versions, inner, childOf(path, key))
       setField(base, key, grafted.base)
       setField(next, key, grafted.next)
-    } else if (stored === undefined && tokenFor(versions.base) === undefined) {
-      // The object is new. One that was exported has been deleted since, and must not return.
+    } else if (stored === undefined && !wasStored(versions.base, inner)) {
+      // The object is new. One that the session has deleted must not return.
       const created = graft({}, versions, inner, childOf(path, key)).next
       if (Object.keys(created).length > 0) setField(next, key, created)
     }
