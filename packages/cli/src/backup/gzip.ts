@@ -1,5 +1,5 @@
 /** Lets `sojourn restore` read a backup that has been piped through gzip. */
-import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { SojournError } from '@sojourn/core/internal'
 
@@ -10,7 +10,8 @@ export const isGzip = (firstBytes: Uint8Array): boolean => GZIP_MAGIC.equals(fir
 /** Decompresses a stream, as fast as it is read. @throws STORE_CORRUPT, or the error of the stream */
 export const gunzip = async function* (compressed: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    yield* Readable.from(compressed, { objectMode: false }).compose(createGunzip())
+    // Each error also reaches the reader. With `compose`, Node.js 20 would throw that of a truncated stream uncaught.
+    yield* pipeline(compressed, createGunzip(), () => {})
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
     if (!code?.startsWith('Z_')) throw cause
