@@ -224,7 +224,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
-      const ownCall = call.withContext({ caller: begunIn?.replies ?? this })
+      const ownCall = call.withContext({ caller: begunIn?.replies ?? this, sender: this.#senderOf(call) })
       const isList = declaration.returns === 'list'
       const result = this.#checksIds && !isList ? callWithIdCheck(ownCall, this.#sessions) : ownCall.on(this.#sessions)
       if (!isList) return await result
@@ -233,6 +233,15 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     } finally {
       this.#quota.releaseRequest(reservation)
     }
+  }
+
+  /**
+   * Calls over HTTP keep the order of their arrival. Only an update that has already had its turn and its read gets a
+   * sender, so that it overtakes. Behind the changes that have gathered since, it would find its data changed each time.
+   */
+  #senderOf({ context }: Call): string | undefined {
+    const isReadUpdate = context.unlessAfter !== undefined && context.readAt !== undefined
+    return isReadUpdate ? this.#host.randomId() : undefined
   }
 
   /** Streams a list no faster than the client reads it. */

@@ -88,6 +88,7 @@ export const createHost = (options: ListenForClientsOptions) => {
   const reportIfBug = (error: unknown): void => {
     if (!isSojournError(error)) failed?.(error)
   }
+  const randomId = (): string => Buffer.from(random.bytes(16)).toString('hex')
   return {
     replica,
     region: replica.region,
@@ -112,7 +113,8 @@ export const createHost = (options: ListenForClientsOptions) => {
     /** Returns a session's latest state if it is in memory, and this process runs its shard. */
     latestStateOf: (key: SessionKey) => replica.states?.latest(key),
     /** A random id that is new for each listener, by which clients recognize the server. */
-    serverId: Buffer.from(random.bytes(16)).toString('hex'),
+    serverId: randomId(),
+    randomId,
     /** The latest version of the client protocol that this server speaks. */
     version: offer.max,
     /** Returns the protocol versions and capabilities that this server offers, given those of the client. */

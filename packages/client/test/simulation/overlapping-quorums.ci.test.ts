@@ -115,6 +115,29 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
   )
 })
 
+it.each(['owner', 'worker'] as const)(
+  "[QUO-18] a fetch client's function is not starved while the %s keeps changing its field",
+  async (sender) => {
+    const { cluster, apps } = await open('majority', 'fetch')
+    const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
+    const increments: Promise<unknown>[] = []
+    const keepBusy = async () => {
+      for (let step = 0; step < 40; step++) {
+        increments.push(apps[sender].increment(id, '/n'))
+        await cluster.after(ROUND_TRIP_MS / 3)
+      }
+    }
+    const busy = keepBusy()
+    await cluster.after(2 * ROUND_TRIP_MS)
+    const startedAt = cluster.time.now
+    await Promise.all([apps.client.update(id, count), apps['second client'].update(id, count)])
+    expect(cluster.time.now - startedAt).toBeLessThan(5 * ROUND_TRIP_MS)
+    await busy
+    await Promise.all(increments)
+    expect((await apps.owner.get(id))?.data).toEqual({ n: 42 })
+  },
+)
+
 describe.each([
   ['owner', 'socket'],
   ['worker', 'socket'],
