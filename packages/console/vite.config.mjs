@@ -16,7 +16,7 @@ const LICENSES = 'licenses.txt'
 const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 
 /** The Node.js modules that the replica uses in the demo. Each has a browser version in web/demo/platform. */
-const PORTED = /^node:(crypto|events|zlib|buffer)$/
+const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
   /\/(engines\/level|connecting\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins|subject-calls|aes-gcm|unknown-ids|end-log|size-limit|status|unsent-logouts|split-gate|scrub|erasure|reclaimer|sweeper|refused-logouts|move-marker|spacing|method-signatures|shard-probe)\.js$|events\/src\/index\.ts$/
@@ -29,6 +29,7 @@ const browserPlatform = {
   resolveId(id, importer) {
     if (PORTED.test(id)) return shimPath(id.slice('node:'.length))
     if (id.endsWith('/api/tracing.js')) return shimPath('tracing')
+    if (id.endsWith('/errors/invariant.js')) return shimPath('invariant')
     if (id.endsWith('/api/call-mistakes.js')) return shimPath('call-mistakes')
     if (id.endsWith('/api/open-regions.js')) return shimPath('open-regions')
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
@@ -37,8 +38,8 @@ const browserPlatform = {
   /** Only the manual shows the meanings in the tables of errors, limits and options. */
   transform(code, id) {
     if (id.endsWith('/options/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
-    // Only tests check the costly invariants.
-    if (code.includes('checksCostlyInvariants()')) return code.replaceAll('checksCostlyInvariants()', 'false')
+    // The bundler drops the costly checks only if it sees their condition in place.
+    if (code.includes('checksCostlyInvariants())')) return code.replaceAll('checksCostlyInvariants())', 'false)')
     // A meaning begins with a capital letter, and an error message does not.
     if (/option(s|-table)\.ts$/.test(id)) return code.replace(/(,\s*)'[A-Z][a-z]* [^'\n]+'(?=,?\s*\))/g, "$1''")
     return id.endsWith('/errors/errors.ts') ? code.replace(/^( {2}[A-Z_]+: \[\d+), .*\],$/gm, '$1],') : null
