@@ -17,6 +17,8 @@ import { localRowsForJoin } from './wrapped-directory.js'
 const MAX_DEAD_SHARE = 0.6
 /** On a disk that fills up, that share falls to this one, at which the sweep moves 20 bytes for each that it frees. */
 const MIN_DEAD_SHARE = 0.05
+/** Below this share, not even a full storage gets a lap. */
+const NEGLIGIBLE_DEAD_SHARE = 0.01
 /** A burst takes this share of the allowed dead bytes, up to a size at which the disk's load is still even. */
 const BURST_SHARE = 0.25
 const MAX_BURST_BYTES = 32 * 1024 * 1024
@@ -26,7 +28,7 @@ const CATCH_UP_FACTOR = 4
  * A sweep frees its space each time it has passed a *stretch* of the log. That also empties LevelDB's write buffer, so
  * stretches are long. One takes this share of the free space, or of the live bytes, which a full disk has in reserve.
  */
-const STRETCH_SHARE = 1 / 8
+const STRETCH_SHARE = 1 / 4
 const MIN_STRETCH_BYTES = 1024 * 1024
 const MAX_STRETCH_BYTES = { inReserve: 32 * 1024 * 1024, inFreeSpace: 96 * 1024 * 1024 }
 /** The pause after a burst or join that has failed. */
@@ -172,8 +174,10 @@ export class Sweeper {
     await this.#rows.markAsWhole()
   }
 
+  /** @param liveBytes is given by a full storage, which only wants space, and asks again and again */
   async #compact(liveBytes: number | undefined): Promise<void> {
-    await this.lap()
+    const { log } = this.#rows
+    if (liveBytes === undefined || log.deadBytes > log.liveBytes * NEGLIGIBLE_DEAD_SHARE) await this.lap()
     await this.#stored.compact(liveBytes)
   }
 
