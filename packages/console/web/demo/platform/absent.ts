@@ -105,6 +105,7 @@ export const KEY_BYTES = 0
 export const NONCE_BYTES = 0
 export const ENCRYPTION_OVERHEAD_BYTES = 0
 export const checkSize = (): void => {}
+export const impairmentStatus = () => ({})
 export const hasUnsentLogouts = (): boolean => false
 export const UNSENT_LOGOUTS = ''
 export const KEY_IDS = ''
