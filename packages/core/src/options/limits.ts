@@ -40,7 +40,7 @@ export const LIMITS = {
   minBodyBytes: limit(768, 'Bytes from which a directory stores a session in two parts, to save disk writes'),
   minSweepBytes: limit(
     8 * MB,
-    'Bytes of replaced sessions that a shard keeps on its disk, in addition to 60 % of its large sessions',
+    'Bytes of replaced sessions that a shard keeps on its disk, in addition to 70 % of its large sessions',
   ),
   maxHeldJournalBytes: limit(
     256 * MB,

@@ -14,7 +14,7 @@ import { SplitRows, type SplitRowsOptions } from './split-rows.js'
 import { localRowsForJoin } from './wrapped-directory.js'
 
 /** The dead bytes that start a burst, as a share of the live ones. With fewer, the sweep would move more live bodies. */
-const MAX_DEAD_SHARE = 0.6
+const MAX_DEAD_SHARE = 0.7
 /** On a disk that fills up, that share falls to this one, at which the sweep moves 20 bytes for each that it frees. */
 const MIN_DEAD_SHARE = 0.05
 /** Below this share, not even a full storage gets a lap. */
