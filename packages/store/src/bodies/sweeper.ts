@@ -21,7 +21,7 @@ const MIN_DEAD_SHARE = 0.05
 const NEGLIGIBLE_DEAD_SHARE = 0.01
 /** A burst takes this share of the allowed dead bytes, up to a size at which the disk's load is still even. */
 const BURST_SHARE = 0.25
-const MAX_BURST_BYTES = 32 * 1024 * 1024
+const MAX_BURST_BYTES = 64 * 1024 * 1024
 /** If writes outrun a sweep, each of its turns takes this many times the dead bytes that they have gained. */
 const CATCH_UP_FACTOR = 4
 /**
@@ -30,7 +30,7 @@ const CATCH_UP_FACTOR = 4
  */
 const STRETCH_SHARE = 1 / 4
 const MIN_STRETCH_BYTES = 1024 * 1024
-const MAX_STRETCH_BYTES = { inReserve: 32 * 1024 * 1024, inFreeSpace: 96 * 1024 * 1024 }
+const MAX_STRETCH_BYTES = { inReserve: 32 * 1024 * 1024, inFreeSpace: 160 * 1024 * 1024 }
 /** The pause after a burst or join that has failed. */
 const RETRY_MS = 10_000
 
@@ -190,7 +190,7 @@ export class Sweeper {
     while (rows.isSplit && rows.log.oldest < end && goesOn()) {
       this.#checkOpen()
       const catchUpBytes = (rows.log.deadBytes - deadAtStart) * CATCH_UP_FACTOR
-      const bytes = await rows.sweep(end, Math.min(catchUpBytes, MAX_BURST_BYTES, stretchBytes))
+      const bytes = await rows.sweep(end, Math.min(catchUpBytes, MAX_STRETCH_BYTES.inReserve, stretchBytes))
       this.#sweptBytes += bytes
       unreclaimedBytes += bytes
       if (unreclaimedBytes < Math.max(stretchBytes, MIN_STRETCH_BYTES)) continue
