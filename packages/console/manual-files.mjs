@@ -9,6 +9,8 @@ import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
+/** The table of all pages. */
+const INDEX = 'docs/README.md'
 /** The rest of the specification. SPEC.md lists these pages, and the sidebar and the search leave them out. */
 const RULES = 'docs/internals/rules'
 const FOLDERS = [
@@ -20,14 +22,15 @@ const FOLDERS = [
   RULES,
   'docs/pictures',
 ]
-/** Released messages name these paths, which only link to the pages of the same name in docs/integrations. */
-const FORMER_PATHS = ['docs/guide/fleet.md', 'docs/guide/second-region.md']
+/** A warning of versions 0.5.0 to 0.7.0 names this file, which only links to the page in docs/integrations. */
+const FORMER_PATH = 'docs/guide/fleet.md'
 
 /**
- * The files outside docs/ that the site shows, with their names there. The search leaves them out, so that it leads to
- * the manual. The Dockerfile must copy them.
+ * The files outside those folders that the site shows, with their names there. The search leaves them out, so that it
+ * leads to the manual's pages. The Dockerfile must copy them.
  */
 const APPENDICES = {
+  [INDEX]: 'contents.md',
   'ARCHITECTURE.md': 'architecture.md',
   'SPEC.md': 'specification.md',
   'CHANGELOG.md': 'changelog.md',
@@ -48,7 +51,7 @@ const listFiles = () => [
   'README.md',
   ...Object.keys(APPENDICES),
   ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter(
-    (path) => INCLUDED.test(path) && !FORMER_PATHS.includes(path),
+    (path) => INCLUDED.test(path) && path !== FORMER_PATH,
   ),
 ]
 
@@ -85,14 +88,14 @@ const forSite = (markdown, path, files) => {
     })
 }
 
-/** The sidebar has a group for each row of the README's table of pages. */
+/** The sidebar has a group for each row of the index's table. */
 const sidebarOf = (files) => {
-  const [, table] = read('README.md').toString().split('\n## Documentation')
-  const groups = [...table.matchAll(/^\| (.+?) \| (.+) \|$/gm)].flatMap(([, topic, cell]) => {
-    const links = [...cell.matchAll(LINK)].filter(([, , file]) => files.includes(file))
-    return links.length === 0
-      ? []
-      : [`- **${topic}**`, ...links.map(([, text, file]) => `  - [${text}](${routeOf(file)})`)]
+  const groups = [...markdownOf(INDEX).matchAll(/^\| (.+?) \| (.+) \|$/gm)].flatMap(([, topic, cell]) => {
+    const entries = [...cell.matchAll(LINK)].flatMap(([, text, file]) => {
+      const path = posix.join(posix.dirname(INDEX), file)
+      return files.includes(path) ? `  - [${text}](${routeOf(path)})` : []
+    })
+    return entries.length === 0 ? [] : [`- **${topic}**`, ...entries]
   })
   return groups.join('\n')
 }

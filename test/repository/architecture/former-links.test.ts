@@ -9,7 +9,7 @@ import { filesBelow, ROOT, readSource, sourceFiles } from '#support/sources.js'
 const MOVED = ['security', 'logins', 'events', 'monitoring', 'operations', 'server', 'production']
 
 /** The other pages that versions up to 0.7.0 name, by their path or by their address on the site. */
-const IN_PLACE = ['guide/fleet.md', 'guide/second-region.md', 'reference/demo.md']
+const IN_PLACE = ['guide/fleet.md', 'reference/demo.md']
 
 it.each(MOVED)('[README-5] the former address of the page %s leads to its new place on the site', (name) => {
   expect(pageAnswer(`/demo/manual-${name}.html`)).toMatchObject({ headers: { location: `../manual/?page=${name}` } })

@@ -46,7 +46,7 @@ it("[DEMO-9] the demo's other topics add less than 10 kB with Brotli", () => {
   expect(names.reduce((bytes, name) => bytes + statSync(new URL(name, folder)).size, 0)).toBeLessThan(10_000)
 })
 
-it('[DEMO-5] each page is served, and listed once: by the README and the sidebar, or by the specification', () => {
+it('[DEMO-5] each page is served, and listed once: by the index and the sidebar, or by the specification', () => {
   const read = (name: string) => (pageAnswer(`/manual/${name}.md`, 'br') as { text: string }).text
   const listed = [
     ...read('_sidebar').matchAll(/\]\(\/(.*)\)/g),
