@@ -147,7 +147,8 @@ await openRegion({ ...place, session: { idleTimeout: 'soon' } })
 await openRegion({ ...place, session: { idleTimout: process.env.TTL } })
 region.on('updated', async ({ handle }) => (await region.inspect(handle))?.data.views.toFixed())
 for await (const { handle } of region.sessions()) await region.endHandle(handle)
-export const idOf = (error: unknown): string | undefined => (isSojournError(error) ? error.session?.id : undefined)`
+export const idOf = (error: unknown): string | undefined => (isSojournError(error) ? error.session?.id : undefined)
+export const statusOf = (error: unknown): number => (isSojournError(error) ? (error.status ?? 500) : 500)`
 
 const MOCKS = `import { openRegion, type Region, type RegionOptions, type RegionStatus, type ReplicaEvents } from 'sojourn'
 declare const region: Region
@@ -164,7 +165,7 @@ export const mock: Pick<Region, 'sessions' | 'status'> = {
 }
 for await (const entry of region.sessions()) console.log({ handle: entry.key, ...entry })`
 
-it("[PACK-4] a region's options, handles and an error's session need no cast, and mocks need no new fields", async () => {
+it("[PACK-4] a region's options, handles and an error's session and status need no cast, and mocks need no new fields", async () => {
   const expiry = snippetsOfPage('docs/guide/expiry.md')[0]!.code
   expect(await errorsOf({ 'app.ts': WITHOUT_CASTS, 'expiry.ts': expiry, 'mocks.ts': MOCKS })).toBe('')
 })

@@ -136,6 +136,12 @@ export class SojournError extends Error {
   /** QUORUM_UNMET of a write: the `Session`, as this region has stored it. */
   // biome-ignore lint/suspicious/noExplicitAny: apps cast it to their own types, which `Session` would refuse.
   declare readonly session?: any
+  /**
+   * The HTTP status that an error handler should send. The middleware sets it on the errors with which it fails a
+   * request, on those of `session.save()`, on the SESSION_NOT_FOUND of `session.reload()`, and on outages in the
+   * session's other methods. Errors of the session API have none, because Express would send it to the browser.
+   */
+  declare status?: number
   readonly #code: ErrorCode
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
