@@ -166,16 +166,27 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await data()).toEqual({ step: 2 })
   },
 
-  'docs/guide/quorums.md, In a handler': async ({ send, data, sessions }) => {
-    await send('POST /pay')
-    expect(await data()).toEqual({ paid: true })
-    const create = sessions.create.bind(sessions)
-    vi.spyOn(sessions, 'create').mockImplementationOnce(async (...args) => {
-      throw new SojournError('QUORUM_UNMET', 'too few regions answered', { session: await create(...args) })
+  'docs/guide/quorums.md, In a handler': async ({ send, data, store, sessions }) => {
+    const [connected, partitioned, lagging] = [new Browser(), new Browser(), new Browser()]
+    for (const browser of [connected, partitioned, lagging]) await store({ order: 1 }, browser)
+    const pay = async (browser: Browser) => (await send('POST /pay', undefined, {}, browser)).status
+    expect([await pay(connected), await pay(connected)]).toEqual([200, 409])
+    expect(await data(connected)).toEqual({ order: 1, paid: true })
+
+    const replace = sessions.replaceNow.bind(sessions)
+    vi.spyOn(sessions, 'replaceNow').mockImplementationOnce(async (...args) => {
+      throw new SojournError('QUORUM_UNMET', 'too few regions answered', { session: await replace(...args) })
     })
-    const partitioned = new Browser()
-    expect((await send('POST /pay', undefined, {}, partitioned)).status).toBe(202)
-    expect(await data(partitioned)).toEqual({ paid: true })
+    expect(await pay(partitioned)).toBe(202)
+    expect(await data(partitioned)).toEqual({ order: 1, paid: true })
+
+    // Another region has taken the payment, and only a majority read brings it here.
+    const get = sessions.getNow.bind(sessions)
+    vi.spyOn(sessions, 'getNow').mockImplementation(async (id, options) => {
+      if (options?.read === 'majority') await sessions.update(id, { paid: true })
+      return get(id, options)
+    })
+    expect(await pay(lagging)).toBe(409)
   },
 
   'docs/reference/logins.md, Devices': async ({ send, store }) => {
