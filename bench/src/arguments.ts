@@ -9,7 +9,7 @@ import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
-Without options, it measures the README's table, in about ten minutes.
+Without options, it measures the summary of bench/README.md, in about ten minutes.
 
   npm run bench -- [options]
 

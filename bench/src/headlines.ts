@@ -1,4 +1,4 @@
-/** The table of the README, which `npm run bench` measures by default: a few rows of a few suites. */
+/** The summary that `npm run bench` measures by default: a few rows of a few suites. The README shows some of them. */
 import { findRow, type Result, type SuiteName } from './results.js'
 import { markdown, showValue } from './table.js'
 
@@ -7,7 +7,7 @@ interface HeadlineGroup {
   readonly suite: SuiteName
   /** The suite's column for Redis. */
   readonly redis: string
-  /** The suite's rows, by their names in the README. */
+  /** The suite's rows, by their names in the summary. */
   readonly rows: { readonly [name: string]: string }
 }
 
@@ -54,9 +54,12 @@ const GROUPS: readonly HeadlineGroup[] = [
 
 export const HEADLINE_SUITES = GROUPS.map(({ suite }) => suite)
 
+/** The README's part of the summary: the suites that compare whole apps, with rows that Sojourn wins and loses. */
+const README_GROUPS = GROUPS.filter(({ suite }) => suite === 'regions' || suite === 'process')
+
 /** Shows a dash for a figure that the results lack. */
-export const showHeadlines = (results: readonly Result[]): string => {
-  const lines = GROUPS.flatMap(({ title, suite, redis, rows }) => [
+const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]): string => {
+  const lines = groups.flatMap(({ title, suite, redis, rows }) => [
     [`**${title}**`, '', ''],
     ...Object.entries(rows).map(([name, rowName]) => {
       const row = findRow(results, suite, rowName)
@@ -67,3 +70,7 @@ export const showHeadlines = (results: readonly Result[]): string => {
   const opening = `Sojourn beside Redis with a replica in each other region, on ${machine.cores} cores and Node.js ${Number.parseInt(machine.node, 10)} (\`npm run bench\`). Sessions have tokens and a cart, 4.5 kB, and the rates are for ${plan.sessions.toLocaleString('en-US')} users.`
   return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
 }
+
+export const showHeadlines = (results: readonly Result[]): string => showGroups(GROUPS, results)
+
+export const showReadmeHeadlines = (results: readonly Result[]): string => showGroups(README_GROUPS, results)

@@ -1,7 +1,7 @@
 /** Fills the marked parts of the pages with results. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { showHeadlines } from './headlines.js'
+import { showHeadlines, showReadmeHeadlines } from './headlines.js'
 import { ROOT } from './machine.js'
 import { type Result, type Row, type SuiteName, savedResults } from './results.js'
 import { showDiskSizing, showSizing } from './sizing.js'
@@ -52,6 +52,7 @@ export const fill = (page: string, results: readonly Result[]): string => {
   const partOf = (name: string): string => {
     if (name === 'origin') return showOrigin(results)
     if (name === 'headlines') return showHeadlines(results)
+    if (name === 'headlines/readme') return showReadmeHeadlines(results)
     if (name === 'sizing') return showSizing(results)
     if (name === 'disk-sizing') return showDiskSizing(results)
     const result = results.find(({ suite }) => name === suite || name === `${suite}/details`)

@@ -103,7 +103,7 @@ export interface Run {
   /** An empty directory, which is removed after the suite. */
   readonly directory: string
   readonly hasRedis: boolean
-  /** True to measure only the figures that the README shows. */
+  /** True to measure only the figures of the summary. */
   readonly isHeadlines: boolean
   /** Another built checkout to compare with. */
   readonly beside: string | undefined

@@ -74,7 +74,6 @@ const ofSojourn = async (run: Run): Promise<Figures> => {
   await first.call('seedNumbered', manySessions)
   run.say('Sojourn: updates')
   const steady = await steadyUpdates(run, first)
-  run.note(`Sojourn was measured over ${steady.count.toLocaleString('en-US')} updates.`)
   // The write buffer is full now, which is the worst moment for memory, and for a crash.
   const busyBytes = residentBytes(first.process)
 

@@ -219,21 +219,24 @@ describe('the app on the demo page', () => {
 })
 
 describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
-  it("[README-1] the manual's two regions share one view counter, and one keeps serving when the other is down", async () => {
-    const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!
+  it("[README-1] the manual's two regions share one cart, and one keeps serving when the other is down", async () => {
+    const [, app] = marked('run: first shop').find(([, { page }]) => page === lines.page)!
     const code = app.code.replace(/^.*openRegion\(.*\n/m, () => lines.code)
     const browser = new Browser()
-    const viewsAt = async (running: Running) =>
-      (await browser.json('GET', `http://localhost:${await running.port(3000)}`)).views
-    await using eu = await runSnippet({ code })
-    expect([await viewsAt(eu), await viewsAt(eu)]).toEqual([1, 2])
-    const env = { REGION: 'us' }
+    const addAt = async (running: Running, item: string) => {
+      const url = `http://localhost:${await running.port(3000)}`
+      await browser.request('POST', `${url}/cart/${item}`)
+      return (await browser.json('GET', url)).cart
+    }
+    await using eu = await runSnippet({ code }, { env: { SOJOURN_SECRET } })
+    expect([await addAt(eu, 'tea'), await addAt(eu, 'jam')]).toEqual([['tea'], ['tea', 'jam']])
+    const env = { SOJOURN_SECRET, REGION: 'us' }
     await using us = await runSnippet({ code }, { env, ports: { 7201: await eu.port(7201) } })
     const url = `http://localhost:${await us.port(3000)}`
-    // A copy, because a region that lacks the session starts another.
-    await until(async () => (await browser.copy().json('GET', url)).views === 3, 'the session to arrive')
+    // A copy, because a region that lacks the session may clear its cookie.
+    await until(async () => (await browser.copy().json('GET', url)).cart.length === 2, 'the session to arrive')
     await eu[Symbol.asyncDispose]()
-    expect(await viewsAt(us)).toBe(4)
+    expect(await addAt(us, 'milk')).toEqual(['tea', 'jam', 'milk'])
     // On a busy machine, us starts so late that eu has begun alone.
     expect([eu.output().replace(/^.*SOJOURN_BEGINS_ALONE.*\n.*trace-warnings.*\n/, ''), us.output()]).toEqual(['', ''])
   })

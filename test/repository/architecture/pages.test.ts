@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { PAGES } from '#support/pages/snippets.js'
+import { PAGES, snippetsOfPage } from '#support/pages/snippets.js'
 import { filesBelow, ROOT } from '#support/sources.js'
 
 const ALL = [
@@ -10,6 +10,7 @@ const ALL = [
   'ARCHITECTURE.md',
   'SECURITY.md',
   'CONTRIBUTING.md',
+  'test/convergence/README.md',
   'test/nemesis/README.md',
   ...filesBelow('examples', 'README.md'),
 ]
@@ -50,6 +51,19 @@ describe('[README-5] links', () => {
       return ![...read(file).matchAll(/^#+ (.*)$/gm)].some(([, heading]) => anchorOf(heading!) === anchor)
     })
     expect(dead).toEqual([])
+  })
+})
+
+describe('[README-4] the README', () => {
+  const readme = read('README.md').replaceAll('\r', '')
+
+  it('the README has at most 7,000 bytes (if not, move text to the manual)', () => {
+    expect(Buffer.byteLength(readme)).toBeLessThanOrEqual(7_000)
+  })
+
+  it("the README's first app ends within its first 60 lines", () => {
+    const { line, code } = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!
+    expect(line + code.trimEnd().split('\n').length - 1).toBeLessThanOrEqual(60)
   })
 })
 

@@ -27,8 +27,10 @@ const cwd = mkdtempSync(join(resolve(project), 'trial-'))
 writeFileSync(join(cwd, 'package.json'), '{}')
 const running = new Set<ChildProcess>()
 
-const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8').replaceAll('\r', '')
-const snippet = (name: string): string => readme.split(`<!-- run: ${name} -->\n\`\`\`js\n`)[1]!.split('```')[0]!
+const snippet = (page: string, name: string): string => {
+  const markdown = readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8').replaceAll('\r', '')
+  return markdown.split(`<!-- run: ${name} -->\n\`\`\`js\n`)[1]!.split('```')[0]!
+}
 
 /** Below the ports that the system hands out, because another program's connection could get one of those meanwhile. */
 let nextPort = randomInt(20_000, 30_000)
@@ -94,7 +96,7 @@ const command = (...args: string[]): string => {
   return execFileSync(process.execPath, line, { cwd, encoding: 'utf8', stdio: 'pipe', timeout: DEADLINE_MS })
 }
 
-const app = snippet('app')
+const app = snippet('README.md', 'app')
 const OPENING = /^const sessions = .*$/m
 
 const twoWorkers = async (code: string): Promise<void> => {
@@ -122,9 +124,12 @@ const STEPS: { readonly [name: string]: () => Promise<void> } = {
   },
   async 'a second region'() {
     const [euPort, usPort] = [await freePort(), await freePort()]
-    const opening = snippet('second region of the app').replaceAll('7201', euPort).replaceAll('7202', usPort)
+    const opening = snippet('docs/guide/getting-started.md', 'second region of the app')
+      .replaceAll('7201', euPort)
+      .replaceAll('7202', usPort)
     const code = `${app.replace(OPENING, opening)}\napp.get('/count', async (_, res) => res.json(await sessions.count()))`
-    const [eu, us, view] = [await start(code), await start(code, { REGION: 'us' }), browser()]
+    const env = { SOJOURN_SECRET: 'the secret of this trial' }
+    const [eu, us, view] = [await start(code, env), await start(code, { ...env, REGION: 'us' }), browser()]
     deepStrictEqual(await view(eu), 1)
     await until('the session to reach us', async () => (await load(`${us.url}/count`)).body === '1')
     await eu.kill()
