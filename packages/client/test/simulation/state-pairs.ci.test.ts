@@ -8,7 +8,7 @@ const SAMPLE = {
   fetch: ['us-1 cut off, eu-1 restarted', 'us-1 empty, eu-1 full'],
 }
 
-/** The pairs that docs/reference/limits.md lists, with the problems that they may have until the repair. */
+/** The pairs that docs/internals/rules/rare-cases.md lists, with the problems that they may have until the repair. */
 const LIMITS: Record<string, RegExp> = {
   'us-1 cut off, eu-1 silent': /is lost|is undone/,
   'us-1 cut off, eu-1 empty': /is lost|is undone/,
