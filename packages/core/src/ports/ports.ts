@@ -130,6 +130,17 @@ export interface LocalRows {
   readonly freeBytes: (deletableBytes: number) => number | undefined
   /** Checks that there is space to rewrite this many bytes. @throws STORE_FAILED */
   readonly checkSpace: (bytes: number) => void
+  readonly buffer?: WriteBuffer | undefined
+}
+
+/** @internal The memory in which an engine collects writes, until it flushes them to sorted files called *tables*. */
+export interface WriteBuffer {
+  /** The size at which the engine ends a table. */
+  readonly tableBytes: number
+  /** True if less than a table's bytes would be left after these writes. */
+  readonly isNearlyFullWith: (writes: readonly RowWrite[]) => boolean
+  /** Begins a flush, so that later writes go into a new buffer. */
+  readonly flush: () => void
 }
 
 /**

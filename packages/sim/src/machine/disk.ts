@@ -244,7 +244,8 @@ export class Disk {
     return {
       getMany: (keys) => Promise.all(keys.map((key) => this.#get(process, toHex(key)))),
       keyAt: async (edge, start, end) => {
-        const [lowest, highest] = [start, end].map(toHex) as [string, string]
+        const lowest = toHex(start)
+        const highest = toHex(end)
         const keys = [...this.#rows.keys()].filter((key) => key >= lowest && key < highest).sort()
         const key = keys.at(edge === 'first' ? 0 : -1)
         return key === undefined ? undefined : fromHex(key)

@@ -50,6 +50,7 @@ import {
   rowBytesIn,
   rowKeyIn,
 } from './head.js'
+import { Padding } from './padding.js'
 
 /** The positions that one batch of the sweep passes: at most 2 MB, and the rest of its last body. */
 const POSITIONS_PER_STEP = 256
@@ -85,6 +86,7 @@ export class SplitRows {
   readonly #rows: StoredRows
   readonly #local: LocalRows
   readonly #options: SplitRowsOptions
+  readonly #padding: Padding
   #log = new BodyLog()
   #isSplit = false
   #isCounted = true
@@ -99,6 +101,7 @@ export class SplitRows {
     this.#rows = rows
     this.#local = local
     this.#options = options
+    this.#padding = new Padding(local)
   }
 
   /** @throws STORE_FAILED, STORE_CORRUPT */
@@ -219,13 +222,29 @@ export class SplitRows {
   async #commit(log: BodyLog, batch: readonly RowWrite[], sync: boolean): Promise<void> {
     invariant(log.next >= this.#log.next, 'no position of a body is used twice', this.#options.failed)
     invariant(log.oldest <= log.next, 'the sweep passes only positions that were used', this.#options.failed)
+    const padding = this.#padding.add(batch) ? this.#paddingFor(log) : []
     // A failed write may have been stored, so its positions are used up in any case.
     this.#log.next = log.next
     this.#isUnsettled = true
-    await this.#rows.write([...batch, log.toWrite(), putOf(SPLIT_FORMAT_ROW)], sync)
+    await this.#rows.write([...batch, ...padding, log.toWrite(), putOf(SPLIT_FORMAT_ROW)], sync)
+    if (padding.length > 0) this.#local.buffer?.flush()
     this.#isUnsettled = false
     this.#log = log
     if (sync) this.#syncedBefore = log.next
+  }
+
+  /** A join must add no body, not even a dead one. */
+  #paddingFor(log: BodyLog): RowWrite[] {
+    return this.#isSplit && this.#options.layout() !== 'whole' ? this.#padding.finish(log) : []
+  }
+
+  /** Writes the padding that is due before a compaction, because that flushes the engine's write buffer. */
+  pad(): Promise<void> {
+    return this.#inTurn(async () => {
+      const log = this.#log.clone()
+      const padding = this.#paddingFor(log)
+      if (padding.length > 0) await this.#commit(log, padding, false)
+    })
   }
 
   /** Returns the value of a write if it should be split. */

@@ -213,9 +213,10 @@ export class Sweeper {
   }
 
   /** Compacts the swept positions. By itself, LevelDB would get to them only after many more writes. */
-  #reclaim(): Promise<void> {
+  async #reclaim(): Promise<void> {
     this.#checkOpen()
-    return this.#local.compactRange(bodyKey(0), bodyKey(this.#rows.log.oldest))
+    await this.#rows.pad()
+    await this.#local.compactRange(bodyKey(0), bodyKey(this.#rows.log.oldest))
   }
 
   #checkOpen(): void {

@@ -36,6 +36,9 @@ const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 /** A LevelDB log (its write-ahead file) above this size comes from a write buffer that has grown. */
 const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
 
+/** LevelDB's default for the size at which a compaction ends a table. */
+export const TABLE_BYTES = 2 * 1024 * 1024
+
 /** A key after all rows. Compacting it only flushes the write buffer to a table. */
 export const KEY_AFTER_ALL_ROWS = Uint8Array.of(0xff, 0xff)
 

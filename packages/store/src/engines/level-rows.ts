@@ -22,9 +22,10 @@ import {
   openLevel,
   openOrRepair,
   repairLevel,
+  TABLE_BYTES,
   translateError,
 } from './level-opening.js'
-import { MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
+import { bufferedBytesOf, MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 const ROWS_PER_CHUNK = 1_024
 const BYTES_PER_CHUNK = 1024 * 1024
@@ -87,6 +88,11 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     compactRange: (start, end) => this.#afterCompactions(() => this.#compactRange(start, end)),
     freeBytes: (deletableBytes) => this.freeBytes(deletableBytes),
     checkSpace: (bytes) => this.#checkSpace(bytes),
+    buffer: {
+      tableBytes: TABLE_BYTES,
+      isNearlyFullWith: (writes) => this.#bufferedBytes + bufferedBytesOf(writes) + TABLE_BYTES > this.#bufferBytes,
+      flush: () => void this.#flushBuffer(),
+    },
   }
   readonly #directory: string
   readonly #isTakenOver: () => boolean
@@ -108,6 +114,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   /** The limit of the write buffer, or undefined to keep its size. */
   #maxBufferBytes: number | undefined
   #bytesUntilResizeCheck = 0
+  /** An estimate of the bytes in the write buffer. */
+  #bufferedBytes = 0
 
   private constructor(directory: string, opened: OpenedLevel, isTakenOver: () => boolean) {
     const { level, bufferBytes, isRepaired, truncatedTable } = opened
@@ -234,13 +242,16 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Writes the buffer to a table. If that fails, the log stays, and the next write or opening reports the cause. */
   async #flushBuffer(): Promise<void> {
+    this.#bufferedBytes = 0
     await this.#level.compactRange(KEY_AFTER_ALL_ROWS, KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
   }
 
   async #write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     if (sync) await syncLogs(this.#directory)
-    for (const write of writes)
-      this.#bytesUntilResizeCheck -= write.key.length + (write.type === 'put' ? write.value.length : 0)
+    const bytes = bufferedBytesOf(writes)
+    this.#bytesUntilResizeCheck -= bytes
+    // LevelDB begins a new buffer at the first write after the previous one is full.
+    this.#bufferedBytes = bytes + (this.#bufferedBytes < this.#bufferBytes ? this.#bufferedBytes : 0)
     // Not a chained batch: that keeps its copy of the rows, unseen by V8, until the next full collection.
     await this.#level.batch([...writes], { sync } as object)
   }
@@ -381,6 +392,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #compactRange(start: Uint8Array, end: Uint8Array): Promise<void> {
     return queueCompaction(async () => {
       while (this.#reopening) await this.#reopening.catch(() => {})
+      this.#bufferedBytes = 0
       try {
         await this.#level.compactRange(start, end, { keyEncoding: 'view' })
       } catch (error) {

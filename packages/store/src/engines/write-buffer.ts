@@ -5,6 +5,7 @@
  * all heads and whole rows. Write amplification is therefore their ratio to the buffer, which must grow with them. The
  * bodies of split rows do not count, because their keys arrive in order.
  */
+import type { RowWrite } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 
@@ -12,6 +13,16 @@ export const MIN_BUFFER_BYTES = 8 * MB
 
 /** LevelDB keeps several flushed buffers before it merges them, so a small disk needs a small buffer. */
 export const maxBufferBytesOn = (diskBytes: number): number => Math.floor(diskBytes / 64) || Number.POSITIVE_INFINITY
+
+/** The memory that a write takes in the buffer beside its key and value. It errs on the high side. */
+const ENTRY_BYTES = 40
+
+/** Estimates the bytes that a batch takes in the buffer. */
+export const bufferedBytesOf = (writes: readonly RowWrite[]): number =>
+  writes.reduce(
+    (sum, write) => sum + ENTRY_BYTES + write.key.length + (write.type === 'put' ? write.value.length : 0),
+    0,
+  )
 
 /** The largest ratio of the rows' size to the buffer's, unless the buffer has reached its limit. */
 const MAX_AMPLIFICATION = 3

@@ -12,10 +12,14 @@ import type { CompleteStorage } from '../../src/engines/complete.js'
 import { BODY_LOG_KEY, bodyKey, FORMAT_KEY, recordRowKey, verifyChecksum, withChecksum } from '../../src/records/row.js'
 
 const MIN_BODY_BYTES = 200
+const TABLE_BYTES = 300
 const KEYS = Array.from({ length: 6 }, (_, number) => recordRowKey(`${number}`.repeat(32)))
 
 const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1')
+
+/** Counts the mechanisms that all cases together have exercised. */
+const reached = { patches: 0, sweptBytes: 0, joins: 0, crossedUp: 0, crossedDown: 0, skips: 0, paddings: 0 }
 
 type Stored = Map<string, Uint8Array>
 
@@ -34,6 +38,8 @@ class FaultyEngine {
   unsynced: (readonly RowWrite[])[] = []
   /** The fates of the next writes; undefined for one that succeeds. */
   failures: (Failure | undefined)[] = []
+  /** If this is unknown, no padding is written. */
+  freeBytes: number | undefined = 1e9
   /** Reads of these keys fail for now. */
   readonly unreadable = new Set<string>()
   #late: readonly RowWrite[] | undefined
@@ -68,8 +74,13 @@ class FaultyEngine {
               .at(edge === 'first' ? 0 : -1),
           ),
         compactRange: async () => {},
-        freeBytes: () => undefined,
+        freeBytes: () => this.freeBytes,
         checkSpace: () => {},
+        buffer: {
+          tableBytes: TABLE_BYTES,
+          isNearlyFullWith: () => this.#random.below(3) === 0,
+          flush: () => void reached.paddings++,
+        },
       },
     }
     return { rows, journal: { readsAnytime: true } as CompleteStorage['journal'], close: async () => {} }
@@ -124,7 +135,7 @@ class FaultyEngine {
 /** A row's value as text, or undefined if there is none. */
 type Value = string | undefined
 
-/** What the plain map says about a key. */
+/** The values of a key in the plain map. */
 interface History {
   /** All values that were ever written, the first one first. */
   readonly values: Value[]
@@ -178,9 +189,6 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('lap') }) },
 )
 type Step = typeof step extends fc.Arbitrary<infer Step> ? Step : never
-
-/** What the cases have exercised, in all. */
-const reached = { patches: 0, sweptBytes: 0, joins: 0, crossedUp: 0, crossedDown: 0, skips: 0 }
 
 class World {
   readonly #random: Seeded
@@ -375,6 +383,7 @@ class World {
   async finish(): Promise<void> {
     this.#engine.failures = []
     this.#engine.unreadable.clear()
+    this.#engine.freeBytes = undefined
     this.#layout = 'unchanged'
     // A sweep that has begun may still meet a fault.
     await this.#tryLap()
@@ -387,6 +396,8 @@ class World {
     const liveBytes = named.reduce((sum, { bodyBytes }) => sum + bodyBytes, 0)
     if (this.#sweeper.isSplit) expect(this.#sweeper.figures).toMatchObject({ liveBytes, deadBytes: 0 })
 
+    this.#engine.freeBytes = 1e9
+    await this.write([{ key: 0, change: 'huge' }], true)
     this.#layout = 'whole'
     if (!this.#sweeper.isSplit) return
     await this.#sweeper.join()
