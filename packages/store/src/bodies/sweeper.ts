@@ -97,6 +97,11 @@ export class Sweeper {
     return this.isSplit && this.#options.layout() === 'whole'
   }
 
+  /** Resolves when the burst or join in the background has ended. Undefined if none is running. */
+  get running(): Promise<void> | undefined {
+    return this.#task.idle()
+  }
+
   /** Undefined while all rows are whole. */
   get figures() {
     const { liveBytes, deadBytes } = this.#rows.log

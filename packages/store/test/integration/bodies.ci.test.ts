@@ -272,7 +272,9 @@ describe.skipIf(small === undefined)('[BODY-3] a disk that fills up', () => {
     for (let round = 0; round < 4; round++)
       for (const id of ids) {
         await region.update(id, { token: token(40 * KB) })
+        // On a busy machine, these writes would outrun the compactions of any layout.
         await storeOf(region).parts.checkpoint.running
+        await storeOf(region).parts.sweeper!.running
       }
     expect(bodiesOf(region)!.sweptBytes).toBeGreaterThan(16 * MB)
     await expectAll(region, ids)
