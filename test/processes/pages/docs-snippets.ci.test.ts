@@ -46,6 +46,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: cart': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
+  'run: production in three regions': ['sh', 'diff'],
   'run: secret of the first shop': ['sh'],
   'run: first shop': ['js'],
   'run: transcript of the first shop': ['console'],
