@@ -17,6 +17,12 @@ describe('[DEMO-6] npm run replay', () => {
     expect(status).toBe(0)
   })
 
+  it('`npm run replay` reports an overwritten delivery as lost, and does not fail for it', () => {
+    const { status, stdout } = replay('eu.login 200 us.post ap.pickup')
+    expect(stdout).toMatch(/^#2 us\.post +Sojourn: lost +plain store: lost\n#3 ap\.pickup +Sojourn: kept /m)
+    expect(status).toBe(0)
+  })
+
   it.each([
     ['eu.coffee', '"eu.coffee" is not a step'],
     ['eu-us.5000', 'from 20 to 400'],

@@ -62,7 +62,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       prepare: (page) => page.addInitScript(fastFrames(holdAt)),
     })
 
-  it('[DEMO-7] [DEMO-9] the demo plays a four-step tour by itself, and each step ends with the announced totals', async () => {
+  it('[DEMO-7] [DEMO-9] the demo plays a five-step tour by itself, and each step ends with the announced totals', async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     expect(await totals(page)).toEqual([3, 0, 3, 1])
@@ -90,6 +90,33 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     )
     await press(page, 'Stop Asia')
     await expectAccessible(page)
+  })
+
+  it('[DEMO-7] [DEMO-8] the demo shows which delivery was overwritten, and by which region', async () => {
+    const page = await open('Ada')
+    const chosen = () => page.locator('.delivery [aria-pressed=true]').allTextContents()
+    await press(page, 'Two deliveries')
+    await runUntil(page, 'Sojourn loses a write, too')
+    expect(await totals(page)).toEqual([10, 1, 10, 4])
+    expect(await chosen()).toEqual(['pickup', 'pickup', 'pickup'])
+    await expectAccessible(page, 'demo-delivery')
+    await expectNoOverlaps(page)
+
+    await press(page, 'Start over', 'Log in in Europe')
+    await runUntil(page, 'All regions agree')
+    await press(
+      page,
+      'Cut Europe–Asia',
+      'Cut America–Asia',
+      'Choose pickup in Asia',
+      'Choose post in Europe',
+      'Heal all',
+    )
+    await runUntil(page, '#3 (post in Europe) came later, and overwrote #2 (pickup in Asia).')
+    expect(await totals(page)).toEqual([3, 1, 3, 1])
+    expect(await chosen()).toEqual(['post', 'post', 'post'])
+    await press(page, '#2')
+    expect(await page.locator('.why p').first().textContent()).toMatch(/#3 \(post in Europe\) .* the later write wins/)
   })
 
   if (EVERYTHING)
@@ -151,6 +178,9 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     const code = await page.getByRole('region', { name: 'App code' }).locator('pre').innerText()
     expect(code).toBe(readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8').trim())
     expect(await page.locator('body').innerText()).not.toMatch(/blob|seed/i)
+    await page.getByRole('link', { name: 'The manual' }).click()
+    await page.getByRole('heading', { name: 'Production in several regions' }).waitFor()
+    await page.goBack()
     await page.getByRole('link', { name: 'Manual', exact: true }).click()
     await page.locator('a[href="#/console"]').first().click()
     await page.getByRole('heading', { name: 'Sign in' }).waitFor()
@@ -209,8 +239,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await press(page, 'A logout')
     await runUntil(page, 'leaves a tombstone')
     expect(await countdowns()).toEqual([
-      'Tombstone deleted in 30 s',
-      'Tombstone deleted in 30 s',
+      'Tombstone deleted in 60 s',
+      'Tombstone deleted in 60 s',
       'Live expires in 7 s',
     ])
     expect((await texts(page, '.reached'))[1]).toMatch(/^Tombstone Europe America .* because a partitioned region/)
@@ -219,9 +249,9 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
 
     await freeze(page)
     await press(page, 'Heal all', 'Skip 10 s')
-    await page.getByText('deleted in 20 s').first().waitFor()
-    expect(await countdowns()).toEqual(Array(3).fill('Tombstone deleted in 20 s'))
-    await press(page, 'Skip 10 s', 'Skip 10 s')
+    await page.getByText('deleted in 50 s').first().waitFor()
+    expect(await countdowns()).toEqual(Array(3).fill('Tombstone deleted in 50 s'))
+    await press(page, ...Array(5).fill('Skip 10 s'))
     await page.locator('.countdown.empty').first().waitFor()
     expect(await countdowns()).toEqual(Array(3).fill('Collected'))
   })

@@ -2,14 +2,20 @@
 import {
   type Click,
   type ClickScript,
+  DELIVERIES,
+  HEAL_LINKS,
+  isDelivery,
   LINKS,
   MAX_CART_LINES,
+  PARTITION_ASIA,
   QUIET_MS,
+  REGIONS,
   REPAIRS,
   type ShopAction,
   ShopWorld,
 } from '@sojourn/sim/shop'
 import { describe, expect, it } from 'vitest'
+import { Prng } from '../../../sim/src/machine/prng.js'
 import { Ledger } from '../../../sim/src/shop/ledger.js'
 import { TOUR } from '../../web/demo/tour.js'
 
@@ -29,7 +35,7 @@ describe('the simulation behind the demo page', () => {
         await world.play(script)
         totals.push(`${world.writes.length} ${world.sojourn.lost} ${world.blob.lost} ${world.sojourn.agrees}`)
       }
-      expect(totals).toEqual(['3 0 1 true', '5 0 2 true', '7 0 2 false', '7 0 3 true'])
+      expect(totals).toEqual(['3 0 1 true', '5 0 2 true', '7 0 2 false', '7 0 3 true', '10 1 4 true'])
     },
   )
 
@@ -67,6 +73,53 @@ describe('the simulation behind the demo page', () => {
       ],
     ])
   })
+
+  it.each<[string, Click[], string[], string[]]>([
+    ['the later of two choices wins', ['ap.post', 'eu.pickup'], ['lost to 3', 'kept'], ['lost to 3', 'kept']],
+    ['the same choice on both sides is no loss', ['ap.post', 'eu.post'], ['replaced', 'kept'], ['replaced', 'kept']],
+    [
+      'a choice that the user has changed is no loss',
+      ['eu.post', 'eu.pickup', 'ap.post'],
+      ['replaced', 'lost to 4', 'kept'],
+      ['replaced', 'lost to 4', 'kept'],
+    ],
+    ['only the plain store loses it to an order', ['ap.post', 'eu.tea'], ['kept', 'kept'], ['lost to 3', 'kept']],
+  ])('[DEMO-8] deliveries in a partition: %s', async (_name, clicks, inSojourn, inBlob) => {
+    const world = await played(['eu.login', 500, ...PARTITION_ASIA, ...clicks, 500, ...HEAL_LINKS, QUIET_MS])
+    const verdictsIn = (ledger: Ledger) =>
+      world.writes.slice(1).map((write) => {
+        const winner = ledger.fates.get(write)!.lostTo
+        return winner ? `lost to ${winner.number}` : ledger.verdictOn(write)
+      })
+    expect([verdictsIn(world.sojourn), verdictsIn(world.blob)]).toEqual([inSojourn, inBlob])
+    expect([world.sojourn.agrees, world.blob.agrees]).toEqual([true, true])
+  })
+
+  it('[DEMO-8] choosing a lost delivery again does not undo its loss', async () => {
+    const { sojourn } = await played(['eu.login', 500, 'us.post', 'ap.pickup', 500, 'us.post', 500])
+    expect([sojourn.lost, sojourn.shownIn('ap').delivery?.number]).toEqual([1, 4])
+  })
+
+  it.each([1, 2, 3])(
+    '[DEMO-8] among random clicks, Sojourn loses a delivery only to a later one, with seed %i',
+    async (seed) => {
+      const world = await played([], seed)
+      const random = new Prng(`deliveries ${seed}`)
+      for (let click = 0; click < 80; click++) {
+        await world.clickAtRandom()
+        await world.play([`${random.pick(REGIONS)}.${random.pick(DELIVERIES)}`])
+      }
+      await world.play([...REPAIRS, QUIET_MS])
+      const losses = [...world.sojourn.fates].filter(([, { isLost }]) => isLost)
+      expect(losses.length).toBeGreaterThan(0)
+      for (const [write, { lostTo }] of losses) {
+        expect([write.action, lostTo?.action].sort()).toEqual(['pickup', 'post'])
+        expect(lostTo!.at).toBeGreaterThan(write.at)
+      }
+      const choices = world.writes.filter(({ action }) => isDelivery(action))
+      expect(choices.map((write) => world.sojourn.verdictOn(write))).not.toContain('on its way')
+    },
+  )
 
   it('[DEMO-8] a restarted shop refuses a second login, and shows the one that it has missed', async () => {
     const { sojourn, writes } = await played(['us.stop', 'ap.login', 500, 'us.start', 'us.login'])

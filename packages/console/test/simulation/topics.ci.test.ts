@@ -93,8 +93,8 @@ describe('expiry in the demo', () => {
     expect(results).toEqual([
       'live 10,live 10,live 10',
       'collected,collected,collected',
-      'tombstone 30,tombstone 30,live 7',
-      'tombstone 21,tombstone 21,tombstone 21',
+      'tombstone 60,tombstone 60,live 7',
+      'tombstone 51,tombstone 51,tombstone 51',
       'collected,collected,collected',
     ])
   })

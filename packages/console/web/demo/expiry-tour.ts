@@ -30,9 +30,9 @@ export const EXPIRY_TOUR: readonly TourStep<ExpiryWorld>[] = [
   {
     title: 'Collection',
     caption:
-      'Fast forward. A tombstone stays while any region could still serve the session: here, 30 seconds from the login.',
-    script: [17_000],
-    speed: 2,
+      'Fast forward. A tombstone stays while any region could still serve the session: two lifetimes, or 60 seconds from the login.',
+    script: [47_000],
+    speed: 5,
     result: 'Nothing can revive the session any more, so each region has deleted its tombstone. Now try it yourself.',
   },
 ]

@@ -41,7 +41,7 @@ const STAGES = {
   tombstone: {
     title: 'Tombstone',
     tone: 'bad',
-    why: 'A logout replaces the data with a small marker that wins every merge. It stays until the maximum lifetime and the grace period are over, because a partitioned region could send the session back.',
+    why: 'A logout replaces the data with a small marker that wins every merge. It stays for two maximum lifetimes and the grace period, because a partitioned region could send the session back, and a second login there could have extended it.',
   },
   collected: { title: 'Collected', tone: 'muted', why: 'Garbage collection has deleted the record.' },
 }
@@ -134,9 +134,8 @@ const ExpiryPage = ({ player }: Props) => (
       <section class="app-code" aria-label="App code">
         <h2>The regions’ options</h2>
         <p class="muted">
-          The defaults are 30 minutes, 30 days and one minute. If a login can extend a session, its tombstone stays up
-          to twice as long, as <a href="../manual/#/expiry">the manual</a> explains. Here, time runs {SLOW_MOTION} times
-          slower while a change travels.
+          The defaults are 30 minutes, 30 days and one minute. <a href="../manual/#/expiry">The manual</a> explains
+          them. Here, time runs {SLOW_MOTION} times slower while a change travels.
         </p>
         <pre>{`{ session: { idleTimeout: '${IDLE_SECONDS}s', maxLifetime: '${MAX_SECONDS}s' }, purgeGrace: '${GRACE_SECONDS}s' }`}</pre>
       </section>

@@ -6,6 +6,7 @@ import { type Player, RANDOM_CLICKS, SLOW_MOTION } from './player.js'
 import { type Caption, pageOf, Stage } from './stage.js'
 import { BlobStore, Comparison, SojournStore } from './stores.js'
 import { TOUR } from './tour.js'
+import { overwrittenIn } from './wording.js'
 import { Writes } from './writes.js'
 
 /** Longer scripts go through standard input, because systems limit the length of arguments. */
@@ -38,15 +39,15 @@ const AppCode = () => (
     <h2>The app’s code</h2>
     <p class="muted">
       In Express, a shop takes one middleware, and never resolves a conflict itself. The shops in this tab call the
-      store directly. <a href="../manual/#/second-region">The manual</a> adds a second region.
+      store directly. <a href="../manual/#/regions">The manual</a> adds a second region.
     </p>
     <pre>{appSource.trim()}</pre>
   </section>
 )
 
-const hintFor = ({ sojourn, blob }: ShopWorld): Caption => [
-  'Your turn. Log in, cut links, stop a region, and shop on both sides. Then heal the links and compare.',
-  `${sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${sojourn.lost} in Sojourn, ${blob.lost} in the plain store.`,
+const hintFor = ({ sojourn, blob, writes }: ShopWorld): Caption => [
+  'Your turn. Log in, cut links, and shop or choose a delivery on both sides. Then heal the links and compare.',
+  `${sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${sojourn.lost} in Sojourn, ${blob.lost} in the plain store. ${overwrittenIn(sojourn, writes)}`,
 ]
 
 const MergingPage = ({ player }: { readonly player: Player }) => (
@@ -72,9 +73,9 @@ const MergingPage = ({ player }: { readonly player: Player }) => (
       <section>
         <h2>What counts as lost?</h2>
         <p class="muted">
-          An acknowledged order that disappears from a live session, or a logout that is undone. A logout ends the cart
-          on purpose. The cart is an array; of two concurrent writes to the same field, Sojourn also keeps one. Network,
-          disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
+          An acknowledged order that disappears from a live session, a logout that is undone, or a delivery that a
+          region overwrites without having seen it. A logout ends the cart on purpose. Random clicks choose no delivery.
+          Network, disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
         </p>
       </section>
     </footer>

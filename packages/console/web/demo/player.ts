@@ -8,7 +8,7 @@ import { type ClickOf, READING_MS, type Topic } from './topic.js'
 /** Time runs this many times slower while a change is in flight, so that the eye can follow it. */
 export const SLOW_MOTION = 18
 export const RANDOM_CLICKS = 100
-/** The most simulated time per frame. A slow frame slows the world down, rather than skipping a message's flight. */
+/** The most simulated time per frame, at normal speed. A slow frame slows the world down, rather than skipping a message's flight. */
 const MAX_FRAME_MS = 50
 
 export type Mode =
@@ -125,7 +125,7 @@ export class Player<W extends DemoWorld = ShopWorld> {
       else await world.play([next.value])
     }
     const speed = (this.mode.name === 'tour' && !this.mode.isDone && this.topic.tour[this.mode.step]!.speed) || 1
-    this.#fractionMs += Math.min((speed * elapsedMs) / (world.flights.length > 0 ? SLOW_MOTION : 1), MAX_FRAME_MS)
+    this.#fractionMs += speed * Math.min(elapsedMs / (world.flights.length > 0 ? SLOW_MOTION : 1), MAX_FRAME_MS)
     const ms = Math.min(Math.floor(this.#fractionMs), this.#pauseMs || MAX_FRAME_MS)
     this.#fractionMs %= 1
     this.#pauseMs = Math.max(0, this.#pauseMs - ms)

@@ -2,7 +2,7 @@
  * The demo's two main cards. One shows Sojourn, with a shop per region and controls for the links. The smaller one
  * shows the "blob", a plain last-writer-wins store that receives the same clicks for comparison.
  */
-import { type Ledger, LINKS, REGIONS, type RegionName } from '@sojourn/sim/shop'
+import { DELIVERIES, type Ledger, LINKS, REGIONS, type RegionName } from '@sojourn/sim/shop'
 import { RegionMap } from '../shared/region-map.js'
 import { Icon } from './icon.js'
 import type { Player } from './player.js'
@@ -40,7 +40,7 @@ const Score = ({
 )
 
 const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
-  const { cart } = player.world.sojourn.shownIn(region)
+  const { cart, delivery } = player.world.sojourn.shownIn(region)
   const isRunning = player.world.isRunning(region)
   const place = PLACES[region]
   const power = isRunning ? 'Stop' : 'Start'
@@ -60,6 +60,20 @@ const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
         <ClickButton player={player} click={`${region}.${authAction}`} label={`${ACTIONS[authAction]} in ${place}`}>
           {ACTIONS[authAction]}
         </ClickButton>
+      </div>
+      <div class="delivery">
+        <span class="muted">Delivery</span>
+        {DELIVERIES.map((choice) => (
+          <ClickButton
+            key={choice}
+            player={player}
+            click={`${region}.${choice}`}
+            label={`Choose ${choice} in ${place}`}
+            isChosen={isRunning && choice === delivery?.action}
+          >
+            {choice}
+          </ClickButton>
+        ))}
       </div>
     </section>
   )
@@ -82,8 +96,8 @@ export const Comparison = ({ player: { world } }: Props) => (
 export const SojournStore = ({ player }: Props) => {
   const { world } = player
   return (
-    <section class="card sojourn" aria-label="Sojourn">
-      <Score title="Sojourn" subtitle="Concurrent writes merge" ledger={world.sojourn} />
+    <section class="card sojourn merging" aria-label="Sojourn">
+      <Score title="Sojourn" subtitle="Merges field by field" ledger={world.sojourn} />
       <WorldMap player={player} renderRegion={(region) => <Shop player={player} region={region} />} />
     </section>
   )
@@ -98,7 +112,10 @@ export const BlobStore = ({ player: { world } }: Props) => (
         name,
         content: (
           <div class={`shop ${name}`}>
-            <h3>{PLACES[name]}</h3>
+            <h3>
+              {PLACES[name]}{' '}
+              <small class="muted">{world.isRunning(name) && world.blob.shownIn(name).delivery?.action}</small>
+            </h3>
             <CartView cart={world.blob.shownIn(name).cart} isRunning={world.isRunning(name)} />
           </div>
         ),

@@ -38,7 +38,13 @@ export const TOUR: readonly TourStep<ShopWorld>[] = [
     title: 'The links heal',
     caption: 'The logout meets the newer write from Asia. Which one wins?',
     script: [2_200, 'eu-ap.heal', 'us-ap.heal', 1_500],
+    result: 'In Sojourn the logout holds everywhere. The plain store logs Ada back in: 3 of 7 writes are lost.',
+  },
+  {
+    title: 'Two deliveries',
+    caption: 'Ada logs in again. She chooses “post” in America, and a moment later “pickup” in Asia.',
+    script: [1_200, 'eu.login', 1_500, 'us.post', 'ap.pickup', 400],
     result:
-      'In Sojourn the logout holds everywhere. The plain store logs Ada back in: 3 of 7 writes are lost. Now try it yourself.',
+      'Sojourn loses a write, too: Asia’s “pickup” came later, and overwrote America’s “post”. Now try it yourself.',
   },
 ]

@@ -57,12 +57,19 @@ export const ClickButton = <W extends DemoWorld>({
   player,
   click,
   label,
+  isChosen,
   children,
-}: Props<W> & { readonly click: ClickOf<W>; readonly label: string; readonly children: ComponentChildren }) => (
+}: Props<W> & {
+  readonly click: ClickOf<W>
+  readonly label: string
+  readonly isChosen?: boolean
+  readonly children: ComponentChildren
+}) => (
   <button
     type="button"
     class={`${click.split('.')[1]} ${player.world.msSince(click) < PRESSED_MS ? 'pressed' : ''}`}
     aria-label={label}
+    aria-pressed={isChosen}
     aria-disabled={!player.world.allows(click)}
     onClick={() => player.click(click)}
   >

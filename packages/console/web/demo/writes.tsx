@@ -5,7 +5,14 @@ import type { Player } from './player.js'
 import { ACTIONS, duration, PLACES, whyInBlob, whyInSojourn } from './wording.js'
 
 const PAGE_WRITES = 30
-const TONES = { kept: 'good', lost: 'bad', 'on its way': 'warn', 'logout won': 'muted', refused: 'muted' }
+const TONES = {
+  kept: 'good',
+  lost: 'bad',
+  'on its way': 'warn',
+  'logout won': 'muted',
+  replaced: 'muted',
+  refused: 'muted',
+}
 
 const Verdict = ({ store, verdict }: { readonly store: string; readonly verdict: keyof typeof TONES }) => (
   <span class={`badge ${TONES[verdict]}`}>

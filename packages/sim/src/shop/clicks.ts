@@ -7,6 +7,8 @@ import type { Prng } from '../machine/prng.js'
 export const REGIONS = ['eu', 'us', 'ap'] as const
 export const LINKS = ['eu-us', 'eu-ap', 'us-ap'] as const
 export const PRODUCTS = ['tea', 'honey'] as const
+/** The values of the session's field `delivery`. Unlike two cart lines, two of them cannot both be kept. */
+export const DELIVERIES = ['post', 'pickup'] as const
 /** One-way delay of a link, milliseconds. A handshake must fit into the default `links.timeout`. */
 export const LATENCY_MS = { min: 20, usual: 80, max: 400 }
 /** The simulation keeps all clicks in memory, so it refuses more than this number. */
@@ -17,7 +19,10 @@ export const QUIET_MS = 15_000
 export type RegionName = (typeof REGIONS)[number]
 export type LinkName = (typeof LINKS)[number]
 export type Product = (typeof PRODUCTS)[number]
-export type ShopAction = 'login' | Product | 'logout'
+type Delivery = (typeof DELIVERIES)[number]
+export type ShopAction = 'login' | Product | Delivery | 'logout'
+
+export const isDelivery = (action: string): action is Delivery => DELIVERIES.includes(action as Delivery)
 
 /** A click on a link. A number sets its latency. */
 export type LinkClick = `${LinkName}.${'cut' | 'heal' | number}`
@@ -40,7 +45,10 @@ export const HEAL_LINKS: readonly LinkClick[] = LINKS.map((link) => `${link}.hea
 /** Heals every link and starts every region. */
 export const REPAIRS: readonly Click[] = [...HEAL_LINKS, ...REGIONS.map((region) => `${region}.start` as const)]
 
-/** Draws a click: mostly shopping, and sometimes a fault. Its button may be disabled at the moment. */
+/**
+ * Draws a click: mostly shopping, and sometimes a fault. Its button may be disabled at the moment. It never chooses a
+ * delivery, so any write that random clicks lose in Sojourn is a bug.
+ */
 export const randomClick = (random: Prng): Click => {
   if (random.chance(0.8))
     return `${random.pick(REGIONS)}.${random.weighted({ tea: 12, honey: 12, login: 10, logout: 1, stop: 1, start: 5 })}`

@@ -3,7 +3,7 @@
  * in each region's store. The real replicas renew, expire and collect it.
  */
 import { expiresAt, invisibleEverywhereAt, isVisible, type SessionRecord } from '@sojourn/core/internal'
-import { sessionKey } from '@sojourn/replica'
+import { type Replica, sessionKey } from '@sojourn/replica'
 import { QUIET_MS, REGIONS, type RegionName } from './clicks.js'
 import { DemoWorld } from './demo-world.js'
 
@@ -22,20 +22,16 @@ export type LifeStage =
 
 export class ExpiryWorld extends DemoWorld<`${RegionName}.${'login' | 'use' | 'logout'}`> {
   /** Time must run until the last tombstone is collected. */
-  protected override readonly quietMs = LIFETIMES_MS.maxLifetime + QUIET_MS
+  protected override readonly quietMs = 2 * LIFETIMES_MS.maxLifetime + QUIET_MS
   /** The record of the latest session, in each region that has ever had it. */
   readonly #records = new Map<RegionName, SessionRecord | 'collected'>()
-  #loginCount = 0
+  /** The store chooses the id, as it does for an app. The tombstone of such a session stays for two lifetimes. */
+  #sessionId = ''
 
   static async open(seed: number): Promise<ExpiryWorld> {
     const world = new ExpiryWorld(seed)
     await world.start((name) => world.#startRegion(name))
     return world
-  }
-
-  /** No login can extend a session with a chosen id, so its tombstone stays for only one `maxLifetime`. */
-  get #sessionId(): string {
-    return `short visit number ${this.#loginCount} to the tea shop`
   }
 
   stageIn(region: RegionName): LifeStage {
@@ -62,20 +58,23 @@ export class ExpiryWorld extends DemoWorld<`${RegionName}.${'login' | 'use' | 'l
     if (action === 'use') await replica.touch(this.#sessionId)
     else if (action === 'logout') await replica.end(this.#sessionId, { reason: 'logout' })
     else {
-      this.#loginCount++
+      this.#sessionId = (await replica.create({})).id
       this.#records.clear()
-      await replica.create({}, { id: this.#sessionId })
+      await this.#readRecord(region, replica)
     }
   }
 
   async #startRegion(name: RegionName): Promise<void> {
     const { purgeGrace, ...timeouts } = LIFETIMES_MS
     const replica = await this.machines[name].start({ session: { ...timeouts, touchGranularity: 0 }, purgeGrace })
-    // Reads the store, because `get` shows neither tombstones nor expired sessions. A purge is a commit, too.
-    replica.on('committed', async () => {
-      const reading = await replica.runtime.store.readCommitted(sessionKey(this.#sessionId), 'scan')
-      if (reading.state === 'held') this.#records.set(name, reading.record)
-      else if (this.#records.has(name)) this.#records.set(name, 'collected')
-    })
+    // A purge is a commit, too.
+    replica.on('committed', () => this.#readRecord(name, replica))
+  }
+
+  /** Reads the store, because `get` shows neither tombstones nor expired sessions. */
+  async #readRecord(name: RegionName, replica: Replica): Promise<void> {
+    const reading = await replica.runtime.store.readCommitted(sessionKey(this.#sessionId), 'scan')
+    if (reading.state === 'held') this.#records.set(name, reading.record)
+    else if (this.#records.has(name)) this.#records.set(name, 'collected')
   }
 }

@@ -2,7 +2,7 @@
  * Counts the writes that a store of the demo page has lost, using only its acknowledgements and reads. The same code
  * scores both Sojourn and the last-writer-wins store that the page compares it with.
  */
-import { byName, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
+import { byName, isDelivery, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
 
 /** A write that a click in one of the shops caused. */
 export interface ShopWrite {
@@ -31,7 +31,9 @@ export interface WriteFate {
   isLost: boolean
   /** True if a logout ended the session of this login or cart line. */
   isEnded: boolean
-  /** The write whose copy replaced it, if the store reports one. */
+  /** True if the user has seen this delivery and chosen another, or has chosen it again elsewhere. That is no loss. */
+  isReplaced?: boolean
+  /** The write whose copy or delivery overwrote it, if that is known. */
   lostTo?: ShopWrite | undefined
 }
 
@@ -41,6 +43,8 @@ export class Ledger {
   readonly #bySession = new Map<number, ShopWrite[]>()
   /** The last read of each session in each region. */
   readonly #lastReads = byName(REGIONS, () => new Map<number, ReadResult>())
+  /** The write whose delivery each of those reads showed. */
+  readonly #deliveries = byName(REGIONS, () => new Map<number, ShopWrite | undefined>())
   readonly #latestSession = byName(REGIONS, () => 0)
   #lostCount = 0
 
@@ -50,16 +54,22 @@ export class Ledger {
   }
 
   /** Returns the latest session that has reached a region, which its shop displays. */
-  shownIn(region: RegionName): { readonly session: number; readonly cart: ReadResult } {
+  shownIn(region: RegionName): {
+    readonly session: number
+    readonly cart: ReadResult
+    readonly delivery: ShopWrite | undefined
+  } {
     const session = this.#latestSession[region]
-    return { session, cart: this.#lastReads[region].get(session) }
+    return { session, cart: this.#lastReads[region].get(session), delivery: this.#deliveries[region].get(session) }
   }
 
   /** True if all regions have the same copy of every session. */
   get agrees(): boolean {
-    const cartTextsOf = (session: number) =>
-      REGIONS.map((region) => JSON.stringify(this.#lastReads[region].get(session)))
-    return [...this.#bySession.keys()].every((session) => new Set(cartTextsOf(session)).size === 1)
+    const textsOf = (session: number) =>
+      REGIONS.map((region) =>
+        JSON.stringify([this.#lastReads[region].get(session), this.#deliveries[region].get(session)]),
+      )
+    return [...this.#bySession.keys()].every((session) => new Set(textsOf(session)).size === 1)
   }
 
   /** Returns the writes to a session that are currently lost. */
@@ -73,10 +83,11 @@ export class Ledger {
     return this.concurrentWith(write).find(({ action }) => action === 'logout')
   }
 
-  verdictOn(write: ShopWrite): 'refused' | 'lost' | 'logout won' | 'kept' | 'on its way' {
+  verdictOn(write: ShopWrite): 'refused' | 'lost' | 'replaced' | 'logout won' | 'kept' | 'on its way' {
     const fate = this.fates.get(write)
     if (fate === undefined) return 'refused'
     if (fate.isLost) return 'lost'
+    if (fate.isReplaced) return 'replaced'
     if (this.concurrentLogout(write)) return 'logout won'
     return REGIONS.every((region) => region in fate.arrivals) ? 'kept' : 'on its way'
   }
@@ -93,6 +104,8 @@ export class Ledger {
   }
 
   recordAcknowledgement(write: ShopWrite): void {
+    const previous = this.#deliveries[write.region].get(write.session)
+    if (previous && isDelivery(write.action)) this.#markReplaced(previous)
     this.fates.set(write, { arrivals: {}, isLost: false, isEnded: false })
     this.#bySession.set(write.session, [...(this.#bySession.get(write.session) ?? []), write])
   }
@@ -100,15 +113,28 @@ export class Ledger {
   /**
    * Records the result of a read in a region, and updates the fates of the session's writes. A write counts as lost
    * only while the region that acknowledged it does not show it: the other regions may not have received it yet.
+   * @param deliveryNumber the number of the write whose delivery the session has
+   * @param writer the write whose copy of the whole session was read
    */
-  recordRead(region: RegionName, session: number, cart: ReadResult, at: number, writer?: ShopWrite): void {
-    this.#lastReads[region].set(session, cart)
-    this.#latestSession[region] = Math.max(this.#latestSession[region], session)
+  recordRead(
+    region: RegionName,
+    session: number,
+    cart: ReadResult,
+    at: number,
+    deliveryNumber?: number,
+    writer?: ShopWrite,
+  ): void {
     const writes = this.#bySession.get(session) ?? []
+    const delivery = writes.find(({ number }) => number === deliveryNumber)
+    this.#lastReads[region].set(session, cart)
+    this.#deliveries[region].set(session, delivery)
+    this.#latestSession[region] = Math.max(this.#latestSession[region], session)
     const isLoggedOut = cart === undefined && writes.some(({ action }) => action === 'logout')
-    const shownWriteNumbers = new Set(cart?.map(({ order }) => order))
+    const shownWriteNumbers = new Set([deliveryNumber, ...(cart ?? []).map(({ order }) => order)])
     for (const write of writes) {
       const fate = this.fates.get(write)!
+      if (region === write.region && write !== delivery && write.action === delivery?.action) this.#markReplaced(write)
+      if (fate.isReplaced) continue
       const isShown =
         isLoggedOut || (cart !== undefined && (write.action === 'login' || shownWriteNumbers.has(write.number)))
       if (isShown) fate.arrivals[region] ??= at
@@ -118,8 +144,15 @@ export class Ledger {
       // Nothing is left to do unless the write has just vanished or come back.
       if (fate.isLost === !isShown) continue
       fate.isLost = !isShown
-      fate.lostTo = isShown ? undefined : writer
+      const winner = writer ?? (isDelivery(write.action) ? delivery : undefined)
+      fate.lostTo = isShown ? undefined : winner
       this.#lostCount += isShown ? -1 : 1
     }
+  }
+
+  /** A later choice does not make up for a loss. */
+  #markReplaced(write: ShopWrite): void {
+    const fate = this.fates.get(write)!
+    fate.isReplaced = !fate.isLost
   }
 }

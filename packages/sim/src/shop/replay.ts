@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { type Click, LATENCY_MS, LINKS, MAX_CLICKS, QUIET_MS, REGIONS, REPAIRS } from './clicks.js'
 import { ShopWorld } from './shop-world.js'
 
-const STEPS_HELP = `  ${REGIONS.join(', ')} with .login, .tea, .honey, .logout, .stop or .start
+const STEPS_HELP = `  ${REGIONS.join(', ')} with .login, .tea, .honey, .post, .pickup, .logout, .stop or .start
   ${LINKS.join(', ')} with .cut, .heal, or a latency from .${LATENCY_MS.min} to .${LATENCY_MS.max}
   a pause in milliseconds, up to ${QUIET_MS}`
 
@@ -22,10 +22,11 @@ const USAGE = `Replays clicks of the demo page, on Sojourn and on a plain store,
 Steps:
 ${STEPS_HELP}
 
-Exits with 1 if Sojourn lost a write, and with 2 if the arguments are wrong.`
+Exits with 1 if Sojourn lost a write, unless that was a delivery (.post or .pickup) which a later one overwrote.
+Exits with 2 if the arguments are wrong.`
 
 const CLICK_PATTERN = new RegExp(
-  `^(?:(?:${REGIONS.join('|')})\\.(?:login|tea|honey|logout|stop|start)|(?:${LINKS.join('|')})\\.(?:cut|heal|(\\d+)))$`,
+  `^(?:(?:${REGIONS.join('|')})\\.(?:login|tea|honey|post|pickup|logout|stop|start)|(?:${LINKS.join('|')})\\.(?:cut|heal|(\\d+)))$`,
 )
 
 const parseInteger = (word: string, name: string, min: number, max: number): number => {
@@ -81,7 +82,7 @@ const replay = async ({
   for (const [name, { fates, lost, agrees }] of Object.entries({ Sojourn: sojourn, 'plain store': blob }))
     console.log(`${name}: ${fates.size} acknowledged, ${lost} lost, regions ${agrees ? 'agree' : 'differ'}`)
   console.log(`seed ${seed}, fingerprint ${world.fingerprint}`)
-  if (sojourn.lost > 0) process.exitCode = 1
+  if ([...sojourn.fates.values()].some(({ isLost, lostTo }) => isLost && !lostTo)) process.exitCode = 1
 }
 
 await readArguments().then(

@@ -6,6 +6,7 @@
 import type { SessionApi } from '@sojourn/core'
 import { isSojournError } from '@sojourn/core'
 import { type Replica, sessionKey } from '@sojourn/replica'
+import { isDelivery } from './clicks.js'
 import type { DemoMachine } from './demo-machine.js'
 import type { CartLine, Ledger, ShopWrite } from './ledger.js'
 
@@ -62,6 +63,7 @@ export class ShopRegion {
     try {
       if (write.action === 'login') await app.logIn()
       else if (write.action === 'logout') await app.logOut()
+      else if (isDelivery(write.action)) await app.chooseDelivery(`${write.action} #${write.number}`)
       else await app.add({ order: write.number, product: write.action })
       this.#ledger.recordAcknowledgement(write)
     } catch (error) {
@@ -74,7 +76,9 @@ export class ShopRegion {
 
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await createShop(replica, this.#cookies.idOf(session)).show()
-    this.#ledger.recordRead(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
+    const cart = found && (found.data.cart ?? [])
+    const deliveryNumber = Number(found?.data.delivery?.split('#')[1])
+    this.#ledger.recordRead(this.#machine.name, session, cart, this.#machine.time.now, deliveryNumber)
   }
 }
 
@@ -90,6 +94,8 @@ const createShop = (sessions: SessionApi, id: string) => ({
       },
       { merge: ['/cart'] },
     ),
-  show: () => sessions.get<{ cart?: CartLine[] }>(id),
+  /** The value ends with the number of its write, so that the ledger can tell the winner. */
+  chooseDelivery: (delivery: string) => sessions.update(id, { delivery }),
+  show: () => sessions.get<{ cart?: CartLine[]; delivery?: string }>(id),
   logOut: () => sessions.end(id, { reason: 'logout' }),
 })

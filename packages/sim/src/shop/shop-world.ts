@@ -3,7 +3,7 @@
  * last-writer-wins store, so that the page can show which writes each store loses.
  */
 import { BlobStore } from './blob-store.js'
-import { byName, type Click, REGIONS, type RegionName, randomClick, type ShopAction } from './clicks.js'
+import { byName, type Click, isDelivery, REGIONS, type RegionName, randomClick, type ShopAction } from './clicks.js'
 import { DemoWorld } from './demo-world.js'
 import { Ledger, type ShopWrite } from './ledger.js'
 import { Cookies, ShopRegion } from './shop-region.js'
@@ -34,9 +34,10 @@ export class ShopWorld extends DemoWorld<Click> {
 
   protected canPerform(region: RegionName, action: string): boolean {
     if (!this.isRunning(region)) return action === 'start'
-    const { cart } = this.sojourn.shownIn(region)
+    const { cart, delivery } = this.sojourn.shownIn(region)
     if (action === 'start' || action === 'stop') return action === 'stop'
     if (cart === undefined) return action === 'login'
+    if (isDelivery(action)) return action !== delivery?.action
     return action === 'logout' || (action !== 'login' && cart.length < MAX_CART_LINES)
   }
 

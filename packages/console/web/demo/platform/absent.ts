@@ -1,8 +1,8 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
  * event sinks, locks, `endAll`, subjects, the limits of logins and of size, unknown ids, states for clients, the status,
- * moves and splits, the upkeep of a disk, warnings, probes, and inspection. vite.config.mjs redirects their imports
- * here, to keep them out of the browser bundle.
+ * moves and splits, the upkeep of a disk, warnings, reports of conflicts, probes, and inspection. vite.config.mjs
+ * redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import { optionalGroup } from '@sojourn/core/internal'
@@ -74,6 +74,12 @@ export class Spacing {
   keepFor(): void {}
   depart(): void {}
   arrive(): void {}
+}
+
+/** The demo finds lost writes by reading, so it needs no reports. */
+export class Conflicts {
+  reportLostEdits(): void {}
+  reportOverwritten(): void {}
 }
 
 export class HeldStates {}
