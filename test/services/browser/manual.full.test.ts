@@ -121,6 +121,8 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       '#/events?id=nats': 'NATS',
       '#/formats?id=switching-to-format-5': 'Switching to format 5',
       '#/protocols': 'Protocols',
+      '#/?id=a-second-region': 'Add a second region',
+      '#/?id=limits': 'Limits',
     }
     for (const [hash, heading] of Object.entries(moved)) {
       await goTo(page, hash)

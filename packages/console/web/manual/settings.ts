@@ -18,6 +18,9 @@ if (formerPage !== null) {
 
 /** The addresses of pages and sections that have moved since a release. A moved page keeps its anchors. */
 const MOVED = [
+  [/^#\/\?id=a-second-region$/, '#/getting-started?id=add-a-second-region'],
+  [/^#\/\?id=a-majority-write$/, '#/quorums'],
+  [/^#\/\?id=limits$/, '#/limits'],
   [/^#\/adopting\b/, '#/moving'],
   [/^#\/operations\?id=upgrading$/, '#/upgrading'],
   [/^#\/formats(?=\?id=switching-to-format-5$)/, '#/upgrading'],
