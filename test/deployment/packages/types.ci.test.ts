@@ -65,7 +65,8 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
 })
 
 it("[README-2] the guide and the frameworks' pages need no cast", () => {
-  const hasCast = (code: string) => /\bas\b|: any\b|@ts-|[\w)\]]!(?!=)/.test(code.replace(/\/\/ [^@].*|'.*?'/g, ''))
+  const hasCast = (code: string) =>
+    /(?<!import \* )\bas\b|: any\b|@ts-|[\w)\]]!(?!=)/.test(code.replace(/\/\/ [^@].*|'.*?'/g, ''))
   expect(snippets.filter(({ language, code }) => /^[jt]s$/.test(language) && hasCast(code))).toEqual([])
 })
 
