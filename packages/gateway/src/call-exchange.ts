@@ -25,6 +25,7 @@ import { toClientError } from './answers.js'
 import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota, checkScope } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
+import { ExchangeOrder } from './exchange-order.js'
 import { callWithIdCheck } from './mistaken-id.js'
 import { keepsAnswer, NamedRequest } from './named-request.js'
 import type { ReplyTarget } from './reply-cache.js'
@@ -56,12 +57,13 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #token: string
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
+  readonly #order: ExchangeOrder
   /** Set if the request has writes and a name, which the client sends again with each retry. */
   #named: NamedRequest | undefined
   /** True if this server has received the named request before. */
   #isRepeat = false
   #isSingle = false
-  #checksIds = true
+  #isFromClient = false
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
   #lastReadAt = 0
@@ -78,6 +80,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#sessions = host.sessionsFor(principal)
     this.#quota = new ConnectionQuota(host, (error) => this.refuse(error))
     this.#quota.assignToToken(principal.name)
+    this.#order = new ExchangeOrder(host)
     response.on('drain', () => this.#resumeLists())
     response.once('close', () => this.#end())
   }
@@ -104,7 +107,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       .map(declarationIn)
       .some((call) => keepsAnswer(call) && allows(this.#principal.scope, call.scope))
     if (name !== undefined && hasWrites) this.#arrive(name, calls.map(repeatedPartOf))
-    this.#checksIds = !batch.isFromClient
+    this.#isFromClient = batch.isFromClient
     this.#inFlight = calls.length + (probe ? 1 : 0)
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
@@ -224,24 +227,17 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.#principal, declaration, options, bytes)
     try {
-      const ownCall = call.withContext({ caller: begunIn?.replies ?? this, sender: this.#senderOf(call) })
+      const sender = this.#order.senderOf(call, this.#isFromClient)
+      const ownCall = call.withContext({ caller: begunIn?.replies ?? this, sender })
       const isList = declaration.returns === 'list'
-      const result = this.#checksIds && !isList ? callWithIdCheck(ownCall, this.#sessions) : ownCall.on(this.#sessions)
+      const result =
+        this.#isFromClient || isList ? ownCall.on(this.#sessions) : callWithIdCheck(ownCall, this.#sessions)
       if (!isList) return await result
       await this.#streamList(result as AsyncIterable<object>, encode)
       return null
     } finally {
       this.#quota.releaseRequest(reservation)
     }
-  }
-
-  /**
-   * Calls over HTTP keep the order of their arrival. Only an update that has already had its turn and its read gets a
-   * sender, so that it overtakes. Behind the changes that have gathered since, it would find its data changed each time.
-   */
-  #senderOf({ context }: Call): string | undefined {
-    const isReadUpdate = context.unlessAfter !== undefined && context.readAt !== undefined
-    return isReadUpdate ? this.#host.randomId() : undefined
   }
 
   /** Streams a list no faster than the client reads it. */

@@ -138,6 +138,43 @@ it.each(['owner', 'worker'] as const)(
   },
 )
 
+it('[QUO-18] the functions of two fetch clients do not pile up in a busy session', async () => {
+  const { cluster, apps } = await open('majority', 'fetch')
+  const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
+  const durations: Promise<number>[] = []
+  const keepBusy = async (sessions: SessionApi, gapMs: number) => {
+    for (let step = 0; step < 60; step++) {
+      const startedAt = cluster.time.now
+      const updated = sessions.get(id).then(() => sessions.update(id, count))
+      durations.push(updated.then(() => cluster.time.now - startedAt))
+      // Uneven gaps, so that the clients do not fall into step.
+      await cluster.after(gapMs / 2 + ((step * 37) % gapMs))
+    }
+  }
+  await Promise.all([keepBusy(apps.client, 60), keepBusy(apps['second client'], 70)])
+  expect(Math.max(...(await Promise.all(durations)))).toBeLessThan(4 * ROUND_TRIP_MS)
+  expect((await apps.owner.get(id))?.data).toEqual({ n: 120 })
+})
+
+it('[EDGE-1] a read over fetch waits for the changes of its own request, and for no others', async () => {
+  const { cluster, apps } = await open('majority', 'fetch')
+  const { id } = await apps.client.create({ n: 0 }, { write: 'all' })
+  const read = async () => (await apps.client.get(id, { read: 'local' }))?.data.n
+  const firstRequest = Promise.all([read(), apps.client.increment(id, '/n').then(() => {}), read()])
+  await cluster.after(ROUND_TRIP_MS / 4)
+  expect(await read()).toBe(0)
+  expect(await firstRequest).toEqual([0, undefined, 1])
+})
+
+it('[QUO-18] writes over fetch keep the order of their arrival', async () => {
+  const { cluster, apps } = await open('majority', 'fetch')
+  const { id } = await apps.client.create({ n: 0 }, { write: 'all' })
+  const incremented = apps.client.increment(id, '/n')
+  await cluster.after(ROUND_TRIP_MS / 4)
+  await Promise.all([apps.client.update(id, { n: 10 }, { write: 'local' }), incremented])
+  expect((await apps.client.get(id))?.data).toEqual({ n: 10 })
+})
+
 describe.each([
   ['owner', 'socket'],
   ['worker', 'socket'],
