@@ -20,7 +20,7 @@ import {
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
-import { fileError, withDescriptor } from '../directory/small-files.js'
+import { fileError, tryOrUndefined, withDescriptor } from '../directory/small-files.js'
 import { FRAME_HEADER_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'
@@ -325,7 +325,8 @@ const removeSegmentAfterTornTail = (segments: Segment[]): void => {
   const previous = segments.at(-2)
   const last = segments.at(-1)!
   if (previous === undefined || readSegment(last).entries.length > 0) return
-  const { entries, hasHeader } = readSegment(previous)
+  // A damaged segment is no torn tail, and fails only the reader that needs it.
+  const { entries, hasHeader } = tryOrUndefined(() => readSegment(previous)) ?? { entries: [], hasHeader: false }
   if (!hasHeader || previous.first + entries.length >= last.first) return
   unlinkSync(last.path)
   segments.pop()

@@ -154,6 +154,13 @@ describe('[STORE-2] torn writes', () => {
       }
   })
 
+  test('a damaged segment before an empty one does not keep the journal from opening', async () => {
+    const header = (await written([])).subarray(0, HEADER_BYTES)
+    const place = holding(Buffer.alloc(200, 'garbage'))
+    writeFileSync(join(place, '0000000000000004.journal'), header)
+    await using(place, async (journal) => expect(journal.head).toBe(3))
+  })
+
   test('the journal ignores zeros or stale bytes that a power loss left after its last entry', async () => {
     await fc.assert(
       fc.asyncProperty(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
