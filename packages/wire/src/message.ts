@@ -31,7 +31,7 @@ import {
 /** The versions of the link protocol, and the version that introduced each capability. */
 export const LINK_DIALECT = {
   oldest: 1,
-  newest: 8,
+  newest: 9,
   capabilities: {
     /** Compares checksums with the messages `digest` and `versions`. */
     digest: 2,
@@ -53,6 +53,8 @@ export const LINK_DIALECT = {
     vouch: 6,
     /** Sends and accepts `relaying` and `busy`, and vouches on every link. */
     delays: 7,
+    /** Sends and accepts `skipped`. */
+    skipped: 9,
   },
 } as const satisfies Dialect<string>
 export type LinkCapability = keyof typeof LINK_DIALECT.capabilities
@@ -312,6 +314,9 @@ const messages = union({
 
   /** Until the next such message, a `mark` may lie unread at the sender for this long, because its event loop is busy. */
   busy: [35, { ms: uint }],
+
+  /** The sender could not accept these records. It precedes their acknowledgement, which must count for no quorum. */
+  skipped: [36, { keys: list(key) }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -338,6 +343,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   vouch: 'vouch',
   relaying: 'delays',
   busy: 'delays',
+  skipped: 'skipped',
 }
 
 type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>

@@ -29,6 +29,7 @@ describe('links', () => {
         'keys',
         'vouch',
         'delays',
+        'skipped',
       ],
     })
     expect(a.status().links.b).toMatchObject({ version: undefined, capabilities: [] })
@@ -49,7 +50,7 @@ describe('links', () => {
       'a later version',
       { max: 9 },
       LINK_DIALECT.newest,
-      ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes', 'keys', 'vouch', 'delays'],
+      ['digest', 'options', 'events', 'format', 'split', 'subjectKey', 'lanes', 'keys', 'vouch', 'delays', 'skipped'],
     ],
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],

@@ -25,11 +25,12 @@ describe.each([
   it.each(['create', 'update'])('in %s is skipped and reported, and arrives once the limit is raised', async (call) => {
     await using regions = await openMixed()
     const all = { write: 'all' } as const
-    const { id } = await regions.eu.create(call === 'create' ? large : {}, all)
+    const { id } = await regions.eu.create(call === 'create' ? large : {})
+    await regions.eu.create({}, all)
     const failures = regions.us.status().links.eu!.failures
     await regions.eu.update(id, large)
     // The peer lacks the base of this change, and asks for the whole record.
-    await regions.eu.update(id, { later: true }, all)
+    await regions.eu.update(id, { later: true })
     const login = await regions.eu.create({ user: 'ada' }, all)
     expect(await regions.us.get(login.id)).toBeDefined()
     await expect(regions.us.get(id, { read: 'all' })).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
@@ -42,6 +43,24 @@ describe.each([
     await regions.reopen('us', { limits: HIGH })
     await regions.until(async () => (await regions.us.get(id))?.data.later === true, 'anti-entropy')
     expect((await regions.us.get(id))?.data).toEqual({ ...large, later: true })
+  })
+
+  it('[QUO-3] keeps the peer out of the quorums of its writes, until the peer can accept it', async () => {
+    await using regions = await openMixed()
+    const all = { write: 'all' } as const
+    const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+    await expectUnmet(regions.eu.create(large, all))
+    const { id } = await regions.eu.create({ role: 'admin' }, all)
+    await expectUnmet(regions.eu.update(id, large, all))
+    await expectUnmet(regions.eu.update(id, { role: 'guest' }, all))
+    // A repeated write changes nothing, and waits for the commit that the peer has already acknowledged.
+    await expectUnmet(regions.eu.update(id, { role: 'guest' }, all))
+    expect((await regions.us.get(id))?.data).toEqual({ role: 'admin' })
+
+    await regions.shut('us')
+    await regions.reopen('us', { limits: HIGH })
+    await regions.eu.update(id, { theme: 'dark' }, all)
+    expect((await regions.us.get(id))?.data.role).toBe('guest')
   })
 
   it('does not keep its own logout from the peer', async () => {

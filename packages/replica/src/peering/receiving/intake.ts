@@ -102,8 +102,8 @@ export class Intake {
 
   /**
    * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
-   * nothing. An item that exceeds the limits or is too far in the future is skipped, but counts as received: anti-entropy
-   * (`Digests`) fetches the record later.
+   * nothing. An item that exceeds the limits or is too far in the future is skipped, so that it does not
+   * block the feed. Anti-entropy (`Digests`) fetches the record later.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
   applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
@@ -129,7 +129,7 @@ export class Intake {
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
     const accepted: DecidedItem[] = []
-    let refusedCount = 0
+    const refusedKeys: SessionKey[] = []
     // First decide on all items, which throws for a malformed one. An item sees the results of the earlier ones.
     for (let index = 0; index < items.length; index++) {
       const item = items[index]!
@@ -140,14 +140,14 @@ export class Intake {
       const hasView = stored.state === 'held' && stored.view !== undefined
       const decision = applyItem(before, item, mergeOptions, hasView)
       if (decision.isMissing) missingRecords.add(key)
-      if (decision.isRefused) refusedCount++
+      if (decision.isRefused) refusedKeys.push(key)
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
       if (decision.next) changedRecords.set(key, decision.next)
     }
-    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
+    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys)
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key, 'memory') as RecordRead)
@@ -166,7 +166,11 @@ export class Intake {
     return { writes: [...writes], missingRecords: [...missingRecords] }
   }
 
-  #reportRefusedItems(region: string, count: number): void {
+  /** Tells the peer and the operator. The peer must know before our acknowledgement, which passes these items. */
+  #reportRefusedItems(region: string, keys: readonly SessionKey[]): void {
+    const link = this.#context.links.get(region)
+    if (link?.can('skipped')) link.send({ type: 'skipped', keys })
+    const count = keys.length
     this.#context.totals.refusedItems += count
     const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes, or have a key longer than limits.maxKeyBytes. The replica ignored them`
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
@@ -223,11 +227,12 @@ export class Intake {
   async mergeRecords(records: Records['records'], region: string): Promise<void> {
     const { store } = this.#context
     const { limits } = this.#context.settings
+    const refusedKeys: SessionKey[] = []
     const decoded = records.flatMap(({ key, record }) => {
       const theirs = decodePeerRecord(record, limits)
+      if (theirs === undefined) refusedKeys.push(key)
       return theirs ? { key, theirs } : []
     })
-    let refusedCount = records.length - decoded.length
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const mergeOptions = this.#mergeOptions
@@ -235,14 +240,14 @@ export class Intake {
       for (const [index, { key, theirs }] of decoded.entries()) {
         const reading = mergedKeys.has(key) ? (store.read(key, 'memory') as RecordRead) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
-        if (decision.isRefused) refusedCount++
+        if (decision.isRefused) refusedKeys.push(key)
         if (decision.next === undefined) continue
         this.#commitDecision(key, reading, decision, { source: region })
         mergedKeys.add(key)
       }
       this.#restoreChosenTimeouts()
     })
-    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
+    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }

@@ -3,7 +3,7 @@
  *
  * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
  * - *anti-entropy*, in which the two sides compare digests and exchange the records that differ;
- * - notices about the catch-up, options, formats, splits and delivered events.
+ * - notices about the catch-up, skipped records, options, formats, splits and delivered events.
  *
  * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
@@ -141,7 +141,7 @@ export class SideMessages {
   }
 
   #handleNotice(message: Message): boolean {
-    const { outbox } = this.#context
+    const { outbox, writes } = this.#context
     const { link, host } = this.#options
     switch (message.type) {
       case 'keys':
@@ -155,6 +155,9 @@ export class SideMessages {
         break
       case 'relaying':
         link.vouching.onRelaying(message.region)
+        break
+      case 'skipped':
+        writes.recordSkipped(link.peer.region, message.keys)
         break
       case 'options':
         this.#compareOptions(message.hashes)
