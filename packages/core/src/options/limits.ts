@@ -34,7 +34,10 @@ export const LIMITS = {
     32 * MB,
   ),
   maxWriteBufferBytes: budgeted(
-    limit(32 * MB, "Bytes of LevelDB's write buffer, which grows with the rows to save disk writes"),
+    limit(
+      32 * MB,
+      "Bytes of LevelDB's write buffer, which grows with the rows. For large sessions, an empty row cache can double it",
+    ),
     2 * MB,
   ),
   minBodyBytes: limit(768, 'Bytes from which a directory stores a session in two parts, to save disk writes'),

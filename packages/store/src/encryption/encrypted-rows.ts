@@ -115,6 +115,10 @@ export class EncryptedRows implements Rows {
     return this.#rows.bufferBytes?.() ?? 0
   }
 
+  lendToBuffer(bytes: number): void {
+    this.#rows.lendToBuffer?.(bytes)
+  }
+
   limitBuffer(maxBytes: number): void {
     this.#rows.limitBuffer?.(maxBytes)
   }

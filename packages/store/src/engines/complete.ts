@@ -56,6 +56,7 @@ const forwardRows = (rows: Rows, overrides?: Partial<Rows>): CompleteStorage['ro
   compact: async (liveBytes) => rows.compact?.(liveBytes),
   freeBytes: () => rows.freeBytes?.(),
   limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+  lendToBuffer: (bytes) => rows.lendToBuffer?.(bytes),
   bufferBytes: () => rows.bufferBytes?.() ?? 0,
   local: rows.local,
   ...overrides,

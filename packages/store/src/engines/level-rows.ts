@@ -25,7 +25,14 @@ import {
   TABLE_BYTES,
   translateError,
 } from './level-opening.js'
-import { bufferedBytesOf, MIN_BUFFER_BYTES, maxBufferBytesOn, nextBufferBytes, rowBytesIn } from './write-buffer.js'
+import {
+  bufferedBytesOf,
+  hasBodies,
+  MIN_BUFFER_BYTES,
+  maxBufferBytesOn,
+  nextBufferBytes,
+  rowBytesIn,
+} from './write-buffer.js'
 
 const ROWS_PER_CHUNK = 1_024
 const BYTES_PER_CHUNK = 1024 * 1024
@@ -113,6 +120,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #bufferBytes: number
   /** The limit of the write buffer, or undefined to keep its size. */
   #maxBufferBytes: number | undefined
+  /** Raises that limit if bodies share the buffer. */
+  #lentBytes = 0
   #bytesUntilResizeCheck = 0
   /** An estimate of the bytes in the write buffer. */
   #bufferedBytes = 0
@@ -157,6 +166,10 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   limitBuffer(maxBytes: number): void {
     this.#maxBufferBytes = maxBytes
     this.#bytesUntilResizeCheck = 0
+  }
+
+  lendToBuffer(bytes: number): void {
+    this.#lentBytes = bytes
   }
 
   /** Writes batches one at a time, because LevelDB's threads would apply concurrent ones in any order. */
@@ -213,8 +226,9 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   get #nextBufferBytes(): number {
     if (this.#maxBufferBytes === undefined) return this.#bufferBytes
-    const rowBytes = rowBytesIn(this.#level.getProperty('leveldb.sstables'))
-    return nextBufferBytes(this.#bufferBytes, rowBytes, Math.min(this.#maxBufferBytes, this.#diskBufferBytes))
+    const listing = this.#level.getProperty('leveldb.sstables')
+    const maxBytes = this.#maxBufferBytes + (hasBodies(listing) ? this.#lentBytes : 0)
+    return nextBufferBytes(this.#bufferBytes, rowBytesIn(listing), Math.min(maxBytes, this.#diskBufferBytes))
   }
 
   get #diskBufferBytes(): number {

@@ -34,6 +34,9 @@ const SHRINK_FACTOR = 4
 const TABLE_WITH_BODIES = /^ \d+:\d+\['b/m
 const TABLE_WITHOUT_BODIES = /^ \d+:(\d+)\['(?!b)/gm
 
+/** @param listing as for {@link rowBytesIn} */
+export const hasBodies = (listing: string): boolean => TABLE_WITH_BODIES.test(listing)
+
 /** Beside bodies, the other rows get only about this share of the buffer. */
 const SHARE_BESIDE_BODIES = 1 / 4
 
@@ -47,7 +50,7 @@ export const rowBytesIn = (listing: string): number => {
   const bytesOf = (level: string) =>
     Array.from(level.matchAll(TABLE_WITHOUT_BODIES)).reduce((sum, [, bytes]) => sum + Number(bytes), 0)
   const bytes = Math.max(0, ...levels.map(bytesOf))
-  return TABLE_WITH_BODIES.test(listing) ? bytes / SHARE_BESIDE_BODIES : bytes
+  return hasBodies(listing) ? bytes / SHARE_BESIDE_BODIES : bytes
 }
 
 /** Returns the next size for a buffer of `current` bytes. It grows by doubling. */

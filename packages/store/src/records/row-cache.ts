@@ -14,6 +14,8 @@ const OVERHEAD_BYTES = 512
 const MIN_FITTING_SHARE = 0.8
 /** The mean size of a directory's rows is estimated from about this many, the latest that were read or written. */
 const SAMPLED_ROWS = 1_024
+/** A byte of write buffer takes up to this much memory, because a second buffer fills while the first is written. */
+const BUFFER_COST = 3
 
 /** The bytes of a record, in memory of their own. A class: see ADR 80. */
 export class CachedRow {
@@ -36,6 +38,7 @@ export class RowCache {
   readonly #rows: Cache<CachedRow>
   readonly #writer: { readonly isRemote: boolean }
   #isBufferHalved = false
+  #isLending = false
   #meanRowBytes = 0
   #sampledRows = 0
 
@@ -63,6 +66,7 @@ export class RowCache {
     if (!this.#writer.isRemote) {
       this.#sample(row)
       this.#limitWriteBuffer()
+      this.#lendToWriteBuffer()
       if (!this.#paysOnDisk) {
         if (this.#rows.count > 0 && this.#isOutgrown) this.#rows.clear()
         return row
@@ -110,6 +114,18 @@ export class RowCache {
     if (mustHalve === this.#isBufferHalved) return
     this.#isBufferHalved = mustHalve
     this.#context.rows.limitBuffer?.(mustHalve ? Math.floor(maxBytes / 2) : maxBytes)
+  }
+
+  /**
+   * An empty cache lends its memory to the write buffer, which can then double. Each flush rewrites all heads, so a store
+   * that is too large for the cache needs fewer flushes. The cache takes the memory back once it really fills.
+   */
+  #lendToWriteBuffer(): void {
+    const lentBytes = Math.min(this.#context.limits.maxWriteBufferBytes, Math.floor(this.#maxBytes / BUFFER_COST))
+    const mayLend = this.bytes <= (this.#isLending ? lentBytes / 4 : 0)
+    if (mayLend === this.#isLending) return
+    this.#isLending = mayLend
+    this.#context.rows.lendToBuffer?.(mayLend ? lentBytes : 0)
   }
 
   #isEnough(rowCount: number): boolean {

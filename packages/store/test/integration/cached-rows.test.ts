@@ -13,7 +13,7 @@ const ROW_BYTES = 5_100
 
 /** Opens a region that makes a checkpoint after each write, and decodes a session for each read. */
 const open = async (limits: Partial<Limits>, disk = true) => {
-  const seen = { reads: 0, largestBatchBytes: 0, bufferLimits: [] as number[] }
+  const seen = { reads: 0, largestBatchBytes: 0, bufferLimits: [] as number[], loans: [] as number[] }
   const storage: StorageEngine = {
     async open(location, region) {
       const opened = await levelEngine.open(location, region)
@@ -29,6 +29,7 @@ const open = async (limits: Partial<Limits>, disk = true) => {
         return write(writes, sync)
       }
       rows.limitBuffer = (bytes) => void seen.bufferLimits.push(bytes / MB)
+      rows.lendToBuffer = (bytes) => void seen.loans.push(bytes / MB)
       return opened
     },
   }
@@ -84,6 +85,17 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
     expect(seen.bufferLimits).toEqual([16, 8])
     await create(1_000)
     expect(seen.bufferLimits).toEqual([16, 8, 16])
+  })
+
+  it('lend their memory to the write buffer only while they are not kept', async () => {
+    const { seen, create } = await open({ maxWriteBufferBytes: MB, maxCacheEntries: 300 })
+    await create(200)
+    expect(seen.loans).toEqual([1, 0])
+    await create(300)
+    expect(seen.loans).toEqual([1, 0, 1])
+    const small = await open({ maxRowCacheBytes: 3 * MB })
+    await small.create(1)
+    expect(small.seen.loans).toEqual([1])
   })
 
   it('do not return the write buffer when they shrink a little, because each change reopens LevelDB', async () => {

@@ -75,6 +75,29 @@ test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads conti
   }
 })
 
+test.each([
+  { hasBodies: true, isDoubled: true },
+  { hasBodies: false, isDoubled: false },
+])('[BOUND-5] lent memory raises the limit of the write buffer only beside bodies: %j', async (layout) => {
+  const location = await emptyPlace()
+  const storage = await levelEngine.open(location)
+  const { rows } = storage
+  const put = (prefix: number, number: number) =>
+    rows.write([{ type: 'put', key: Uint8Array.of(prefix, number), value: Buffer.alloc(MB) }], false)
+  try {
+    for (let number = 0; number < 26; number++) await put(0x72, number)
+    if (layout.hasBodies) await put(0x62, 0)
+    await rows.compact!()
+    rows.lendToBuffer!(8 * MB)
+    rows.limitBuffer!(8 * MB)
+    for (let number = 0; number < 4; number++) await put(0x72, number)
+    const more: RowWrite = { type: 'put', key: Uint8Array.of(0x72), value: Buffer.alloc(6 * MB) }
+    expect(rows.local!.buffer!.isNearlyFullWith([more])).toBe(!layout.isDoubled)
+  } finally {
+    await storage.close()
+  }
+})
+
 test('[BOUND-5] maxWriteBufferBytes is applied to LevelDB, also in an encrypted store', async () => {
   const location = await emptyPlace()
   const limits = { maxWriteBufferBytes: 64 * KB, checkpointBytes: 1, checkpointRows: 1 }
