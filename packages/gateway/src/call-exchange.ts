@@ -35,6 +35,8 @@ import { allows, type Bearer } from './tokens.js'
 export interface ParsedBatch extends JsonOf<typeof CALLS_BODY> {
   /** The size of the body. */
   readonly bytes: number
+  /** Returns the error of a call that has an integer which parsing has rounded. */
+  readonly faultOf: (callIndex: number) => SojournError | undefined
   /** True if our `fetch` client has sent it, which must get the same results as a client with a socket. */
   readonly isFromClient: boolean
 }
@@ -202,6 +204,8 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       }
       mayHaveRunElsewhere = declaration?.changes === true && !this.#isFirstDelivery(batch)
       if (declaration) checkScope(this.#principal, declaration)
+      const fault = batch.faultOf(callIndex)
+      if (fault) throw fault
       const call = callFromJson(json)
       // The session itself shows whether a login or rotation with a next id was applied.
       if (mayHaveRunElsewhere && call.declaration.repeat === 'same server' && call.context.nextId === undefined)

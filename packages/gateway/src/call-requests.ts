@@ -8,7 +8,7 @@ import { httpStatusOf, SojournError } from '@sojourn/core/internal'
 import {
   BEARER_CHALLENGE,
   decodeBody,
-  parseJsonBody,
+  parseJsonBatch,
   type RequestHandler,
   readBodyBytes,
   sendHttpResponse,
@@ -51,11 +51,17 @@ const checkVersion = (body: unknown, limit: number): void => {
 /** @throws FRAME_INVALID, INVALID_DATA, OVERLOADED, LINK_VERSION */
 const parseBatch = ({ limits, version }: ConnectionHost, body: Buffer, key: string | undefined): ParsedBatch => {
   const text = decodeBody(body)
-  const json = parseJsonBody(text)
+  const { json, faultOf } = parseJsonBatch(text)
   checkCallCount(json, limits.maxInFlight)
   checkVersion(json, version)
   const fields = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
-  return { ...fields, name: fields.name ?? key, bytes: body.length, isFromClient: CLIENT_BODY_START.test(text) }
+  return {
+    ...fields,
+    name: fields.name ?? key,
+    bytes: body.length,
+    faultOf,
+    isFromClient: CLIENT_BODY_START.test(text),
+  }
 }
 
 /** Returns the methods of a route, or undefined if there is no such route. */

@@ -21,7 +21,7 @@ export {
   tryParseJson,
 } from './http.js'
 export { openEndpoint } from './http-endpoint.js'
-export { decodeBody, parseJsonBody } from './json-body.js'
+export { decodeBody, parseJsonBatch, parseJsonBody } from './json-body.js'
 export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export {

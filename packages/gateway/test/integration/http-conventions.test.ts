@@ -2,7 +2,7 @@
 import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { afterEach, describe, expect, it } from 'vitest'
-import { AS_READER, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
+import { AS_READER, linesOf, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
 import { Opened } from '#support/regions/serve.js'
 import { until } from '#support/until.js'
 
@@ -22,7 +22,7 @@ describe.each(ROUTES)('[EDGE-6] the body of POST %s', (route) => {
       '{"data": {}, "options": {"subject": 1234567890123456789}}',
     ])
       expect(await call(route, 'create', fields), fields).toMatchObject({
-        status: 400,
+        status: route === '/calls' ? 200 : 400,
         error: errorWith('INVALID_DATA', 'send it as a string'),
       })
     expect(await replica.count()).toBe(0)
@@ -86,6 +86,22 @@ describe.each(ROUTES)('[EDGE-6] the body of POST %s', (route) => {
     const fields = route === '/calls' ? { data: { $invalid: 1 } } : 'no JSON'
     expect((await call(route, 'create', fields, { headers: AS_READER })).error.code).toBe('SCOPE_REFUSED')
   })
+})
+
+it('[EDGE-6] in a batch, an integer that would be rounded fails only its own call', async () => {
+  const { send, replica } = await serveHttp(opened)
+  const { id } = await replica.create({})
+  const calls = [
+    '{"call":"create","data":{"list":[[1,2],{"a":3}],"text":"\\"]},{["}}',
+    '{"call":"create","data":{"times":[1,1799051721123456789,1799051721123456789]}}',
+    `{"call":"end","id":"${id}"}`,
+    '{"call":"create","data":{"time":1799051721123456789}}',
+  ]
+  const { text } = await send({ path: '/calls' }, `{"version":1,"calls":[${calls}]}`)
+  const [, ...answers] = linesOf(text)
+  const codes = answers.sort((a, b) => a.call - b.call).map(({ error }) => error?.code)
+  expect(codes).toEqual([undefined, 'INVALID_DATA', undefined, 'INVALID_DATA'])
+  expect([await replica.get(id), await replica.count()]).toEqual([undefined, 1])
 })
 
 describe.each(ROUTES)('[EDGE-7] the connections of POST %s', (route) => {
