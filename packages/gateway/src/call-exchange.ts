@@ -27,12 +27,14 @@ import { ConnectionQuota, checkScope } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
 import { ExchangeOrder } from './exchange-order.js'
 import { callWithIdCheck } from './mistaken-id.js'
-import { keepsAnswer, NamedRequest } from './named-request.js'
+import { keepsAnswer, keepsAnswerForKey, NamedRequest, nameForKey } from './named-request.js'
 import type { ReplyTarget } from './reply-cache.js'
 import { declarationAt, parseSingleCall, singleErrorToJson, singleResultToJson } from './single-call.js'
 import { allows, type Bearer } from './tokens.js'
 
 export interface ParsedBatch extends JsonOf<typeof CALLS_BODY> {
+  /** The header `Idempotency-Key`, which counts only without a `name`. */
+  readonly key: string | undefined
   /** The size of the body. */
   readonly bytes: number
   /** Returns the error of a call that has an integer which parsing has rounded. */
@@ -46,13 +48,23 @@ type EncodeItem = (item: object) => Buffer
 
 const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
 
+const ANSWER_START = '{"call":'
+
+/** Replaces the number with which the line of an answer begins. */
+const renumbered = (line: Uint8Array, callIndexes: readonly number[]): Uint8Array => {
+  const end = line.indexOf(','.charCodeAt(0))
+  const number = Number(String.fromCharCode(...line.subarray(ANSWER_START.length, end)))
+  if (callIndexes[number] === number) return line
+  return Buffer.concat([Buffer.from(ANSWER_START + callIndexes[number]), line.subarray(end)])
+}
+
 const STATUS_DIGITS = 3
 const SERVICE_UNAVAILABLE = 503
 
 /** The answer to a single call begins with its status, so that the reply cache keeps both. */
 const toSingleAnswer = (status: number, text: string): Buffer => Buffer.from(`${status}${text}\n`)
 
-export class CallExchange implements TrackedConnection, ReplyTarget {
+export class CallExchange implements TrackedConnection {
   readonly #host: ConnectionHost
   readonly #response: ServerResponse
   #principal: Bearer
@@ -64,6 +76,15 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   #named: NamedRequest | undefined
   /** True if this server has received the named request before. */
   #isRepeat = false
+  /**
+   * The index in the batch of each write whose answer is kept. The reply cache numbers only these writes, because a
+   * repeat may lack the reads between them.
+   */
+  #writeIndexes: readonly number[] = []
+  /** Receives the answers that pass through the reply cache. */
+  readonly #arrival: ReplyTarget = {
+    answer: (encoded) => this.#answer(this.#isSingle ? encoded : renumbered(encoded, this.#writeIndexes)),
+  }
   #isSingle = false
   #isFromClient = false
   #inFlight = 0
@@ -104,11 +125,8 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   /** Sends a first line that describes the server, and starts all calls. @throws REQUEST_DIFFERS */
   serve(batch: ParsedBatch): void {
     const { serverId, region, now, limits, version, prober } = this.#host
-    const { calls, name, probe } = batch
-    const hasWrites = calls
-      .map(declarationIn)
-      .some((call) => keepsAnswer(call) && allows(this.#principal.scope, call.scope))
-    if (name !== undefined && hasWrites) this.#arrive(name, calls.map(repeatedPartOf))
+    const { calls, probe } = batch
+    this.#arriveIfNamed(batch)
     this.#isFromClient = batch.isFromClient
     this.#inFlight = calls.length + (probe ? 1 : 0)
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
@@ -119,7 +137,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, version, isImpaired, ...lifetimes }),
     )
     if (this.#inFlight === 0) this.#response.end()
-    if (probe) void prober.answer(probe).then((result) => this.answer(toJsonLine({ call: calls.length, result })))
+    if (probe) void prober.answer(probe).then((result) => this.#answer(toJsonLine({ call: calls.length, result })))
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, batch)
   }
 
@@ -140,7 +158,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       const declaration = declarationAt(path)
       checkScope(this.#principal, declaration)
       const json = parseSingleCall(declaration, decodeBody(body))
-      if (key !== undefined && keepsAnswer(declaration)) this.#arrive(key, json)
+      if (key !== undefined && keepsAnswerForKey(json)) this.#arrive(nameForKey(key, [json]), repeatedPartOf(json))
       if (this.#isRepeat) return this.#answerRepeat(declaration, 0)
       begunIn = this.#named
       begunIn?.replies.beginWrite(0, begunIn)
@@ -160,26 +178,38 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     }
   }
 
+  /** Registers a batch that has writes, and a name or key. @throws REQUEST_DIFFERS */
+  #arriveIfNamed({ calls, name, key }: ParsedBatch): void {
+    if (name === undefined && key === undefined) return
+    const isKept = (json: unknown) => (name === undefined ? keepsAnswerForKey(json) : keepsAnswer(declarationIn(json)))
+    const indexes = [...calls.keys()].filter((index) => isKept(calls[index]))
+    const writes = indexes.map((index) => calls[index])
+    if (!writes.some((json) => allows(this.#principal.scope, declarationIn(json)!.scope))) return
+    this.#writeIndexes = indexes
+    this.#arrive(name ?? nameForKey(key!, writes), writes.map(repeatedPartOf))
+  }
+
   /** Registers the request under its name. @throws REQUEST_DIFFERS */
   #arrive(name: string, content: unknown): void {
-    const { request, isRepeat } = NamedRequest.arrive(this.#host, { name, token: this.#principal.name, content }, this)
+    const identity = { name, token: this.#principal.name, content }
+    const { request, isRepeat } = NamedRequest.arrive(this.#host, identity, this.#arrival)
     this.#named = request
     this.#isRepeat = isRepeat
     // The connection may have ended together with the body.
-    if (this.#isEnded) request.leave(this.#host, this)
+    if (this.#isEnded) request.leave(this.#host, this.#arrival)
   }
 
   /** Sends the answer that a write got in an earlier request, now or when it is ready. @throws CONNECTION_LOST */
-  #answerRepeat(call: CallDeclaration, callIndex: number): void {
-    if (!this.#named!.answerRepeat(callIndex, this))
+  #answerRepeat(call: CallDeclaration, writeNumber: number): void {
+    if (!this.#named!.answerRepeat(writeNumber, this.#arrival))
       throw connectionLostError(call, 'and the server no longer has its answer')
     this.#host.totals.answeredFromMemory++
   }
 
   /** Sends the answer of a call. @param begunIn the named request in which the call is registered, if any */
-  #finish(begunIn: NamedRequest | undefined, callIndex: number, answer: Buffer): void {
-    if (begunIn) begunIn.replies.finishWrite(callIndex, this, answer)
-    else this.answer(answer)
+  #finish(begunIn: NamedRequest | undefined, writeNumber: number, answer: Buffer): void {
+    if (begunIn) begunIn.replies.finishWrite(writeNumber, this.#arrival, answer)
+    else this.#answer(answer)
   }
 
   /** Returns false if this server or another one may have received the request before. A retry has an `ageMs`. */
@@ -192,15 +222,16 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
   /** Runs one call of a batch, and sends its answer. */
   async #runCall(json: unknown, callIndex: number, batch: ParsedBatch): Promise<void> {
     const declaration = declarationIn(json)
+    const writeNumber = this.#writeIndexes.indexOf(callIndex)
     let begunIn: NamedRequest | undefined
     let answer: Omit<JsonAnswer, 'call'>
     let mayHaveRunElsewhere = false
     this.#host.totals.requests++
     try {
-      if (keepsAnswer(declaration)) {
-        if (this.#isRepeat) return this.#answerRepeat(declaration, callIndex)
+      if (writeNumber >= 0) {
+        if (this.#isRepeat) return this.#answerRepeat(declaration!, writeNumber)
         begunIn = this.#named
-        begunIn?.replies.beginWrite(callIndex, begunIn)
+        begunIn?.replies.beginWrite(writeNumber, begunIn)
       }
       mayHaveRunElsewhere = declaration?.changes === true && !this.#isFirstDelivery(batch)
       if (declaration) checkScope(this.#principal, declaration)
@@ -218,7 +249,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
       const clientError = toClientError(error)
       answer = { error: errorToJson(mayHaveRunElsewhere ? asUncertain(clientError) : clientError) }
     }
-    this.#finish(begunIn, callIndex, toJsonLine({ call: callIndex, ...answer }))
+    this.#finish(begunIn, writeNumber, toJsonLine({ call: begunIn ? writeNumber : callIndex, ...answer }))
   }
 
   /**
@@ -258,7 +289,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     }
   }
 
-  answer(encoded: Uint8Array): void {
+  #answer(encoded: Uint8Array): void {
     if (this.#isSingle) this.#response.statusCode = Number(String.fromCharCode(...encoded.subarray(0, STATUS_DIGITS)))
     this.#write(this.#isSingle ? encoded.subarray(STATUS_DIGITS) : encoded)
     if (--this.#inFlight === 0) this.#response.end()
@@ -320,7 +351,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     this.#isEnded = true
     this.#resumeLists()
     this.#quota.close()
-    this.#named?.leave(this.#host, this)
+    this.#named?.leave(this.#host, this.#arrival)
     this.#host.abandon(this)
     this.#host.connections.remove(this)
   }

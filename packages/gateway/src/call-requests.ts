@@ -57,7 +57,7 @@ const parseBatch = ({ limits, version }: ConnectionHost, body: Buffer, key: stri
   const fields = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
   return {
     ...fields,
-    name: fields.name ?? key,
+    key,
     bytes: body.length,
     faultOf,
     isFromClient: CLIENT_BODY_START.test(text),

@@ -2,15 +2,40 @@
  * An HTTP request with writes that may arrive more than once. Its client names it, by the field `name` of a batch or
  * the header `Idempotency-Key`. The first arrival makes the writes, and each repeat gets their answers from the reply
  * cache. A repeat may come while the writes still run, so an answer goes to all arrivals that are waiting for it.
+ *
+ * A name is made for Sojourn, but a key may not be: proxies and tracing libraries forward the key of an incoming
+ * request to every call that it causes. So a key names a request only together with its calls and their sessions.
  */
 import { hash } from 'node:crypto'
 import { type CallDeclaration, isPlainObject, SojournError } from '@sojourn/core/internal'
+import { declarationIn, type JsonCall } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
 import type { ClientReplies, ReplyTarget } from './reply-cache.js'
 
 /** True for the calls whose answers go into the reply cache: the writes, except for `touch`. */
 export const keepsAnswer = (call: CallDeclaration | undefined): call is CallDeclaration =>
   call?.repeat === 'same server' || call?.repeat === 'anywhere'
+
+/**
+ * Like `keepsAnswer`, for a call under an `Idempotency-Key`. A `create` without an id is made each time. Its repeat
+ * looks like another visitor's call with a reused key, and a spare session does less harm than a shared one.
+ */
+export const keepsAnswerForKey = (json: unknown): boolean => {
+  const call = declarationIn(json)
+  return keepsAnswer(call) && (call.name !== 'create' || optionsIn(json).id != null)
+}
+
+const optionsIn = (json: unknown): { readonly [name: string]: unknown } => (json as JsonCall).options ?? {}
+
+/** Returns the name of a request that has an `Idempotency-Key` and these writes. */
+export const nameForKey = (key: string, writes: readonly unknown[]): string => {
+  const targets = writes.map((json) => {
+    const { call, id, handle, subject } = json as JsonCall
+    const options = optionsIn(json)
+    return [call, id ?? handle ?? subject ?? options.id ?? null, options.sid ?? null]
+  })
+  return sortedJson([key, targets], 0)
+}
 
 /** Deeper than any data that a session can hold. It protects the stack. */
 const MAX_COMPARED_DEPTH = 512
@@ -25,7 +50,7 @@ const sortedJson = (value: unknown, depth: number): string => {
 }
 
 export interface RequestIdentity {
-  /** The name or key that the client has given. */
+  /** The name that the client has given, or the result of `nameForKey`. */
   readonly name: string
   /** The name of the token. Each token has its own request names. */
   readonly token: string
@@ -60,7 +85,7 @@ export class NamedRequest implements ReplyTarget {
       request.leave(host, arrival)
       throw new SojournError(
         'REQUEST_DIFFERS',
-        'an earlier request had this name or Idempotency-Key, and other calls. No call was made. Give each request a new random one',
+        'an earlier request had this name or Idempotency-Key, and other writes, which it may have made. This request was refused as a whole. Give each request a new random name or key',
       )
     }
     NamedRequest.#byReplies.set(replies, request)
@@ -69,8 +94,8 @@ export class NamedRequest implements ReplyTarget {
   }
 
   /** Answers a repeated write, now or when it finishes. Returns false if its answer is no longer in the cache. */
-  answerRepeat(callIndex: number, arrival: ReplyTarget): boolean {
-    return this.replies.isRunning(callIndex) || this.replies.answerRetry(callIndex, arrival)
+  answerRepeat(writeNumber: number, arrival: ReplyTarget): boolean {
+    return this.replies.isRunning(writeNumber) || this.replies.answerRetry(writeNumber, arrival)
   }
 
   /** Sends the answer of a write that has just finished to all arrivals. */

@@ -150,7 +150,8 @@ export const describeHttpApi = (): object => {
         IdempotencyKey: {
           name: 'Idempotency-Key',
           in: 'header',
-          description: "A new random text, such as a UUID. A repeat at the same server gets the first request's answer",
+          description:
+            "A new random text, such as a UUID. A repeat at the same server gets the first request's answer, except for `create` without an `id`",
           schema: { type: 'string' },
         },
       },

@@ -17,7 +17,7 @@ const ERRORS = {
   DOCUMENT_OUTDATED: [409, 'The session has merged so many later edits that it cannot tell whether it has these; nothing was written. Start from a new export.'],
   INVALID_OPTION: [400, 'An option is missing, unknown or out of range. The message says what is allowed.'],
   COMMAND_REFUSED: [400, 'A Redis or Memcached command is unknown, or has wrong arguments. The reply says which.'],
-  REQUEST_DIFFERS: [422, 'An HTTP request has the `name` or `Idempotency-Key` of an earlier one, but other calls; nothing was written. Give each request its own.'],
+  REQUEST_DIFFERS: [422, 'An HTTP request has the `name` or `Idempotency-Key` of an earlier one, but other writes. Only the earlier one counts. Give each request its own.'],
   QUORUM_UNMET: [503, 'Too few regions answered in time. With `mayHaveApplied`, the write is stored here and will spread: do not repeat it. Check the links.'],
   OVERLOADED: [503, 'A queue is full; nothing was written. Retry later; the message names the limit.'],
   TIMEOUT: [504, 'No answer came in time. A write may have been applied: read before you repeat it.'],

@@ -93,13 +93,13 @@ const withoutNulls = (options: Fields, table: OptionTable): Fields => {
 
 /**
  * Returns the part of a call that is the same in each repeat of its request. Our client leaves the context and later
- * options out of a repeat if an older server has answered in between.
+ * options out of a repeat if an older server has answered in between. Other clients send the `timeout` that remains.
  */
 export const repeatedPartOf = (json: unknown): unknown => {
   const declaration = declarationIn(json)
   if (declaration === undefined) return json
   const { options, context: _, ...namedArgs } = json as JsonCall
-  const given = isObject(options) ? withoutNulls(options, declaration.options) : {}
+  const given = isObject(options) ? withoutNulls({ ...options, timeout: null }, declaration.options) : {}
   return jsonForVersion(UNREPORTED_VERSION, declaration, { ...namedArgs, options: given })
 }
 
