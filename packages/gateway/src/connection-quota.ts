@@ -100,7 +100,8 @@ export class ConnectionQuota {
         `${maxInFlight} requests of this client are unanswered (maxInFlight). Make fewer calls at once, or raise it in the server's clients.limits`,
       )
     const reservation = {
-      bytes: WEIGHTS.request + 2 * dataBytes,
+      // A call's share of a batch is a fraction, and sums of fractions would not return to zero.
+      bytes: WEIGHTS.request + Math.ceil(2 * dataBytes),
       isQuorum: waitsForOtherRegions(call, levels, this.#host.levels),
     }
     if (reservation.isQuorum) this.#reserveOrThrow('quorums', this.#quorums!, 1, 'requests wait for other regions')

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { afterEach, describe, expect, it } from 'vitest'
 import { AS_READER, linesOf, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
-import { Opened } from '#support/regions/serve.js'
+import { Gate, Opened } from '#support/regions/serve.js'
 import { until } from '#support/until.js'
 
 const opened = new Opened()
@@ -102,6 +102,20 @@ it('[EDGE-6] in a batch, an integer that would be rounded fails only its own cal
   const codes = answers.sort((a, b) => a.call - b.call).map(({ error }) => error?.code)
   expect(codes).toEqual([undefined, 'INVALID_DATA', undefined, 'INVALID_DATA'])
   expect([await replica.get(id), await replica.count()]).toEqual([undefined, 1])
+})
+
+it('[EDGE-7] the calls of a batch count as whole bytes, so that their budget returns to zero', async () => {
+  const gate = new Gate()
+  const { send, listener } = await serveHttp(opened, { around: gate.around })
+  gate.shut()
+  const calls = Array.from({ length: 7 }, () => ({ call: 'create', data: {} }))
+  const bodies = [1, 2, 3, 4, 5].map((spaces) => JSON.stringify({ calls }) + ' '.repeat(spaces))
+  const answers = bodies.map((body) => send({ path: '/calls' }, body))
+  await until(() => gate.held === calls.length * bodies.length, 'the writes')
+  const during = listener.status().kept.requests
+  gate.open()
+  await Promise.all(answers)
+  expect([during % 1, listener.status().kept.requests]).toEqual([0, 0])
 })
 
 describe.each(ROUTES)('[EDGE-7] the connections of POST %s', (route) => {
