@@ -2,9 +2,10 @@
  * Refuses a call over HTTP that has a cookie or a handle in place of an id. It would find no session, so a logout would
  * seem done while the user stays logged in. We do not take the id out of a cookie, because that would skip its signature.
  *
- * An app may choose ids of any form. So only a call that has found no session is refused, and only if its id has parts
- * that an app would not choose, or is another name of a live session.
+ * An app may choose ids of any form. So only a call that has found no session is refused, and only if its id contains
+ * an id that Sojourn has made, or is another name of a live session.
  */
+import { unescape as percentDecoded } from 'node:querystring'
 import type { Call, SessionApi } from '@sojourn/core/internal'
 import { hasHandleForm, isGenerated, isSojournError, SojournError, sessionKey } from '@sojourn/core/internal'
 
@@ -13,32 +14,39 @@ const MAX_COOKIE_CHARS = 4_096
 /** The characters of cookies that frameworks percent-encode: `!`, `+`, `/` and `:`. */
 const ENCODED_CHARACTER = /%(?:21|2b|2f|3a)/gi
 
-/** Each one matches a cookie's value, also after its name or within a Cookie header. */
+/** The most ids of one Cookie header that are looked up. */
+const MAX_INNER_IDS = 16
+
+/** Each one matches a cookie's value, also after its name or within a Cookie header, and captures the id in it. */
 const COOKIE_PATTERNS = [
   // Sojourn's cookie with the position of a write. A spare cookie has a marker before that.
-  /!(?:s[\da-f]{8}\.)?[\da-f]{32}\.[\da-z]{1,11}(?:$|[!;"])/,
-  // Its older format, with an id that Sojourn has made.
-  /[\w-]{22}\.[\w-]{22}:[\da-f]{32}\.[\da-z]{1,11}(?:$|[:;"])/,
+  /(?:^|[="])([^;="!]+)!(?:s[\da-f]{8}\.)?[\da-f]{32}\.[\da-z]{1,11}(?:$|[!;"])/g,
+  // Its older format.
+  /(?:^|[="])([^;=":]+):[\da-f]{32}\.[\da-z]{1,11}(?:$|[:;"])/g,
   // Sojourn's cookie without a position, and with its time.
-  /!(?:s[\da-f]{8}\.)?![\da-z]{1,10}(?:$|[!;"])/,
-  // Sojourn's cookie with nothing but its name and an id.
-  /=[\w-]{22}\.[\w-]{22}(?:$|;)/,
+  /(?:^|[="])([^;="!]+)!(?:s[\da-f]{8}\.)?![\da-z]{1,10}(?:$|[!;"])/g,
+  // Sojourn's cookie with nothing but its name and an id that Sojourn has made.
+  /=([\w-]{22}\.[\w-]{22})(?:$|;)/g,
   // The cookie of express-session.
-  /(?:^|[="])s:[^;="]+\.[\w+/]{43}(?:$|[;"])/,
-]
-/** An app's own ids may look like these cookies, too. Each pattern captures the id in the cookie. */
-const AMBIGUOUS_PATTERNS = [
+  /(?:^|[="])s:([^;="]+)\.[\w+/]{43}(?:$|[;"])/g,
   // The cookie of @fastify/session.
-  /^([^;=]+)\.[\w+/]{43}$/,
-  // The older format of Sojourn's cookie, with an id that the app has chosen.
-  /^([^;=:]+):[\da-f]{32}\.[\da-z]{1,11}(?:$|:)/,
+  /^([^;=]+)\.[\w+/]{43}$/g,
 ]
 
+/** Returns the ids that a cookie's field may stand for. An id with unusual characters is in Base64, or percent-encoded. */
+const decodingsOf = (field: string): string[] => [
+  field,
+  field.startsWith('*') ? Buffer.from(field.slice(1), 'base64url').toString() : percentDecoded(field),
+]
+
+/** An app's own id may have the shape of a cookie, so the id inside must be one of Sojourn's, or that of a live session. */
 const isCookie = async (text: string, sessions: SessionApi): Promise<boolean> => {
   const value = text.slice(0, MAX_COOKIE_CHARS).trim().replace(ENCODED_CHARACTER, decodeURIComponent)
-  if (COOKIE_PATTERNS.some((pattern) => pattern.test(value))) return true
-  const innerId = AMBIGUOUS_PATTERNS.map((pattern) => pattern.exec(value)?.[1]).find((id) => id !== undefined)
-  return innerId !== undefined && sessions.isLive(sessionKey(innerId))
+  const fields = COOKIE_PATTERNS.flatMap((pattern) => Array.from(value.matchAll(pattern), (match) => match[1]!))
+  if (fields.some(isGenerated)) return true
+  const innerIds = [...new Set(fields.flatMap(decodingsOf))].slice(0, MAX_INNER_IDS)
+  for (const id of innerIds) if (await sessions.isLive(sessionKey(id))) return true
+  return false
 }
 
 /** Returns the mistake with its remedy, or undefined if the text may be an id. */

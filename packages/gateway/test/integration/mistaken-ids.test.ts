@@ -49,6 +49,24 @@ describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
     expect(await replica.get(session.id)).toBeDefined()
   })
 
+  it('a cookie is refused if the id in it is encoded, or if Sojourn made it for a session that has ended', async () => {
+    const { call, replica } = await serveHttp(opened)
+    const own = await replica.create({}, { id: 'ada@acme' })
+    const ended = await replica.create({})
+    await replica.end(ended.id)
+    const cookies = [own, ended].map((session) => sessionCookie().attributes(session, { after: own.written }).value)
+    for (const id of [...cookies, encodeURIComponent(`s:${own.id}.${SIGNATURE}`)])
+      expect(await call(route, 'end', { id }), id).toMatchObject(refusal('is a cookie'))
+  })
+
+  it('a missing id that only has the shape of a cookie is just missing', async () => {
+    const { call } = await serveHttp(opened)
+    for (const id of ['a!!b', 'tenant!!42', 'u%21%21x', `s:acme.${SIGNATURE}`, `t!${'a'.repeat(32)}.1`]) {
+      expect((await call(route, 'end', { id })).result, id).toBe(false)
+      expect((await call(route, 'update', { id, patch: {} })).error.code, id).toBe('SESSION_NOT_FOUND')
+    }
+  })
+
   it('the handle of a live session is named as such', async () => {
     const { call, replica } = await serveHttp(opened)
     const { handle } = await replica.create({})
