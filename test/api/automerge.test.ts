@@ -2,6 +2,7 @@
 import * as A from '@automerge/automerge'
 import { exportDocument, mergeDocument } from '@sojourn/automerge'
 import type { AnyData } from '@sojourn/core'
+import { openRegion } from '@sojourn/region'
 import type { Replica, ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
@@ -53,8 +54,19 @@ describe('[AM-1] exportDocument', () => {
 
   it('takes the index that `map` passes for no options', async () => {
     const { sessions, id } = await exported({ views: 1 }, [])
-    const documents = await Promise.all([id].map(exportDocument.bind(null, sessions) as never))
+    const documents = await Promise.all([id].map(exportDocument.bind(null, sessions)))
     expect(documents).toEqual([{ views: 1 }])
+  })
+
+  it('gives the same export for a wrapper that inherits from the sessions, also after a merge', async () => {
+    // The result of `open` binds its methods, which would hide the fault.
+    await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+    const { id } = await sessions.create({ cart: ['tea'] })
+    const document: A.Doc<AnyData> = (await exportDocument(sessions, id))!
+    const edited = A.change(document, (draft) => draft.cart.push('milk'))
+    await mergeDocument(sessions, id, edited, { only: ['/cart'] })
+    const wrapper = Object.create(sessions, { get: { value: sessions.get.bind(sessions) } })
+    expect(A.save((await exportDocument(wrapper, id))!)).toEqual(A.save((await exportDocument(sessions, id))!))
   })
 
   it('gives two exports different actors, so that their edits merge', async () => {

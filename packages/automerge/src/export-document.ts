@@ -60,6 +60,8 @@ const readMergeLog = async (sessions: Partial<MergeLogCall>, handle: SessionKey)
     return (await sessions.mergeLog?.(handle)) ?? ''
   } catch (error) {
     if (isSojournError(error, 'LINK_VERSION')) return ''
+    // A wrapper from `Object.create(region)` inherits the method, but not the private fields that it needs.
+    if (error instanceof TypeError) return readMergeLog(Object.getPrototypeOf(sessions) ?? {}, handle)
     throw error
   }
 }
@@ -70,15 +72,16 @@ const readMergeLog = async (sessions: Partial<MergeLogCall>, handle: SessionKey)
  *
  * @example const bytes = save(await exportDocument(sessions, id, { only: ['/cart'] })) // save: of @automerge/automerge
  * @param sessions a region, a replica or a client
+ * @param optionsOrIndex the options. A number is ignored, so that `ids.map(exportDocument.bind(null, sessions))` works
  * @throws INVALID_OPTION, and the errors of `sessions.get`
  */
 export const exportDocument = async (
   sessions: Pick<SessionApi, 'get'>,
   id: string,
-  options: ExportDocumentOptions = {},
+  optionsOrIndex: ExportDocumentOptions | number = {},
 ): Promise<Doc<Record<string, unknown>> | undefined> => {
-  // `ids.map(exportDocument.bind(null, sessions))` passes an index.
-  if (typeof options !== 'number') checkOptions(options, EXPORT_TABLE, 'exportDocument')
+  const options = typeof optionsOrIndex === 'number' ? {} : optionsOrIndex
+  checkOptions(options, EXPORT_TABLE, 'exportDocument')
   const session = await sessions.get(id)
   if (!session) return undefined
   const handle = sessionKey(id)
