@@ -183,7 +183,12 @@ const methods = {
   /** The totals of a region with one shard. */
   totals() {
     const { store, sessions } = region!.status().shards[0]!.replica!
-    return { checkpoints: store.checkpoints.checkpoints, sessions, events, sweptBytes: store.bodies?.sweptBytes ?? 0 }
+    return { checkpoints: store.checkpoints.checkpoints, sessions, events }
+  },
+  /** The progress of the sweeps in a region with one shard. */
+  sweeps() {
+    const { sweeper } = [...region!.replicas.values()][0]!.runtime.store
+    return { sweptBytes: sweeper?.figures?.sweptBytes ?? 0, isRunning: sweeper?.running !== undefined }
   },
   /** Accepts a link from a region, and returns the address for it. */
   expectPeer(name: string): string {

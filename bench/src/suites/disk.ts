@@ -15,8 +15,8 @@ const SCALES = [1, 10]
 /** The rate is fixed, because a store at its limit postpones compactions, and so writes less for a request. */
 const REQUESTS_PER_SECOND = 3_000
 const BATCH_REQUESTS = 150
-/** A sweep has ended if it has deleted nothing for this long. */
-const SWEEP_PAUSE_MS = 500
+/** The compactions that a sweep has caused may take this long after its end. */
+const SWEEP_PAUSE_MS = 1_000
 /** A sweep comes long before this many requests for each session. */
 const MAX_REQUESTS_PER_SESSION = 200
 /** Redis's default for `auto-aof-rewrite-min-size`. */
@@ -36,15 +36,15 @@ interface Figures {
 /** Repeats `send` for at least this long, and then until a sweep has just ended. Returns the number of requests. */
 const throughSweep = async (api: Api, sessions: number, leastMs: number, send: (sent: number) => Promise<void>) => {
   const start = performance.now()
-  let { sweptBytes } = await api.call('totals')
+  let { sweptBytes } = await api.call('sweeps')
   let sweptAt = Number.NEGATIVE_INFINITY
   for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * sessions; ) {
     await send(sent)
     sent += BATCH_REQUESTS
-    const previousBytes = sweptBytes
-    sweptBytes = (await api.call('totals')).sweptBytes
+    const sweeps = await api.call('sweeps')
     const now = performance.now()
-    if (sweptBytes > previousBytes) sweptAt = now
+    if (sweeps.isRunning || sweeps.sweptBytes > sweptBytes) sweptAt = now
+    sweptBytes = sweeps.sweptBytes
     if (sweptAt >= start + leastMs && now >= sweptAt + SWEEP_PAUSE_MS) return sent
   }
   throw new Error('the store has not swept its bodies')
@@ -74,7 +74,7 @@ const measureSojourn = async (run: Run, load: DiskLoad, sessions: number): Promi
   await throughSweep(api, sessions, 0, async () => {
     await api.call('run', AGEING[load], CALLERS, { count: BATCH_REQUESTS })
     // Sessions that are replaced at full speed would keep the sweep from ending.
-    if ((await api.call('totals')).sweptBytes > 0) await pause(SWEEP_PAUSE_MS)
+    if ((await api.call('sweeps')).sweptBytes > 0) await pause(SWEEP_PAUSE_MS)
   })
   // Reads make LevelDB finish the compactions that the logins have left, which must not count.
   await api.call('run', 'read', CALLERS, { ms: diskMs / 6, count: sessions })

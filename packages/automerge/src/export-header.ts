@@ -1,7 +1,7 @@
 /**
  * The header of an export: the message of the document's first change (ADR 138).
  *
- * Whoever edits the document can forge it. That gains nothing: a forged header only changes how the edits merge, and
+ * An editor of the document can forge it. That gains nothing: a forged header only changes how the edits merge, and
  * never which fields they may change.
  */
 import type { SessionKey } from '@sojourn/core/internal'

@@ -31,7 +31,7 @@ import {
   MIN_BUFFER_BYTES,
   maxBufferBytesOn,
   nextBufferBytes,
-  rowBytesIn,
+  rewrittenBytesIn,
 } from './write-buffer.js'
 
 const ROWS_PER_CHUNK = 1_024
@@ -228,7 +228,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     if (this.#maxBufferBytes === undefined) return this.#bufferBytes
     const listing = this.#level.getProperty('leveldb.sstables')
     const maxBytes = this.#maxBufferBytes + (hasBodies(listing) ? this.#lentBytes : 0)
-    return nextBufferBytes(this.#bufferBytes, rowBytesIn(listing), Math.min(maxBytes, this.#diskBufferBytes))
+    return nextBufferBytes(this.#bufferBytes, rewrittenBytesIn(listing), Math.min(maxBytes, this.#diskBufferBytes))
   }
 
   get #diskBufferBytes(): number {

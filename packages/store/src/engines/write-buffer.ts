@@ -34,7 +34,7 @@ const SHRINK_FACTOR = 4
 const TABLE_WITH_BODIES = /^ \d+:\d+\['b/m
 const TABLE_WITHOUT_BODIES = /^ \d+:(\d+)\['(?!b)/gm
 
-/** @param listing as for {@link rowBytesIn} */
+/** @param listing as for {@link rewrittenBytesIn} */
 export const hasBodies = (listing: string): boolean => TABLE_WITH_BODIES.test(listing)
 
 /** Beside bodies, the other rows get only about this share of the buffer. */
@@ -45,7 +45,7 @@ const SHARE_BESIDE_BODIES = 1 / 4
  * together would also count replaced rows, which grow with the buffer.
  * @param listing the property `leveldb.sstables`: for each level its tables, with their bytes and keys
  */
-export const rowBytesIn = (listing: string): number => {
+export const rewrittenBytesIn = (listing: string): number => {
   const [, , ...levels] = listing.split(/^--- level \d+ ---$/m)
   const bytesOf = (level: string) =>
     Array.from(level.matchAll(TABLE_WITHOUT_BODIES)).reduce((sum, [, bytes]) => sum + Number(bytes), 0)

@@ -6,7 +6,7 @@ import { openRegion } from '@sojourn/region'
 import { levelEngine } from '@sojourn/store'
 import { expect, test } from 'vitest'
 import { emptyPlace, ringOf } from '#support/stores/encrypted.js'
-import { nextBufferBytes, rowBytesIn } from '../../src/engines/write-buffer.js'
+import { nextBufferBytes, rewrittenBytesIn } from '../../src/engines/write-buffer.js'
 
 const KB = 1024
 const MB = 1024 * KB
@@ -35,8 +35,8 @@ test('[BOUND-5] the rows that the write buffer grows with leave out bodies, and 
   const listingOf = (...levels: string[][]) =>
     levels.flatMap((tables, level) => [`--- level ${level} ---`, ...tables]).join('\n')
   const whole = [table(20, 'f'), table(30, 'r')]
-  expect(rowBytesIn(listingOf([table(900, 'r')], [table(40, 'r')], whole))).toBe(50)
-  expect(rowBytesIn(listingOf([], [], [table(1_000, 'b'), ...whole]))).toBe(200)
+  expect(rewrittenBytesIn(listingOf([table(900, 'r')], [table(40, 'r')], whole))).toBe(50)
+  expect(rewrittenBytesIn(listingOf([], [], [table(1_000, 'b'), ...whole]))).toBe(200)
 })
 
 test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads continue, and a crash loses no buffered row', async () => {
