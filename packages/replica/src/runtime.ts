@@ -31,7 +31,7 @@ import { Succession } from './peering/connecting/succession.js'
 import { Links } from './peering/links.js'
 import { Intake } from './peering/receiving/intake.js'
 import { Backlogs } from './peering/sending/backlogs.js'
-import { hasUnsentLogouts, UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
+import { hasUnsentLogouts, hasUnsentWrites, UNSENT_LOGOUTS } from './peering/sending/unsent-logouts.js'
 import { encodeHandoffState, FILLED_WITH_NOTHING, initialHandoffState } from './peering/sync/handoff-state.js'
 import { ReplicationProgress } from './peering/sync/replication-progress.js'
 import { Reaper } from './reaper.js'
@@ -121,7 +121,9 @@ export class Runtime implements ReplicaContext {
     this.subjects = new Subjects(this, (key) => endAutomatically(this, key, 'displaced'))
     this.logins = new Logins(this)
     this.foreignLogins = new ForeignLogins(this, this.logins.keys)
-    const handoffState = initialHandoffState(store, [...settings.peers.keys()], clock.wall(), settings.start)
+    const peers = [...settings.peers.keys()]
+    const hasLogouts = () => hasUnsentLogouts(this, this.backlogs)
+    const handoffState = initialHandoffState(store, peers, clock.wall(), hasLogouts, settings.start)
     clock.continueRun(handoffState.verifiedTime, store.expiredThrough)
     this.links = new Links(this, handoffState, (change) => this.#onLinkChange(change))
     const { certificates } = settings
@@ -317,6 +319,17 @@ export class Runtime implements ReplicaContext {
       warnOnce(`SOJOURN_UNSENT_LOGOUTS: ${region}`, `region ${quoted(region)}: ${UNSENT_LOGOUTS}`)
   }
 
+  /** Closes the links, and prepares the handoff state for the shard's next owner. */
+  async #closeLinks(): Promise<void> {
+    const { start, peers } = this.settings
+    const { handoffState, startRefusals } = this.links.syncTracker
+    await this.links.close()
+    if (!start || peers.size === 0) return
+    // A refused shard keeps the verdict of its start, so that a handover does not split the apps between two servers.
+    const isAhead = handoffState.isRefusedByAll ? startRefusals.wasAhead : hasUnsentWrites(this, this.backlogs)
+    this.handoffState = encodeHandoffState({ ...handoffState, isAhead })
+  }
+
   async close(): Promise<void> {
     this.#isClosing = true
     this.healing.close()
@@ -328,9 +341,7 @@ export class Runtime implements ReplicaContext {
     this.reads.close()
     await this.links.flush()
     await this.outbox.close()
-    const { start, peers } = this.settings
-    if (start && peers.size > 0) this.handoffState = encodeHandoffState(this.links.syncTracker.handoffState)
-    await this.links.close()
+    await this.#closeLinks()
     this.#checkLogouts()
     this.writes.close()
     await this.rekey?.close()

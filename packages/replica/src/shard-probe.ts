@@ -59,7 +59,8 @@ const lacksSpace = ({ settings, store, links: { syncTracker } }: Runtime): boole
  * answer must not depend on later writes: apps that have left would not return, while new ones would stay.
  */
 const stalenessOf = ({ store, links }: Runtime): Impairment | undefined => {
-  if (links.syncTracker.startRefusals.areFromAll) return 'refused'
+  const { areFromAll, wasAhead } = links.syncTracker.startRefusals
+  if (areFromAll && !wasAhead) return 'refused'
   if (!links.syncTracker.hasStartedAlone) return undefined
   const { head, rowLoss } = store.recovered
   if (rowLoss) return 'lost-rows'
@@ -70,7 +71,8 @@ const isStale = (runtime: Runtime): boolean => stalenessOf(runtime) !== undefine
 
 const unlinkedStateOf = (runtime: Runtime): ShardReport['unlinked'] => {
   if (isStale(runtime)) return 'stale'
-  return runtime.links.syncTracker.hasStartedAlone ? 'ahead' : undefined
+  const { hasStartedAlone, startRefusals } = runtime.links.syncTracker
+  return hasStartedAlone || startRefusals.areFromAll ? 'ahead' : undefined
 }
 
 const failsCalls = (runtime: Runtime): boolean => !meetsLevels(runtime) || lacksSpace(runtime)

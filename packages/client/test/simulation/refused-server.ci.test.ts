@@ -119,6 +119,40 @@ it('[NET-24] a client keeps its logout at a server that is refused only after it
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
+it.each([
+  { write: 'logout', shards: 1, crashes: false },
+  { write: 'logout', shards: 4, crashes: true },
+  { write: 'change', shards: 4, crashes: false },
+] as const)('[NET-24] a refused server keeps its clients if it starts with an unconfirmed write: %j', async (row) => {
+  const { cluster, id } = await startWithSessions({ shards: row.shards })
+  const heal = cluster.partition()
+  for (const region of ['us', 'ap']) {
+    cluster.secrets.set(region, WRONG_SECRET)
+    await cluster.restartServer(`${region}-1`)
+  }
+  await cluster.after(SETTLE_MS)
+  heal()
+  const { region } = cluster.server('eu-1')
+  await (row.write === 'logout' ? region.end(id) : region.update(id, { role: 'guest' }))
+  for (const crashes of [row.crashes, false]) {
+    await cluster.restartServer('eu-1', { crashes })
+    const session = await (await newClient(cluster)).get(id)
+    expect(cluster.statusOf('eu-1').links.us?.lastError?.code).toBe('LINK_SECRET')
+    expect(session?.data).toEqual(row.write === 'logout' ? undefined : { role: 'guest' })
+    expect(impairmentsOf(cluster, 'eu-1')).toBeUndefined()
+  }
+})
+
+it('[NET-24] a refused server is not ahead for the writes that its peers were making when it stopped', async () => {
+  const { cluster, id } = await startWithSessions()
+  const { region } = cluster.server('us-1')
+  const keepBusy = async () => {
+    for (let step = 0; step < 200; step++) await Promise.all([region.increment(id, '/n'), cluster.after(10)])
+  }
+  await Promise.all([keepBusy(), cluster.after(500).then(() => restartRefused(cluster))])
+  expect(await regionOfNewClient(cluster)).toBe('us')
+})
+
 it('[NET-24] a running server keeps its clients if its peers restart with another secret', async () => {
   const { cluster } = await startWithSessions()
   for (const region of ['us', 'ap']) {

@@ -113,6 +113,7 @@ export const ENCRYPTION_OVERHEAD_BYTES = 0
 export const checkSize = (): void => {}
 export const impairmentStatus = () => ({})
 export const hasUnsentLogouts = (): boolean => false
+export const hasUnsentWrites = (): boolean => false
 export const UNSENT_LOGOUTS = ''
 export const KEY_IDS = ''
 export const FOREIGN_LOGINS_TEXT = ''

@@ -1,4 +1,4 @@
-/** Finds the logouts that would be lost if a replica that closes were never started again. */
+/** Finds the logouts and other writes that would be lost if a replica that closes were never started again. */
 import type { SessionKey } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { ReplicaContext } from '../../context.js'
@@ -11,16 +11,25 @@ export const UNSENT_LOGOUTS =
 
 /**
  * True if a session was ended here, and no peer has confirmed that. One peer is enough, because it passes the end on.
- * Call it after the links have closed, which leave their progress in the backlogs.
+ * Call it after the links have closed, which leave their progress in the backlogs. Before they have opened, it uses the
+ * confirmations of the last checkpoint.
  */
-export const hasUnsentLogouts = ({ settings, store }: ReplicaContext, backlogs: Backlogs): boolean => {
+export const hasUnsentLogouts = (context: ReplicaContext, backlogs: Backlogs): boolean =>
+  hasUnsent(context, 'ends', (region) => Math.max(backlogs.heldBy(region), backlogs.of(region).endsStoredThrough))
+
+/** Like {@link hasUnsentLogouts}, for all writes. */
+export const hasUnsentWrites = (context: ReplicaContext, backlogs: Backlogs): boolean =>
+  hasUnsent(context, 'all', (region) => backlogs.heldBy(region))
+
+const hasUnsent = (
+  { settings, store }: ReplicaContext,
+  kind: 'all' | 'ends',
+  confirmedBy: (region: string) => number,
+): boolean => {
   if (settings.peers.size === 0) return false
-  const positions = [...settings.peers.keys()].map((region) =>
-    Math.max(backlogs.heldBy(region), backlogs.of(region).endsStoredThrough),
-  )
-  const ends = store.index.snapshotFeed(Math.max(...positions), 'ends')
-  for (let index = 0; index < ends.length; index++)
-    if (!cameFromPeer(store, ends.keys(index, 1)[0]!, ends.sequenceAt(index))) return true
+  const records = store.index.snapshotFeed(Math.max(...[...settings.peers.keys()].map(confirmedBy)), kind)
+  for (let index = 0; index < records.length; index++)
+    if (!cameFromPeer(store, records.keys(index, 1)[0]!, records.sequenceAt(index))) return true
   return false
 }
 

@@ -36,6 +36,8 @@ export interface HandoffState {
   readonly seenRunning: readonly string[]
   /** True if all peers have refused the region at its start, and none has linked since. Version 0.8 leaves none. */
   readonly isRefusedByAll?: boolean
+  /** True if the shard has writes that no peer has confirmed (`start-refusals.ts`). Version 0.8 leaves none. */
+  readonly isAhead?: boolean
   /** The peers with which the shard has been in sync since the start. */
   readonly inSyncWith: readonly string[]
   /** The sync states once the links have closed. Their times count from the handoff. */
@@ -79,6 +81,7 @@ export const initialHandoffState = (
   store: RecordStore,
   peers: readonly string[],
   now: number,
+  hasUnsentLogouts: () => boolean,
   start = COLD_START,
 ): HandoffState => {
   const { phase, past, isHandover, siblings } = start
@@ -105,6 +108,9 @@ export const initialHandoffState = (
     past: phase === 'filling' ? 'empty' : wasFilled ? 'filled' : past,
     seenRunning: assumesPeers ? peers : siblings.flatMap(({ seenRunning }) => seenRunning),
     isRefusedByAll: siblings.some(({ isRefusedByAll }) => isRefusedByAll),
+    // After a crash, the latest writes always seem unconfirmed, because only checkpoints store the confirmations.
+    // So only logouts count then.
+    isAhead: stored?.isAhead || hasUnsentLogouts(),
     inSyncWith: [],
     syncStates: siblings[0]?.syncStates.filter(([peer]) => siblings.every((each) => isAbsentIn(peer, each))) ?? [],
   }
