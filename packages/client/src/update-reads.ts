@@ -93,9 +93,13 @@ export class UpdateReads {
     return includes(local, this.#find(this.#priorReadName))
   }
 
-  /** Call it for a write that has just been sent without `readAt`. If it succeeds, the server has made its prior read. */
+  /**
+   * Remembers the prior read that the server makes for a write without `readAt`, so that the updates which are already
+   * waiting can skip theirs. Call it right after that write was sent.
+   */
   trackPriorRead(answer: Promise<Session<object>>): void {
-    // Such a server may use a read that began before this write was sent, and itself shares it with later ones.
+    // A server that gets wait times may serve this write with an older read, which would be too old for the updates that
+    // were made since. It shares its reads by itself, so the client need not remember them.
     if (this.#transport.sendsWaitTimes) return
     const servesUntil = this.#now
     answer.then(

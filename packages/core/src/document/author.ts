@@ -148,8 +148,9 @@ export class Author {
       this.#put(objects[0] && idOf(objects[0]), key, edit.value, NO_PREDS, edit)
       return
     }
-    // A region that knows only some of an object's merged maps may delete those, and the others must not lack the field
-    // then. An element needs no copy of its value, because it disappears without one.
+    // An object that several regions have created consists of their merged maps. A small value is written to each map
+    // that has the field: a region that knows only some of the maps may delete them, and the rest must keep the field.
+    // An array element's own value is not copied, because the whole element disappears if that value is deleted.
     const isElement = edit.path === scope.path
     this.#set(field, edit.value, edit, !isElement && isSmallScalar(edit.value))
   }

@@ -82,8 +82,8 @@ export class SwitchAttempt {
     // Runs one step for all copies. It waits for all even after a failure, so that none overlaps the next round.
     const forEachCopy = async (step: (copy: Copy) => Promise<unknown>) => {
       if (this.isOver) throw ATTEMPT_OVER_ERROR
-      const rejection = (await allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
-      if (rejection) throw (rejection as PromiseRejectedResult).reason
+      const failure = (await allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
+      if (failure) throw (failure as PromiseRejectedResult).reason
       if (this.isOver) throw ATTEMPT_OVER_ERROR
     }
     const successorNumbers = copies.flatMap(({ successors }) => [...successors.keys()])
