@@ -1,6 +1,6 @@
 /** Runs the requests of one connection on the session API, and builds the smallest answer that its client understands. */
 import type { Call, CallContext, LazySession, Session, SessionApi } from '@sojourn/core/internal'
-import { addContext, fieldsOf, isAboveLocal, UNKNOWN_SENDER, withContext } from '@sojourn/core/internal'
+import { addContext, fieldsOf, isAboveLocal, withContext } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
 import { type Answer, type ClientRequest, callFromRequest, type EditsRequest, type GetRequest } from '@sojourn/wire'
 import { answerOf, hasDocuments, revisionOf, type SessionDetail } from './answers.js'
@@ -46,8 +46,8 @@ export class CallRunner {
     const call = callFromRequest(request, caller, dataRead)
     if (onCommitted) addContext(call.options!, { onCommitted })
     // A process of the region passes on the senders of its own clients.
-    if (this.#sender && call.options && call.context.sender === undefined)
-      addContext(call.options, 'sender' in call.declaration.fields ? this.#sender : { sender: UNKNOWN_SENDER })
+    if (this.#sender && call.options && call.context.sender === undefined && 'sender' in call.declaration.fields)
+      addContext(call.options, this.#sender)
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache =
       request.type === 'get' ? request.watch && caller === undefined : this.#cacheTracker.releaseForWrite(call)

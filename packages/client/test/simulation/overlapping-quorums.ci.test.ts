@@ -175,6 +175,67 @@ it('[QUO-18] writes over fetch keep the order of their arrival', async () => {
   expect((await apps.client.get(id))?.data).toEqual({ n: 10 })
 })
 
+it("[NET-16] a client's read overtakes none of its own changes", async () => {
+  const { apps } = await open('majority')
+  const { client } = apps
+  const { id, handle } = await apps.owner.create({ n: 0 }, { write: 'all' })
+  for (const change of [
+    () => client.update(id, { n: 1 }),
+    () => client.updateHandle(handle, { n: 2 }),
+    () => client.replace(id, { n: 3 }),
+    () => client.increment(id, '/n'),
+    () => client.touch(id, { idleTimeout: '2h' }),
+  ]) {
+    const [, read] = await Promise.all([change(), client.get(id, { read: 'local' })])
+    expect(read?.written).toBe((await apps.owner.get(id))?.written)
+  }
+})
+
+/** Returns the number of round trips that a call takes: one for its prior read, if it makes one, and one for its write. */
+const roundTripsOf = async (cluster: FailoverCluster, call: Promise<unknown>): Promise<number> => {
+  const startedAt = cluster.time.now
+  await call
+  return Math.floor((cluster.time.now - startedAt) / ROUND_TRIP_MS)
+}
+
+it('[QUO-18] a function does not use an earlier read that has served the update before it', async () => {
+  const { cluster, apps } = await open('majority')
+  const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
+  const { network, app } = cluster
+  // The client remembers its reads for each `write` option, so only the server knows that the second can use the first's.
+  // The second delays its own answers, so that the next update is sent only after it has succeeded.
+  const earlier = [
+    apps.client.update(id, count, WRITE),
+    apps.client.update(id, () => network.block('eu-1', app.machine)),
+  ]
+  await cluster.after(ROUND_TRIP_MS / 2)
+  const updated = apps.client.update(id, count)
+  await cluster.after(2 * ROUND_TRIP_MS)
+  network.unblock('eu-1', app.machine)
+  expect(await roundTripsOf(cluster, updated)).toBe(2)
+  await Promise.all(earlier)
+})
+
+it("[QUO-18] an update inside another session's function does not use a read from before that function ran", async () => {
+  const { cluster, apps } = await open('majority')
+  const create = () => apps.owner.create({ n: 0 }, { write: 'all' })
+  const [outer, inner] = [await create(), await create()]
+  // With a cache entry, the inner update sends its write at once.
+  const client = await cluster.connect('caching', undefined, { nearCache: true })
+  await client.get(inner.id, { read: 'local' })
+  cluster.network.block(cluster.app.machine, 'eu-1')
+  let innerRoundTrips: Promise<number> | undefined
+  const updated = client.update(outer.id, () => {
+    innerRoundTrips ??= roundTripsOf(cluster, client.update(inner.id, count))
+  })
+  await cluster.after(ROUND_TRIP_MS / 2)
+  await apps.owner.update(inner.id, refuse).catch(() => {})
+  cluster.network.unblock(cluster.app.machine, 'eu-1')
+  await updated
+  expect(client.status().nearCache?.hits).toBe(1)
+  expect(await innerRoundTrips).toBe(2)
+})
+
 describe.each([
   ['owner', 'socket'],
   ['worker', 'socket'],

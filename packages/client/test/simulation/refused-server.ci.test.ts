@@ -1,6 +1,6 @@
 /** A server that all its peers refuse at its start sends its clients away. One that they refuse later keeps them. */
 import { FailoverCluster } from '@sojourn/sim'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 
 /** Longer than servers take to notice a partition, and clients to move. */
 const SETTLE_MS = 20_000
@@ -167,6 +167,26 @@ it('[NET-24] a server keeps its clients if one peer refuses it, and the other on
   cluster.kill(cluster.server('ap-1').host)
   await restartRefused(cluster)
   expect(await regionOfNewClient(cluster)).toBe('eu')
+})
+
+it('[NET-24] a server keeps its clients if only incoming connections fail, because anybody can open those', async () => {
+  const { cluster } = await startWithSessions()
+  const { network } = cluster
+  const dial = network.dial.bind(network)
+  // The dials of eu reach nobody, and those of its peers send each frame twice.
+  vi.spyOn(network, 'dial').mockImplementation((local, url, ...rest) => {
+    const connection = dial(local, local.machine === 'eu-1' ? `wss://${new URL(url).hostname}:1` : url, ...rest)
+    const send = connection.send.bind(connection)
+    if (url.includes('eu-1') && local.machine !== 'app')
+      connection.send = (frame) => {
+        send(frame)
+        send(frame)
+      }
+    return connection
+  })
+  await cluster.restartServer('eu-1')
+  expect(await regionOfNewClient(cluster)).toBe('eu')
+  expect(cluster.statusOf('eu-1').totals.refused.FRAME_UNEXPECTED).toBeGreaterThan(0)
 })
 
 it('[NET-24] a first region keeps its clients if its first peers refuse it, because they lack its sessions', async () => {

@@ -105,9 +105,6 @@ export interface CallContext extends SentContext {
   readonly onCommitted?: ((committed: { readonly done: Promise<unknown> | undefined }) => void) | undefined
 }
 
-/** The `sender` of a call that cannot carry one between processes. No call overtakes it. */
-export const UNKNOWN_SENDER = ''
-
 /** The key of the context in a call's options. It is registered, because a bundle may contain two copies of this file. */
 const CONTEXT = Symbol.for('sojourn.context')
 

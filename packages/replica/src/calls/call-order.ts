@@ -10,7 +10,6 @@ import {
   type MaybePromise,
   type SessionKey,
   type SubjectHash,
-  UNKNOWN_SENDER,
   withContext,
 } from '@sojourn/core/internal'
 import type { RecordRead, RecordStore } from '@sojourn/store'
@@ -65,7 +64,10 @@ export class CallOrder {
   readonly #effects = new Map<string, Promise<void>>()
   /** For each session, the senders of the calls that wait in {@link runForSender}. Undefined stands for this process. */
   readonly #waitingSenders = new Map<string, (string | undefined)[]>()
-  /** The keys of each other pending effect. No call overtakes those. */
+  /**
+   * The pending calls that no call may overtake, such as logins and logouts, each as the list of the keys that it blocks.
+   * A pending `endAll` adds one for a session as soon as a later call uses that session.
+   */
   readonly #barriers = new Set<readonly string[]>()
   readonly #pendingEndAlls = new Set<PendingEndAll>()
   /** The logins in progress. The store may not list their sessions under their subjects yet. */
@@ -111,8 +113,7 @@ export class CallOrder {
   }
 
   #mayOvertake(key: string, sender: string | undefined): boolean {
-    if (sender === undefined || sender === UNKNOWN_SENDER || this.#pendingEndAlls.size > 0) return false
-    if (this.#waitingSenders.get(key)?.some((other) => other === sender || other === UNKNOWN_SENDER)) return false
+    if (sender === undefined || this.#waitingSenders.get(key)?.includes(sender)) return false
     return ![...this.#barriers].some((keys) => keys.includes(key))
   }
 

@@ -1,5 +1,5 @@
 /** Calls that name their own levels, in regions whose default is `local`. */
-import { SojournError, sleep, UNKNOWN_SENDER, type Update, withContext } from '@sojourn/core/internal'
+import { SojournError, sleep, type Update, withContext } from '@sojourn/core/internal'
 import { describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
@@ -565,6 +565,21 @@ describe('[QUO-18] a shared read', () => {
     expect(askRegions).toHaveBeenCalledTimes(readCount)
   })
 
+  it.each([
+    ['serves a change that was made during it', 48, 0],
+    ['does not serve a change that was made after its end', 40, 1],
+  ])('that has missed its quorum %s', async (_, waitedMs, readCount) => {
+    await using regions = await open(QUORUM_READS)
+    const { ap } = regions
+    const { id } = await ap.create({}, { write: 'all' })
+    const options = { ...MAJORITY, timeout: '5ms' } as const
+    const missed = ap.update(id, { n: 1 }, options).catch(() => {})
+    await Promise.all([missed, sleep(ap.runtime.clock, 50)])
+    const askRegions = vi.spyOn(ap.runtime.reads, 'askRegions')
+    await ap.update(id, { n: 2 }, withContext(options, { sender: 'new', waitedMs })).catch(() => {})
+    expect(askRegions).toHaveBeenCalledTimes(readCount)
+  })
+
   it('does not pass the miss of a short timeout on to a change that was held back', async () => {
     await using regions = await open(QUORUM_READS)
     const { ap } = regions
@@ -581,7 +596,6 @@ describe('[QUO-18] a shared read', () => {
 it.each([
   ['overtakes the waiting change of another sender', 'a', 'b', { n: 0 }],
   ['waits for a change of its own sender', 'a', 'a', { n: 1 }],
-  ['waits for a change whose sender is unknown', UNKNOWN_SENDER, 'b', { n: 1 }],
 ])("[QUO-18] a client's read %s, and never overtakes a logout", async (_, writer, reader, data) => {
   await using regions = await open(QUORUM_READS)
   const { ap } = regions
@@ -593,6 +607,18 @@ it.each([
   ])
   const [, whileEnding] = await Promise.all([ap.end(id, MAJORITY), read()])
   expect([whileChanging?.data, whileEnding]).toEqual([data, undefined])
+})
+
+it("[QUO-18] a client's read does not overtake an `endAll` that waits for the change of another sender", async () => {
+  await using regions = await open(QUORUM_READS)
+  const { ap } = regions
+  const { id } = await ap.create({ n: 0 }, { write: 'all' })
+  const [, , session] = await Promise.all([
+    ap.update(id, { n: 1 }, withContext(MAJORITY, { sender: 'a' })),
+    ap.endAll(),
+    ap.get(id, withContext({ read: 'local' } as const, { sender: 'b' })),
+  ])
+  expect(session).toBeUndefined()
 })
 
 it.each([

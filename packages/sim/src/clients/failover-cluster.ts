@@ -87,7 +87,7 @@ export class FailoverCluster extends Deployment {
    * @param label distinguishes its random numbers from those of other clients
    * @param maxVersion makes it a client of an earlier release
    */
-  connect(label: string, maxVersion?: number): Promise<Client> {
+  connect(label: string, maxVersion?: number, { nearCache = false } = {}): Promise<Client> {
     const { servers = SERVERS } = this.#options
     const { network, app } = this
     const ports = { clock: app.clock, random: this.random.fork(label) }
@@ -96,6 +96,7 @@ export class FailoverCluster extends Deployment {
         ? {
             urls: servers.map((name) => `wss://${name}:${CLIENT_PORT}`),
             ports: { ...ports, dial: this.#dial },
+            nearCache,
             ...(maxVersion && { connection: { maxVersion } }),
           }
         : {
