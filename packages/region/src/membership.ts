@@ -18,7 +18,7 @@ import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
 import type { FoundLocation } from './moving/locate.js'
-import { type Departure, METADATA_KEY, MoveMetadata, movedAwayError, randomId } from './moving/move-metadata.js'
+import { type Departure, MoveMetadata, movedAwayError, randomId } from './moving/move-metadata.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
@@ -231,7 +231,7 @@ export class Membership {
     const checkStayed = async (attempt: string) => {
       const departure = await this.metadata.decideOutcome(attempt)
       if (departure === undefined) return
-      await this.metadata.put(METADATA_KEY.departure, departure).catch(() => {})
+      await this.metadata.putDeparture(departure).catch(() => {})
       onDeparture(departure)
       throw movedAwayError(departure)
     }

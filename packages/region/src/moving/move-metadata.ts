@@ -63,6 +63,11 @@ export const METADATA_KEY = {
 /** The outcome of an attempt that has failed. That of a successful one is its departure. */
 const STAYED = 'stayed'
 const outcomeKey = (attempt: string): string => `outcome-${attempt}`
+/**
+ * Names the entry which says that a move was undone. Deleting its departure is not enough: the write of a process that
+ * was killed during a network partition can reach the database afterwards, and store the departure again.
+ */
+const undoneKey = (attempt: string): string => `undone-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
@@ -105,7 +110,22 @@ export class MoveMetadata {
 
   /** Reads the departure from this location or, with `METADATA_KEY.arrivedBy`, the one that has led here. */
   async departure(name: 'moved' | 'arrived' = METADATA_KEY.departure): Promise<Departure | undefined> {
-    return parseEntry<Departure>(await this.#entries?.read(name), 'to')
+    const departure = parseEntry<Departure>(await this.#entries?.read(name), 'to')
+    return departure && name === METADATA_KEY.departure && (await this.#isUndone(departure)) ? undefined : departure
+  }
+
+  /** Stores the departure from this location, unless it has one. The departure of an undone move is replaced. */
+  async putDeparture(departure: Departure): Promise<void> {
+    const text = JSON.stringify(departure)
+    const storedText = await this.put(METADATA_KEY.departure, text)
+    if (storedText === text) return
+    const stored = tryParseJson(storedText) as Departure | undefined
+    if (stored && (await this.#isUndone(stored))) await this.#entries!.write(METADATA_KEY.departure, text)
+  }
+
+  /** True if the move of a departure was undone, which is possible only if its old location was kept. */
+  async #isUndone({ attempt, keptUntil }: Departure): Promise<boolean> {
+    return keptUntil !== undefined && this.has(undoneKey(attempt))
   }
 
   /**
@@ -163,6 +183,7 @@ export class MoveMetadata {
     await this.#entries!.write(METADATA_KEY.createdEmpty, undefined)
     await this.#entries!.write(outcomeKey(departure.attempt), STAYED)
     await this.#entries!.write(METADATA_KEY.departure, undefined)
+    await this.put(undoneKey(departure.attempt))
     return true
   }
 }

@@ -251,7 +251,7 @@ export class Move {
    */
   async #follow(departure: Departure, reservedShards: ReservedShards): Promise<void> {
     const { current, onSwitched } = this.#options
-    const recordDeparture = () => current.metadata.put(METADATA_KEY.departure, departure)
+    const recordDeparture = () => current.metadata.putDeparture(departure)
     // After a move, the old location may be gone, so this write may fail. After a split, the metadata entry is the only
     // way to find the new shards, so it is awaited below.
     if (!departure.isSplit) recordDeparture().catch(() => {})

@@ -165,7 +165,7 @@ const earlierLocationsOf = async (settings: RegionSettings, history: readonly Us
 const commitToErasure = async (metadata: MoveMetadata, departure: Departure): Promise<void> => {
   if (!(await metadata.hasDecided(departure)) || !(await metadata.decideFate(departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
-  await metadata.put(METADATA_KEY.departure, departure)
+  await metadata.putDeparture(departure)
 }
 
 /**

@@ -368,6 +368,28 @@ describe('a move to a database that may lose writes', () => {
     },
   )
 
+  it('[MOVE-3] [MOVE-4] [MOVE-15] a move stays undone if a write of its departure arrives late, and the region can move again', async () => {
+    const { world, load, old, next } = await waiting('late departure', { erasureInterval: '30s' })
+    await world.stop(old)
+    await world.until(() => next.region.move?.keptUntil !== undefined)
+    await world.stop(next)
+    const notes = createMetadataApi(async (statement) => statement((world.places.get('dir') as Directory).metadata))
+    const metadata = new MoveMetadata({ notes })
+    const departure = (await metadata.departure())!
+    expect(await metadata.undo(departure)).toBe(true)
+    // The write of a killed process, which the network has held back.
+    await metadata.put('moved', departure)
+
+    const back = await world.open('eu-3', { location: 'dir' })
+    await load.check(back.region)
+    const last = await replace(world, back, { ...moved, location: 'db2' })
+    await world.moved(2)
+    await load.check(last.region)
+    await expect(world.open('eu-4', { location: 'dir' })).rejects.toMatchObject({ code: 'STORE_MOVED' })
+    world.kill(world.lastHost)
+    expect((await metadata.departure())?.to).toBe(await last.region.storage.notes!.read('id'))
+  })
+
   it('[MOVE-4] a move reserves the new database again if it is emptied before the switch', async () => {
     const { world, load } = start('emptied')
     const old = await world.open('eu-1', { location: 'dir' })

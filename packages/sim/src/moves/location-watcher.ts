@@ -98,7 +98,11 @@ export class LocationWatcher {
     const storeName = usedStores.at(-1)!
     const location = locations.find((candidate) => candidate.containsStore(storeName))!
     location.changeMetadata(storeName, (metadata) => {
-      for (const name of metadata.keys()) if (name.startsWith('outcome-')) metadata.set(name, 'stayed')
+      for (const [name, text] of [...metadata]) {
+        if (phaseOfEntry(name, text) !== 'decide') continue
+        metadata.set(name, 'stayed')
+        metadata.set(name.replace('outcome-', 'undone-'), '')
+      }
       metadata.delete('moved')
     })
   }
