@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter, type RowWrite } from '@sojourn/core/internal'
 import { BODY_LOG_KEY, checkedWrite, verifyChecksum } from '../records/row.js'
 
 /** A body takes a position for each of these units, so that a range of positions bounds the bytes in it. */
-const POSITION_BYTES = 8 * 1024
+export const POSITION_BYTES = 8 * 1024
 
 interface Generation {
   bytes: number

@@ -37,7 +37,7 @@ import {
   putOf,
   UNREADABLE_ROW,
 } from '../records/row.js'
-import { BodyLog } from './body-log.js'
+import { BodyLog, POSITION_BYTES } from './body-log.js'
 import {
   decodeHead,
   encodeBody,
@@ -52,8 +52,8 @@ import {
 } from './head.js'
 import { Padding } from './padding.js'
 
-/** The positions that one batch of the sweep passes: at most 2 MB, and the rest of its last body. */
-const POSITIONS_PER_STEP = 256
+/** One batch of the sweep passes at most this many bytes, and the rest of its last body. */
+const MAX_STEP_BYTES = 2 * 1024 * 1024
 /** A scan yields its rows when they have this size. */
 const SCAN_CHUNK_BYTES = 1024 * 1024
 
@@ -331,23 +331,25 @@ export class SplitRows {
   /**
    * Sweeps the oldest bodies in one turn, but none from the position `end` on.
    * @param minBytes makes the turn longer than one step
+   * @param maxStepBytes makes a step shorter
    * @returns the bytes of the deleted bodies
    */
-  sweep(end: number, minBytes = 0): Promise<number> {
+  sweep(end: number, minBytes: number, maxStepBytes: number): Promise<number> {
+    const positions = Math.ceil(Math.min(maxStepBytes, MAX_STEP_BYTES) / POSITION_BYTES)
     return this.#inTurn(async () => {
       let bytes = 0
       while (this.#isSplit && this.#log.oldest < end) {
-        bytes += await this.#sweepStep(end)
+        bytes += await this.#sweepStep(positions, end)
         if (bytes >= minBytes) break
       }
       return bytes
     })
   }
 
-  async #sweepStep(end: number): Promise<number> {
+  async #sweepStep(positions: number, end: number): Promise<number> {
     const log = this.#log.clone()
     const start = log.oldest
-    const stepEnd = Math.min(start + POSITIONS_PER_STEP, end)
+    const stepEnd = Math.min(start + positions, end)
     const bodyKeys = Array.from({ length: stepEnd - start }, (_, offset) => bodyKey(start + offset))
     const bodies = await this.#find(bodyKeys)
     const rowKeys = bodies.map((body) => rowKeyIn(bytesIn(body)))

@@ -27,6 +27,7 @@ const CATCH_UP_FACTOR = 4
 /**
  * A sweep frees its space each time it has passed a *stretch* of the log. That also empties LevelDB's write buffer, so
  * stretches are long. One takes this share of the free space, or of the live bytes, which a full disk has in reserve.
+ * The shards of a directory divide both, because a disk that fills up makes them all sweep at once.
  */
 const STRETCH_SHARE = 1 / 4
 const MIN_STRETCH_BYTES = 1024 * 1024
@@ -147,7 +148,7 @@ export class Sweeper {
   }
 
   #burst(wantedDeadBytes: number): Promise<void> {
-    return this.#sweep(this.#rows.log.next, () => this.#rows.log.deadBytes > wantedDeadBytes)
+    return this.#sweep(this.#rows.log.next, () => this.#rows.log.deadBytes > wantedDeadBytes && this.#freeBytes !== 0)
   }
 
   /**
@@ -159,7 +160,7 @@ export class Sweeper {
     const rows = this.#rows
     if (!rows.isSplit) return
     this.#checkOpen()
-    this.#local.checkSpace(2 * this.#stretchBytes)
+    this.#local.checkSpace(2 * this.#stretchBytes * this.#sharedBy)
     const end = await rows.beginLap()
     const skippedBefore = rows.skippedBodies
     await this.#sweep(end, () => {
@@ -190,15 +191,19 @@ export class Sweeper {
   async #sweep(end: number, goesOn: () => boolean): Promise<void> {
     const rows = this.#rows
     const deadAtStart = rows.log.deadBytes
-    const stretchBytes = this.#stretchBytes
     let unreclaimedBytes = 0
     while (rows.isSplit && rows.log.oldest < end && goesOn()) {
       this.#checkOpen()
+      const stretchBytes = Math.max(this.#stretchBytes, MIN_STRETCH_BYTES / this.#sharedBy)
       const catchUpBytes = (rows.log.deadBytes - deadAtStart) * CATCH_UP_FACTOR
-      const bytes = await rows.sweep(end, Math.min(catchUpBytes, MAX_STRETCH_BYTES.inReserve, stretchBytes))
+      const bytes = await rows.sweep(
+        end,
+        Math.min(catchUpBytes, MAX_STRETCH_BYTES.inReserve, stretchBytes),
+        stretchBytes,
+      )
       this.#sweptBytes += bytes
       unreclaimedBytes += bytes
-      if (unreclaimedBytes < Math.max(stretchBytes, MIN_STRETCH_BYTES)) continue
+      if (unreclaimedBytes < stretchBytes) continue
       unreclaimedBytes = 0
       await this.#reclaim()
     }
@@ -208,13 +213,17 @@ export class Sweeper {
   get #stretchBytes(): number {
     const inReserve = Math.min(this.#rows.log.liveBytes * STRETCH_SHARE, MAX_STRETCH_BYTES.inReserve)
     const inFreeSpace = Math.min((this.#spareBytes ?? 0) * STRETCH_SHARE, MAX_STRETCH_BYTES.inFreeSpace)
-    return Math.ceil(Math.max(inReserve, inFreeSpace))
+    return Math.ceil(Math.max(inReserve / this.#sharedBy, inFreeSpace))
+  }
+
+  get #sharedBy(): number {
+    return this.#options.sharedBy ?? 1
   }
 
   /** This shard's part of the free space, without dead bodies. Undefined if it is unknown. */
   get #spareBytes(): number | undefined {
     const freeBytes = this.#local.freeBytes(0)
-    return freeBytes && freeBytes / (this.#options.sharedBy ?? 1)
+    return freeBytes && freeBytes / this.#sharedBy
   }
 
   /** Compacts the swept positions. By itself, LevelDB would get to them only after many more writes. */

@@ -9,7 +9,15 @@ import { applyPatch, writePatch } from '../../src/bodies/patch.js'
 import type { RowLayout } from '../../src/bodies/split-rows.js'
 import { Sweeper } from '../../src/bodies/sweeper.js'
 import type { CompleteStorage } from '../../src/engines/complete.js'
-import { BODY_LOG_KEY, bodyKey, FORMAT_KEY, recordRowKey, verifyChecksum, withChecksum } from '../../src/records/row.js'
+import {
+  BODY_LOG_KEY,
+  bodyKey,
+  checkedWrite,
+  FORMAT_KEY,
+  recordRowKey,
+  verifyChecksum,
+  withChecksum,
+} from '../../src/records/row.js'
 
 const MIN_BODY_BYTES = 200
 const TABLE_BYTES = 300
@@ -421,6 +429,39 @@ it('[BODY-1] [BODY-4] split rows behave like a plain map, under failed writes, c
   )
   for (const [name, count] of Object.entries(reached)) expect(count, name).toBeGreaterThan(0)
 })
+
+it.each([1, 16])(
+  '[BODY-3] the sweeps of %i shards together write less than the free space before they free any',
+  async (sharedBy) => {
+    const MB = 1024 * 1024
+    const engine = new FaultyEngine(seeded(1))
+    engine.freeBytes = 8 * MB
+    const storage = engine.open()
+    const unreclaimed = { bytes: 0, peak: 0 }
+    const write: typeof storage.rows.write = (writes, sync) => {
+      for (const each of writes) if (each.type === 'put') unreclaimed.bytes += each.value.length
+      unreclaimed.peak = Math.max(unreclaimed.peak, unreclaimed.bytes)
+      return storage.rows.write(writes, sync)
+    }
+    const compactRange = async () => {
+      unreclaimed.bytes = 0
+    }
+    const local = { ...storage.rows.local!, compactRange, buffer: undefined }
+    const sweeper = (await Sweeper.open(
+      { ...storage, rows: { ...storage.rows, write, local } },
+      { clock: {} as Clock, limits: DEFAULT_LIMITS, sharedBy, isSplit: false, layout: () => 'split', failed: () => {} },
+    ))!
+    const keys = Array.from({ length: 2_000 }, (_, number) => recordRowKey(`${number}`.padStart(32, '0')))
+    await sweeper.storage.rows.write(
+      keys.map((key) => checkedWrite(key, Buffer.alloc(8_000, 1))),
+      true,
+    )
+    Object.assign(unreclaimed, { bytes: 0, peak: 0 })
+    await sweeper.lap()
+    expect(unreclaimed.peak).toBeGreaterThan(0)
+    expect(unreclaimed.peak * sharedBy).toBeLessThan(engine.freeBytes + MB)
+  },
+)
 
 it('[BODY-1] a patch restores its row, and takes little more than the bytes that have changed', () => {
   const edit = fc.record({ at: fc.nat(4_500), removed: fc.nat(80), added: fc.nat(40) })
