@@ -6,6 +6,9 @@ import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan } from '../world/plan.js'
 import type { ProcessFaultKind, ProcessFaultStep } from './plan.js'
 
+/** The silence of a connection, and then the longest lease. */
+const UNREACHABLE_LEASES = 11
+
 /** For each fault, the lease periods after its start in which calls may still fail. */
 const TOLERATED_LEASES = {
   'storage-late': 0,
@@ -14,10 +17,18 @@ const TOLERATED_LEASES = {
   'process-kill': 2,
   'process-pause': 2,
   'process-cut': 3,
-  // The silence of a connection, and then the longest lease.
-  'process-unreachable': 11,
-  'process-apart': 11,
+  'process-unreachable': UNREACHABLE_LEASES,
+  'process-apart': UNREACHABLE_LEASES,
 } as const satisfies { readonly [kind in ProcessFaultKind]?: number }
+
+/** The bound of LIVE-1 for a fault, in a region of `processCount` processes. */
+const toleratedMsOf = (fault: keyof typeof TOLERATED_LEASES, leaseMs: number, processCount: number): number => {
+  const leases = TOLERATED_LEASES[fault]
+  if (leases !== UNREACHABLE_LEASES) return leases * leaseMs
+  // An idle process checks one other process in each period, and a connection gets three seconds at any lease.
+  const idleLeases = 1.5 * Math.max(0, processCount - 2)
+  return Math.ceil((leases + idleLeases) * leaseMs) + (leaseMs < 1_000 ? 3_000 : 0)
+}
 
 /** The time for the earlier faults to end, and for the region to recover. */
 const CALM_MS = 35_000
@@ -38,7 +49,7 @@ export const withBadDay = (plan: Plan): Plan => {
   const [region, { processes }] = random.pick(candidates)
   const kinds = Object.keys(TOLERATED_LEASES) as (keyof typeof TOLERATED_LEASES)[]
   const fault = random.pick(kinds.filter((kind) => kind !== 'keys-hang' || options?.encryption))
-  const toleratedMs = TOLERATED_LEASES[fault] * leaseMs
+  const toleratedMs = toleratedMsOf(fault, leaseMs, processes.length)
   const at = plan.endsAt + CALM_MS
   const ms = toleratedMs + SERVING_MS
   const drawProcess = () => random.int(0, processes.length - 1)
