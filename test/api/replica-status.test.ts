@@ -69,6 +69,7 @@ describe('the status of a replica', () => {
             'keys',
             'vouch',
             'delays',
+            'skipped',
           ],
           differingOptions: [],
         },
