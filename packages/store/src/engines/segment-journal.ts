@@ -209,8 +209,8 @@ export class SegmentJournal implements Required<Journal> {
     for (const segment of this.#inheritedSegments) {
       const isDropped = segment.first < this.#segments[0]!.first
       if (isDropped) continue
-      const file = openSync(segment.path, 'r+')
-      await syncData(file).finally(() => closeSync(file))
+      const file = openUnlessBarred(segment.path)
+      if (file !== undefined) await syncData(file).finally(() => closeSync(file))
     }
     this.#inheritedSegments = []
   }
@@ -281,6 +281,16 @@ const readFileRange = (path: string, start: number, end: number): Buffer => {
   const buffer = Buffer.allocUnsafe(end - start)
   const length = withDescriptor(openSync(path, 'r'), (file) => readSync(file, buffer, 0, buffer.length, start))
   return buffer.subarray(0, length)
+}
+
+/** Returns undefined for a file that this process can never write, and which therefore must not fail each sync. */
+const openUnlessBarred = (path: string): number | undefined => {
+  try {
+    return openSync(path, 'r+')
+  } catch (error) {
+    if (['EACCES', 'EPERM', 'EISDIR'].includes((error as NodeJS.ErrnoException).code!)) return undefined
+    throw error
+  }
 }
 
 /** Makes the names of new files durable. */

@@ -1,6 +1,16 @@
 /** Property tests of the journal files: torn writes, flipped bits, segment rollover and full disks. */
 import { pbkdf2 } from 'node:crypto'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -159,6 +169,17 @@ describe('[STORE-2] torn writes', () => {
     const place = holding(Buffer.alloc(200, 'garbage'))
     writeFileSync(join(place, '0000000000000004.journal'), header)
     await using(place, async (journal) => expect(journal.head).toBe(3))
+  })
+
+  test('an earlier segment that cannot be opened does not fail the sync of new entries', async () => {
+    const place = holding(await written([]))
+    const earlier = join(place, '0000000000000001.journal')
+    renameSync(earlier, join(place, '0000000000000004.journal'))
+    mkdirSync(earlier)
+    await using(place, async (journal) => {
+      journal.append(3, Buffer.from('entry'))
+      await expect(journal.sync()).resolves.toBeUndefined()
+    })
   })
 
   test('the journal ignores zeros or stale bytes that a power loss left after its last entry', async () => {
