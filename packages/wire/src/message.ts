@@ -53,7 +53,7 @@ export const LINK_DIALECT = {
     vouch: 6,
     /** Sends and accepts `relaying` and `busy`, and vouches on every link. */
     delays: 7,
-    /** Sends and accepts `skipped`. */
+    /** Sends and accepts `skipping` and `skipped`. */
     skipped: 9,
   },
 } as const satisfies Dialect<string>
@@ -315,8 +315,11 @@ const messages = union({
   /** Until the next such message, a `mark` may lie unread at the sender for this long, because its event loop is busy. */
   busy: [35, { ms: uint }],
 
-  /** The sender could not accept these records. It precedes their acknowledgement, which must count for no quorum. */
-  skipped: [36, { keys: list(key) }],
+  /** The sender acknowledges commits that it could not accept. It says so before the first such acknowledgement. */
+  skipping: [36, {}],
+
+  /** The sender could not accept these records of the `ahead` with this number. It precedes that message's `stored`. */
+  skipped: [37, { number: uint, keys: list(key) }],
 })
 
 export type Message = MessageOf<typeof messages>
@@ -343,6 +346,7 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   vouch: 'vouch',
   relaying: 'delays',
   busy: 'delays',
+  skipping: 'skipped',
   skipped: 'skipped',
 }
 

@@ -2,6 +2,7 @@
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
  * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
+ * So does a peer that is *skipping*: it also acknowledges the commits that it cannot accept, such as those above its limits.
  */
 import {
   withAnswer as addAnswer,
@@ -46,8 +47,8 @@ export class WriteQuorum {
   readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
-  /** For each region, the records that it could not accept, each with the sequence that it had here at that time. */
-  readonly #skipped = new Map<string, Map<SessionKey, number>>()
+  /** The regions whose acknowledgements count toward no quorum. */
+  readonly #skipping = new Set<string>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
   readonly #waitingWrites = new Set<PendingWrite>()
   #pendingCount = 0
@@ -121,9 +122,8 @@ export class WriteQuorum {
       reportFault,
     )
     let tally = startTally(need, settings.members, settings.region)
-    const keys = [key, ...otherKeys]
     for (const [region, through] of this.#ackedThrough)
-      if (through >= sequence && !this.#hasSkipped(region, keys, sequence)) tally = addAnswer(tally, region)
+      if (through >= sequence && !this.isSkipping(region)) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
@@ -133,7 +133,7 @@ export class WriteQuorum {
       timer.hold()
       const write: PendingWrite = {
         sequence,
-        keys,
+        keys: [key, ...otherKeys],
         commit,
         tally,
         timer,
@@ -171,35 +171,33 @@ export class WriteQuorum {
   /** Forgets the acknowledgements of a region that was removed. */
   forget(region: string): void {
     this.#ackedThrough.delete(region)
-    this.#skipped.delete(region)
+    this.#skipping.delete(region)
   }
 
-  /**
-   * Notes the records that a region could not accept, such as those above its limits. It acknowledges their commits
-   * anyway, so that the others can follow. A later commit counts again, unless the region reports that one, too.
-   */
-  recordSkipped(region: string, keys: readonly SessionKey[]): void {
-    const { store, settings } = this.#context
-    const skipped = this.#skipped.get(region) ?? new Map<SessionKey, number>()
-    this.#skipped.set(region, skipped)
-    for (const key of keys) {
-      const entry = store.index.get(key)
-      skipped.delete(key)
-      // The end of a session is small, so the region will accept it.
-      if (entry?.isEnded === false) skipped.set(key, entry.sequence)
-      if (skipped.size > settings.limits.maxPendingQuorums) skipped.delete(skipped.keys().next().value!)
-    }
+  isSkipping(region: string): boolean {
+    return this.#skipping.has(region)
   }
 
-  #hasSkipped(region: string, keys: readonly SessionKey[], sequence: number): boolean {
-    const skipped = this.#skipped.get(region)
-    return skipped !== undefined && keys.some((key) => sequence <= (skipped.get(key) ?? -1))
+  /** Notes that a region has skipped a record. */
+  recordSkipping(region: string): void {
+    this.#skipping.add(region)
   }
 
-  /** Records a region's acknowledgement of our feed, and counts it for every waiting write that it covers. */
+  /** Notes that a region has the same records as this one, so that it lacks none that it has skipped. */
+  recordEqual(region: string): void {
+    if (this.#skipping.delete(region)) this.#countAck(region)
+  }
+
+  /** Records a region's acknowledgement of our feed. */
   recordAck(region: string, through: number): void {
-    if (through <= (this.#ackedThrough.get(region) ?? 0)) return
+    if (through <= this.ackedBy(region)) return
     this.#ackedThrough.set(region, through)
+    if (!this.isSkipping(region)) this.#countAck(region)
+  }
+
+  /** Counts a region for every waiting write that it has acknowledged. */
+  #countAck(region: string): void {
+    const through = this.ackedBy(region)
     for (const write of this.#waitingWrites) if (write.sequence <= through) this.recordStored(region, write)
   }
 
@@ -207,7 +205,6 @@ export class WriteQuorum {
   recordStored(region: string, awaited: AwaitedWrite): void {
     const write = awaited as PendingWrite
     if (!this.#waitingWrites.has(write) || !this.#context.settings.peers.has(region)) return
-    if (this.#hasSkipped(region, write.keys, write.sequence)) return
     write.tally = addAnswer(write.tally, region)
     if (verdictOf(write.tally) === 'met') this.#settle(write)
   }

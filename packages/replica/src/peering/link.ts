@@ -351,6 +351,9 @@ export class Link {
       case 'ahead':
         this.#handleAhead(message)
         break
+      case 'skipped':
+        this.#overtaking!.skipped(message)
+        break
       case 'stored':
         this.#overtaking!.stored(message)
         this.pump()
@@ -386,7 +389,7 @@ export class Link {
       throw new SojournError('LINK_OVERLOADED', `${limit} frames wait for the disk (limits.maxPendingFrames)`, {
         limit,
       })
-    storeAhead(this.#context, this.peer, message)
+    storeAhead(this.#context, this, message)
       .then((reply) => this.send(reply))
       .catch((error: unknown) => this.#onReceiveError(error))
       .finally(() => this.#storingAhead--)

@@ -1,6 +1,7 @@
 /** A limit is raised region by region. A session that uses the new room must not keep other sessions from a peer. */
+import type { SessionApi } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { openRegions } from '#support/simulation/virtual-regions.js'
+import { openRegions, withRegions } from '#support/simulation/virtual-regions.js'
 
 const LOW = { maxKeyBytes: 100, maxSessionBytes: 4_096, maxRecordBytes: 8_192 }
 const HIGH = { maxKeyBytes: 400, maxSessionBytes: 40_000, maxRecordBytes: 80_000 }
@@ -9,6 +10,9 @@ const text = (length: number) =>
   Array.from({ length }, (_, index) => index)
     .join('')
     .slice(0, length)
+
+const all = { write: 'all' } as const
+const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
 
 const openMixed = async () => {
   const regions = await openRegions(['eu', 'us'], { limits: LOW, links: { digestInterval: '1s' } })
@@ -24,7 +28,6 @@ describe.each([
 ])('[DATA-3] %s', (_, large) => {
   it.each(['create', 'update'])('in %s is skipped and reported, and arrives once the limit is raised', async (call) => {
     await using regions = await openMixed()
-    const all = { write: 'all' } as const
     const { id } = await regions.eu.create(call === 'create' ? large : {})
     await regions.eu.create({}, all)
     const failures = regions.us.status().links.eu!.failures
@@ -47,8 +50,6 @@ describe.each([
 
   it('[QUO-3] keeps the peer out of the quorums of its writes, until the peer can accept it', async () => {
     await using regions = await openMixed()
-    const all = { write: 'all' } as const
-    const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
     await expectUnmet(regions.eu.create(large, all))
     const { id } = await regions.eu.create({ role: 'admin' }, all)
     await expectUnmet(regions.eu.update(id, large, all))
@@ -70,4 +71,66 @@ describe.each([
     await regions.eu.end(id, { write: 'all' })
     expect(await regions.us.get(id)).toBeUndefined()
   })
+})
+
+describe('[QUO-3] a write that a peer has skipped', () => {
+  const large = { draft: text(20_000), role: 'guest' }
+  /** A function that sets what is set commits nothing, so only earlier acknowledgements could confirm it. */
+  const repeatIn = (region: Pick<SessionApi, 'update'>, id: string) =>
+    region.update(id, (data) => void Object.assign(data, { role: 'guest' }), { ...all, touch: false })
+
+  const openSkipping = async () => {
+    const regions = await openMixed()
+    const { id } = await regions.eu.create({ role: 'admin' }, all)
+    await expectUnmet(regions.eu.update(id, large, all))
+    return { regions, id }
+  }
+
+  it('is not confirmed when it is repeated after a renewal', async () => {
+    const { regions, id } = await openSkipping()
+    await using _ = regions
+    await regions.eu.touch(id, { idleTimeout: '2h' })
+    await regions.eu.create({}, all)
+    await expectUnmet(repeatIn(regions.eu, id))
+  })
+
+  it.each(['eu', 'us'] as const)('is not confirmed when it is repeated after a restart of %s', async (name) => {
+    const { regions, id } = await openSkipping()
+    await using _ = regions
+    await regions.shut(name)
+    await regions.reopen(name, { limits: name === 'eu' ? HIGH : LOW })
+    await regions.eu.create({}, all)
+    await expectUnmet(repeatIn(regions.eu, id))
+  })
+
+  it('is not confirmed when a third region repeats it', async () => {
+    await using regions = await openRegions(['eu', 'us', 'ap'], { limits: HIGH })
+    await regions.shut('us')
+    await regions.reopen('us', { limits: LOW })
+    const { id } = await regions.eu.create({ role: 'admin' }, all)
+    await regions.eu.update(id, large, { write: 'majority' })
+    await regions.ap.create({}, all)
+    await expectUnmet(repeatIn(regions.ap, id))
+  })
+
+  it('is confirmed when it is repeated after the peer has raised its limit', async () => {
+    const { regions, id } = await openSkipping()
+    await using _ = regions
+    await regions.shut('us')
+    await regions.reopen('us', { limits: HIGH })
+    await repeatIn(regions.eu, id)
+    expect((await regions.us.get(id))?.data).toEqual(large)
+  })
+
+  it('no longer keeps acknowledgements from counting once both regions have the same records', () =>
+    withRegions(['eu', 'us'], { seed: 1, limits: LOW }, async (regions, { time }) => {
+      await regions.shut('eu')
+      await regions.reopen('eu', { limits: HIGH })
+      const skipped = await regions.eu.create(large)
+      const { id } = await regions.eu.create({ role: 'guest' }, all)
+      await regions.eu.end(skipped.id, all)
+      await time.sleep(10_000)
+      await regions.shut('us')
+      await expect(repeatIn(regions.eu, id)).resolves.toBeDefined()
+    }))
 })

@@ -77,7 +77,8 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   complete: message('complete', { at: maybe(number) }),
   relaying: message('relaying', { region }),
   busy: message('busy', { ms: number }),
-  skipped: message('skipped', { keys: fc.array(id) }),
+  skipping: message('skipping', {}),
+  skipped: message('skipped', { number: fc.nat(), keys: fc.array(id) }),
   vouch: message('vouch', { region, at: number }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
   tell: message('tell', {

@@ -47,6 +47,8 @@ export interface AppliedItems {
   readonly writes: readonly Promise<void>[]
   /** The keys of deltas whose base record is missing here. */
   readonly missingRecords: readonly SessionKey[]
+  /** The keys of the items that were skipped, if any. */
+  readonly refusedKeys?: readonly SessionKey[]
 }
 
 /** The decision about an item, before it is committed. */
@@ -147,7 +149,7 @@ export class Intake {
       if (written) writes.add(written)
       if (decision.next) changedRecords.set(key, decision.next)
     }
-    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys)
+    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys.length)
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key, 'memory') as RecordRead)
@@ -163,14 +165,12 @@ export class Intake {
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()
     if (writable) writes.add(writable)
-    return { writes: [...writes], missingRecords: [...missingRecords] }
+    return { writes: [...writes], missingRecords: [...missingRecords], refusedKeys }
   }
 
-  /** Tells the peer and the operator. The peer must know before our acknowledgement, which passes these items. */
-  #reportRefusedItems(region: string, keys: readonly SessionKey[]): void {
-    const link = this.#context.links.get(region)
-    if (link?.can('skipped')) link.send({ type: 'skipped', keys })
-    const count = keys.length
+  /** Tells the operator and all peers, because each may have these items. They must know before we acknowledge them. */
+  #reportRefusedItems(region: string, count: number): void {
+    for (const link of this.#context.links) if (link.can('skipped')) link.send({ type: 'skipping' })
     this.#context.totals.refusedItems += count
     const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes, or have a key longer than limits.maxKeyBytes. The replica ignored them`
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
@@ -227,12 +227,11 @@ export class Intake {
   async mergeRecords(records: Records['records'], region: string): Promise<void> {
     const { store } = this.#context
     const { limits } = this.#context.settings
-    const refusedKeys: SessionKey[] = []
     const decoded = records.flatMap(({ key, record }) => {
       const theirs = decodePeerRecord(record, limits)
-      if (theirs === undefined) refusedKeys.push(key)
       return theirs ? { key, theirs } : []
     })
+    let refusedCount = records.length - decoded.length
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const mergeOptions = this.#mergeOptions
@@ -240,14 +239,14 @@ export class Intake {
       for (const [index, { key, theirs }] of decoded.entries()) {
         const reading = mergedKeys.has(key) ? (store.read(key, 'memory') as RecordRead) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
-        if (decision.isRefused) refusedKeys.push(key)
+        if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
         this.#commitDecision(key, reading, decision, { source: region })
         mergedKeys.add(key)
       }
       this.#restoreChosenTimeouts()
     })
-    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys)
+    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }

@@ -65,8 +65,9 @@ export class SideMessages {
    * @param peerHasThrough the sequence through which the peer has our feed
    */
   onLinked(peerHasThrough: number): void {
-    const { settings, outbox } = this.#context
+    const { settings, outbox, totals } = this.#context
     const { link, host } = this.#options
+    if (totals.refusedItems > 0 && link.can('skipped')) link.send({ type: 'skipping' })
     if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
     outbox.onLinked(link)
     host.split.sendState(link)
@@ -156,8 +157,8 @@ export class SideMessages {
       case 'relaying':
         link.vouching.onRelaying(message.region)
         break
-      case 'skipped':
-        writes.recordSkipped(link.peer.region, message.keys)
+      case 'skipping':
+        writes.recordSkipping(link.peer.region)
         break
       case 'options':
         this.#compareOptions(message.hashes)
@@ -182,9 +183,11 @@ export class SideMessages {
    * digests differ anyway, so they are ignored.
    */
   compareRootDigest({ sum }: Heartbeat): void {
+    const { digests, writes } = this.#context
     const { link } = this.#options
-    if (link.isInSync && link.can('digest'))
-      this.#sendIfAny(this.#context.digests.receivedRootDigest(link.peer, sum), 'bulk')
+    if (!link.isInSync || !link.can('digest')) return
+    if (sum === digests.rootDigest) writes.recordEqual(link.peer.region)
+    this.#sendIfAny(digests.receivedRootDigest(link.peer, sum), 'bulk')
   }
 
   /** Answers a peer that is catching up. If its backlog has not touched the record, ours can only be the older one. */

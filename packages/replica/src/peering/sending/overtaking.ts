@@ -7,16 +7,17 @@
  * in any order and any number of times. The commits still follow in their order, and only then does the peer count them
  * as a part of the feed that it has.
  *
- * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
+ * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting, and the awaited
+ * writes for a peer that is skipping records. Its acknowledgements do not show which it has.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
 import type { FeedSnapshot, RecordStore } from '@sojourn/store'
-import { type AheadItems, type AheadReply, encodeMessage, type Lane } from '@sojourn/wire'
+import { type AheadItems, type AheadReply, encodeMessage, type Lane, type Message } from '@sojourn/wire'
 import { versionText } from '../../agreement/digests.js'
 import type { AwaitedWrite } from '../../agreement/write-quorum.js'
 import type { LinkContext } from '../link-host.js'
-import type { Peer } from '../peer.js'
+import type { Peer, PeerLink } from '../peer.js'
 import type { Backlog } from './backlogs.js'
 import type { Lanes } from './lanes.js'
 import { RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
@@ -28,6 +29,8 @@ const CHECK_MS = 50
 const END_BYTES = 64
 /** The share of `limits.maxUnackedBytes` that each lane may have unconfirmed. */
 const UNCONFIRMED_SHARE = 1 / 8
+
+type SkippedItems = Extract<Message, { type: 'skipped' }>
 
 export interface OvertakingOptions {
   readonly peer: Peer
@@ -49,8 +52,10 @@ interface Unconfirmed {
   readonly through: number
   /** The memory that the peer needs for it. */
   readonly bytes: number
+  /** The records in it that the peer could not accept. */
+  skipped?: ReadonlySet<SessionKey>
   /** @param differing the records that the peer does not have in our version */
-  readonly onStored: (differing: ReadonlySet<SessionKey>) => void
+  readonly onStored: (differing: ReadonlySet<SessionKey>, skipped?: ReadonlySet<SessionKey>) => void
 }
 
 /**
@@ -141,10 +146,12 @@ export class Overtaking {
   /** Sends the ends and writes that would otherwise be delayed. Call it after `Outbound.pump`. */
   pump(): void {
     const { store, writes } = this.#context
-    const { backlog, isDelayed, isLate } = this.#options
+    const { peer, backlog, isDelayed, isLate } = this.#options
     const { acked } = backlog
     if (this.#task.isClosed) return
-    this.#confirmThrough(acked)
+    const isSkipping = writes.isSkipping(peer.region)
+    this.#confirmThrough(acked, isSkipping)
+    if (isSkipping && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
     if (acked >= store.committed && !this.hasEarlierEnds) return
     const hasLateAcks = isLate()
     if (hasLateAcks || isDelayed()) this.#freshEnds.list(store, acked)
@@ -251,11 +258,11 @@ export class Overtaking {
       }
     }
     const listed = Array.from(versions, ([key, version]) => ({ key, version }))
-    this.#send('writes', items, listed, (differing) => {
+    this.#send('writes', items, listed, (differing, skipped) => {
       for (const write of sent) {
-        const isStored = this.#sentWrites.get(write) === 'records' || !write.keys.some((key) => differing.has(key))
-        if (isStored) writes.recordStored(peer.region, write)
-        else this.#sentWrites.set(write, 'needsRecords')
+        const isAmong = (keys?: ReadonlySet<SessionKey>) => write.keys.some((key) => keys?.has(key))
+        if (this.#sentWrites.get(write) !== 'records' && isAmong(differing)) this.#sentWrites.set(write, 'needsRecords')
+        else if (!isAmong(skipped)) writes.recordStored(peer.region, write)
       }
     })
   }
@@ -296,11 +303,17 @@ export class Overtaking {
     this.#confirm(number, new Set(differing))
   }
 
+  /** Notes the records that the peer's next confirmation does not cover. */
+  skipped({ number, keys }: SkippedItems): void {
+    const message = this.#unconfirmed.get(number)
+    if (message) message.skipped = new Set(keys)
+  }
+
   /** Confirms the messages that an acknowledgement covers. Their own confirmations may have been lost. */
-  #confirmThrough(acked: number): void {
-    for (const [number, { through }] of this.#unconfirmed) {
+  #confirmThrough(acked: number, isSkipping: boolean): void {
+    for (const [number, { lane, through }] of this.#unconfirmed) {
       if (through > acked) return
-      this.#confirm(number, new Set())
+      if (!isSkipping || lane !== 'writes') this.#confirm(number, new Set())
     }
   }
 
@@ -309,7 +322,7 @@ export class Overtaking {
     if (message === undefined) return
     this.#unconfirmed.delete(number)
     this.#unconfirmedBytes.set(message.lane, this.#unconfirmedBytes.get(message.lane)! - message.bytes)
-    message.onStored(differing)
+    message.onStored(differing, message.skipped)
   }
 
   /** Stops, and leaves the progress in the backlog, so that the next link does not send the same ends again. */
@@ -326,10 +339,13 @@ export class Overtaking {
  */
 export const storeAhead = async (
   { intake, store, settings }: LinkContext,
-  { region, feed }: Peer,
+  link: PeerLink,
   { number, through, items, versions }: AheadItems,
 ): Promise<AheadReply> => {
-  const { writes } = await intake.applyItems({ region, items, origin: { feed, sequence: through }, arrival: 'ahead' })
+  const { region, feed } = link.peer
+  const origin = { feed, sequence: through }
+  const { writes, refusedKeys = [] } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
+  if (refusedKeys.length > 0 && link.can('skipped')) link.send({ type: 'skipped', number, keys: refusedKeys })
   await Promise.all(writes)
   await settings.cachesInvalidated?.()
   const differs = ({ key, version }: AheadItems['versions'][number]) => {
