@@ -134,8 +134,8 @@ describe('unauthenticated callers', () => {
 
   test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 9, max: 10 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 9 to 10, this side versions 1 to 8')
+    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 10, max: 11 }))
+    expect(remote.ended?.reason).toContain('the other side speaks versions 10 to 11, this side versions 1 to 9')
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
@@ -308,7 +308,7 @@ describe('hostile listeners', () => {
       provingTo({ max: 1, capabilities: [] }, { version: 1 }),
     ],
     ['no capabilities, to a `greet` that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
-    ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 9 })],
+    ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 10 })],
     ['a capability that it did not name', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['flight'] })],
     ['a capability twice', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['digest', 'digest'] })],
     ['the name of a third region', 'LINK_REGION', proving('c', 'listener')],
