@@ -50,7 +50,7 @@ describe('the status of a replica', () => {
           lastError: status.links.us!.lastError,
           nextTryAt: undefined,
           failures: expect.any(Object),
-          version: 8,
+          version: 9,
           standing: 'level',
           isAwaited: false,
           unackedBytes: expect.any(Number),

@@ -23,6 +23,7 @@ describe.each([
   ['b1812629', 3],
   ['9c5e5e72', 4],
   ['7756aa81', 6],
+  ['0e1e8e1c', 8],
 ])('the current build and an earlier one (commit %s)', (commit, version) => {
   const builds = { current: openReplica, earlier: openReplica }
   beforeAll(async () => {
@@ -103,7 +104,7 @@ describe.each([
     await miss('us', 'current', 'eu', 'current')
     // A new region of the earlier build copies from two current ones.
     await miss('ap', 'earlier', 'eu', 'current')
-    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 8 })
+    expect(regions.get('us')!.status().links.eu).toMatchObject({ version: 9 })
     // eu is rolled back while its journal keeps commits for us, and upgraded again after the earlier build has dropped them.
     await miss('us', 'current', 'eu', 'earlier')
     await regions.get('us')!.close()
