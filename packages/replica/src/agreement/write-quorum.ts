@@ -47,7 +47,6 @@ export class WriteQuorum {
   readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
-  /** The regions whose acknowledgements count toward no quorum. */
   readonly #skipping = new Set<string>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
   readonly #waitingWrites = new Set<PendingWrite>()
@@ -123,7 +122,7 @@ export class WriteQuorum {
     )
     let tally = startTally(need, settings.members, settings.region)
     for (const [region, through] of this.#ackedThrough)
-      if (through >= sequence && !this.isSkipping(region)) tally = addAnswer(tally, region)
+      if (through >= sequence && this.#countsAcksOf(region)) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
@@ -192,7 +191,12 @@ export class WriteQuorum {
   recordAck(region: string, through: number): void {
     if (through <= this.ackedBy(region)) return
     this.#ackedThrough.set(region, through)
-    if (!this.isSkipping(region)) this.#countAck(region)
+    if (this.#countsAcksOf(region)) this.#countAck(region)
+  }
+
+  /** A region behind a relay cannot confirm single writes, so its acknowledgements count even while it is skipping. */
+  #countsAcksOf(region: string): boolean {
+    return !this.isSkipping(region) || this.#context.links.relayOf(region) !== undefined
   }
 
   /** Counts a region for every waiting write that it has acknowledged. */

@@ -333,6 +333,7 @@ export class Link {
       case 'seek':
         this.#setDirectFeeds(message.linked)
         this.#outbound.resume({ scanned: 0, isPaused: false, ...message }, message.epoch)
+        this.#overtaking?.resendWrites()
         this.pump()
         break
       case 'busy':

@@ -1,6 +1,7 @@
 /** A limit is raised region by region. A session that uses the new room must not keep other sessions from a peer. */
 import type { SessionApi } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
+import type { Regions } from '#support/regions/regions.js'
 import { openRegions, withRegions } from '#support/simulation/virtual-regions.js'
 
 const LOW = { maxKeyBytes: 100, maxSessionBytes: 4_096, maxRecordBytes: 8_192 }
@@ -132,5 +133,42 @@ describe('[QUO-3] a write that a peer has skipped', () => {
       await time.sleep(10_000)
       await regions.shut('us')
       await expect(repeatIn(regions.eu, id)).resolves.toBeDefined()
+    }))
+})
+
+describe('[QUO-3] a peer that is skipping one session confirms the writes of others', () => {
+  const skipOne = async <N extends string>(regions: Regions<N | 'eu' | 'us'>) => {
+    await regions.shut('us')
+    await regions.reopen('us', { limits: LOW })
+    await regions.eu.create({ draft: text(20_000) })
+    const { id } = await regions.eu.create({ n: 0 }, all)
+    expect(regions.us.status().totals.refusedItems).toBeGreaterThan(0)
+    return id
+  }
+  const patient = { ...all, timeout: '30s' } as const
+
+  it('once its full storage has room again', () =>
+    withRegions(['eu', 'us'], { seed: 1, limits: HIGH }, async (regions, { time, disks }) => {
+      const id = await skipOne(regions)
+      const { fullParts } = disks.get('us')!
+      fullParts.add('journal')
+      const waiting = regions.eu.update(id, { n: 1 }, patient)
+      await time.sleep(500)
+      fullParts.clear()
+      await waiting
+      expect((await regions.us.get(id))?.data).toEqual({ n: 1 })
+    }))
+
+  it('through a relay', () =>
+    withRegions(['eu', 'us', 'ap'], { seed: 1, limits: HIGH }, async (regions, { time, network }) => {
+      const id = await skipOne(regions)
+      await regions.until(() => regions.eu.status().links.us?.state === 'live', 'the direct link')
+      await time.sleep(1_000)
+      network.block('eu', 'us')
+      network.block('us', 'eu')
+      network.reset('eu', 'us')
+      await time.sleep(3_000)
+      await regions.eu.update(id, { n: 1 }, patient)
+      expect((await regions.us.get(id))?.data).toEqual({ n: 1 })
     }))
 })

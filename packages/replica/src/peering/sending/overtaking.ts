@@ -303,6 +303,18 @@ export class Overtaking {
     this.#confirm(number, new Set(differing))
   }
 
+  /**
+   * Call it when the peer pauses or resumes our feed. Its storage may have refused the writes that were sent ahead, and
+   * it then never answers them. If it is skipping, no acknowledgement confirms them either, so they are sent again.
+   */
+  resendWrites(): void {
+    const { writes } = this.#context
+    const { region } = this.#options.peer
+    if (!writes.isSkipping(region)) return
+    for (const [number, { lane }] of this.#unconfirmed) if (lane === 'writes') this.#remove(number)
+    for (const write of writes.awaiting(region)) this.#sentWrites.delete(write)
+  }
+
   /** Notes the records that the peer's next confirmation does not cover. */
   skipped({ number, keys }: SkippedItems): void {
     const message = this.#unconfirmed.get(number)
@@ -318,11 +330,16 @@ export class Overtaking {
   }
 
   #confirm(number: number, differing: ReadonlySet<SessionKey>): void {
+    const message = this.#remove(number)
+    message?.onStored(differing, message.skipped)
+  }
+
+  #remove(number: number): Unconfirmed | undefined {
     const message = this.#unconfirmed.get(number)
-    if (message === undefined) return
+    if (message === undefined) return undefined
     this.#unconfirmed.delete(number)
     this.#unconfirmedBytes.set(message.lane, this.#unconfirmedBytes.get(message.lane)! - message.bytes)
-    message.onStored(differing, message.skipped)
+    return message
   }
 
   /** Stops, and leaves the progress in the backlog, so that the next link does not send the same ends again. */
