@@ -45,7 +45,7 @@ describe('the current build and one that sorts keys (commit b1812629)', () => {
     const options = { region: 'eu', location: await temporary() }
     const first = await earlier.replica.openReplica(options)
     const sorted = await fill(first).finally(() => first.close())
-    const second = await replicas.openReplica(options)
+    const second = await replicas.openReplica({ ...options, maxFormat: 5 })
     const ordered = await fill(second).finally(() => second.close())
     const third = await earlier.replica.openReplica(options)
     for (const { id, data } of ordered) expect((await third.touch(id, { idleTimeout: '1h' }))!.data).toEqual(data)

@@ -53,6 +53,8 @@ describe.each([
         listen: { port },
         peers: Object.fromEntries(others.map((other) => [other, `ws://127.0.0.1:${places.get(other)!.port}`])),
         secret: SECRET,
+        // Only eu is rolled back.
+        ...(name === 'eu' && build === 'current' && { maxFormat: 5 }),
         // Without digests, nothing repairs what a catch-up has missed.
         links: { heartbeat: 100, timeout: '60s', maxReconnectDelay: 100, digestInterval: '1h' },
         limits: { maxRecentCommits: 8, checkpointBytes: 32 * 1024 },

@@ -43,7 +43,8 @@ describe('the current build and an earlier one (commit 224c603)', () => {
     const options = { region: 'eu', location: await temporary() }
     let region = opened.add(await openEarlier(options))
     const ids = await create(region)
-    for (const open of [openReplica, openEarlier, openReplica]) {
+    const openForRollback: typeof openReplica = (given) => openReplica({ ...given, maxFormat: 5 })
+    for (const open of [openForRollback, openEarlier, openReplica]) {
       for (const id of [...ids, ...ids, ...ids]) await edit(region, id)
       const before = await dataOf(region, ids)
       await region.close()
