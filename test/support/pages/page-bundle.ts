@@ -12,6 +12,8 @@ export const bundled = async (file: string): Promise<string> => {
     if (id.endsWith('/subject-calls.js')) return join(ROOT, 'packages/replica/src/subjects/subject-calls.ts')
     if (id.endsWith('/aes-gcm.js')) return join(ROOT, 'packages/store/src/encryption/aes-gcm.ts')
     if (id === './status.js' && importer.includes('/replica/')) return join(ROOT, 'packages/replica/src/status.ts')
+    // It also leaves out the replica's file of this name.
+    if (id.endsWith('/documents/conflicts.js')) return join(ROOT, 'test/support/documents/conflicts.ts')
     const isForNode = /\/test\//.test(importer.replace(ROOT, '')) && FOR_NODE.some((name) => id.endsWith(name))
     return isForNode ? join(ROOT, 'test/support/pages/vitest-in-page.mjs') : null
   }
