@@ -43,6 +43,14 @@ const FIELDS_BY_VERSION: { readonly [version: number]: { readonly [call in CallN
   16: { create: 'reopens keptForMs renewsExpired' },
   17: { replace: 'readSet' },
   18: { create: 'isNewId', replace: 'readAt dataHash', touch: 'readAt', elevate: 'readAt' },
+  19: {
+    get: 'sender isUntimed',
+    update: 'sender isUntimed waitedMs',
+    replace: 'mergedEntries mergeLogHash sender isUntimed waitedMs',
+    increment: 'sender isUntimed waitedMs',
+    touch: 'sender isUntimed waitedMs',
+    updateHandle: 'write timeout read touch idleTimeout atomic merge writeId batch sender isUntimed waitedMs',
+  },
 }
 
 const FIRST_LISTED_VERSION = 13
