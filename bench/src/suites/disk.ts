@@ -17,7 +17,7 @@ const REQUESTS_PER_SECOND = 3_000
 const BATCH_REQUESTS = 150
 /** The compactions that a sweep has caused may take this long after its end. */
 const SWEEP_PAUSE_MS = 1_000
-/** A sweep comes long before this many requests for each session. */
+/** A sweep comes long before this many requests for each session. A small store needs as many as a usual one. */
 const MAX_REQUESTS_PER_SESSION = 200
 /** Redis's default for `auto-aof-rewrite-min-size`. */
 const MIN_REWRITE_BYTES = 64 * 2 ** 20
@@ -38,7 +38,7 @@ const throughSweep = async (api: Api, sessions: number, leastMs: number, send: (
   const start = performance.now()
   let { sweptBytes } = await api.call('sweeps')
   let sweptAt = Number.NEGATIVE_INFINITY
-  for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * sessions; ) {
+  for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * Math.max(sessions, FULL.sessions); ) {
     await send(sent)
     sent += BATCH_REQUESTS
     const sweeps = await api.call('sweeps')
