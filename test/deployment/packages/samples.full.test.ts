@@ -13,8 +13,8 @@ import { ROOT } from '#support/sources.js'
 
 const TESTS = ['docs-snippets.ci', 'first-shop.ci'].map((name) => `test/processes/pages/${name}.test.ts`)
 
-/** Nest loads its HTTP driver without an import. */
-const NEST_DRIVER = '@nestjs/platform-express'
+/** Nest and `sojourn import` load these drivers, which no sample imports. */
+const DRIVERS = ['@nestjs/platform-express', 'ioredis']
 
 /** The libraries that the samples import. test/processes/frameworks installs those of whole files (`file:`). */
 const importedLibraries = (): string[] => {
@@ -31,7 +31,7 @@ it.runIf(process.env.SOJOURN_PACKAGES === 'registry')(
     await writeFile(join(cwd, 'package.json'), '{ "private": true }\n')
     const libraries = importedLibraries()
     expect(libraries).toEqual(expect.arrayContaining(['express', 'fast-check', '@automerge/automerge']))
-    await output('npm', ['install', await pack(cwd), ...libraries, NEST_DRIVER], { cwd })
+    await output('npm', ['install', await pack(cwd), ...libraries, ...DRIVERS], { cwd })
 
     const vitest = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--mode', 'built', ...TESTS]
     const env = { SNIPPET_MODULES: join(cwd, 'node_modules') }
