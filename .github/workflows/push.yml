@@ -30,7 +30,7 @@ jobs:
           mkdir shop
           cd shop
           npm init -y
-          npm install ../sojourn-0.8.0.tgz express
+          npm install ../sojourn-0.9.0.tgz express
       - name: The README's app
         run: node tools/suite/dist/readme-app.js ../shop
       - if: ${{ !cancelled() }}
