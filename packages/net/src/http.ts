@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises'
 import { SojournError } from '@sojourn/core/internal'
 import { loadHttp } from './http-module.js'
 import { sharedLookup, withLookupDelay } from './name-lookup.js'
+import { dialedMismatchOf } from './secret-keys.js'
 import type { TlsOptions } from './tls.js'
 
 /** The longest line of a streamed response. */
@@ -37,7 +38,7 @@ export interface HttpRequest {
  * const status = parseJson(await readBody(answer, MAX_BODY_BYTES), 'the answer')
  * @param url `http:` or `https:`, or the address of a WebSocket listener, which answers requests as well
  * @returns the response with any status, whose body has not been read yet
- * @throws the system's error if there is no answer
+ * @throws the system's error if there is no answer; LINK_SECRET or LINK_TLS if keys from the secret do not match
  */
 export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<IncomingMessage> => {
   const { method, path, headers, body, timeoutMs, tls } = request
@@ -59,7 +60,7 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
     outgoing.on('timeout', () =>
       outgoing.destroy(new Error(withLookupDelay(`silent for ${timeoutMs / 1_000} s`, [url.hostname]))),
     )
-    outgoing.on('error', reject)
+    outgoing.on('error', (error) => reject(dialedMismatchOf(error, tls) ?? error))
     outgoing.end(body)
   })
 }

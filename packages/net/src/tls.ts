@@ -1,16 +1,18 @@
 /**
  * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
- * that a renewed certificate needs no restart.
+ * that a renewed certificate needs no restart. Links can use keys from their secret instead (`secret-keys.ts`).
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
 import { createSecureContext, createServer as createTls, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { quoted, SojournError } from '@sojourn/core/internal'
+import { type ErrorCode, messageOf, quoted, SojournError } from '@sojourn/core/internal'
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
 import { loadHttp } from './http-module.js'
+import { mismatchOf, type SecretKeys } from './secret-keys.js'
 import { readText } from './text-file.js'
+import { faultOf } from './websocket-faults.js'
 
 /** Creates a plain or TLS server, with the signature of `http.createServer`. */
 export type CreateServer = (options: ServerOptions, handler: RequestListener) => Server
@@ -21,7 +23,12 @@ export interface TlsSettings {
   readonly keyFile?: string | undefined
   readonly caFile?: string | undefined
   readonly requireClientCertificate: boolean
+  /** Replaces all files. */
+  readonly secretKeys?: SecretKeys | undefined
 }
+
+/** @param code undefined if the connection was only cut or silent, which says nothing about certificates or keys */
+type HandshakeListener = (why: string, code?: ErrorCode) => void
 
 /** Certificates of a dialed connection, as in Node's `tls.connect`. */
 export interface TlsOptions {
@@ -59,7 +66,7 @@ export class TlsFiles {
   readonly #settings: TlsSettings
   readonly #ownHost: string | undefined
   readonly #isDialing: boolean
-  #onHandshakeFailed: (why: string) => void = () => {}
+  #onHandshakeFailed: HandshakeListener = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
   #flaws: readonly Flaw[]
@@ -83,16 +90,21 @@ export class TlsFiles {
     return this.#credentials
   }
 
+  /** The options for dialing another region. */
+  get dialOptions(): TlsOptions {
+    return this.#settings.secretKeys?.dialing ?? this.#credentials
+  }
+
   /** Expiry of the first certificate of the chain, milliseconds since 1970; undefined without one. */
   get expiresAt(): number | undefined {
     const { cert } = this.#credentials
     return cert === undefined ? undefined : Date.parse(new X509Certificate(cert).validTo)
   }
 
-  /** The options for dialing another process of this region, which has the same certificate. Undefined without one. */
+  /** The options for dialing another process of this region, which has the same certificate or keys. Undefined without TLS. */
   get siblingDialOptions(): TlsOptions | undefined {
     const { cert } = this.#credentials
-    if (cert === undefined) return undefined
+    if (cert === undefined) return this.#settings.secretKeys?.dialing
     const servername = firstHostOf(new X509Certificate(cert))
     return { ...this.#credentials, ...(servername !== undefined && { servername }) }
   }
@@ -123,13 +135,13 @@ export class TlsFiles {
   }
 
   /** Sets the listener for failed handshakes. Anybody can cause these, so it may be called often. */
-  onHandshakeFailed(listener: (why: string) => void): void {
+  onHandshakeFailed(listener: HandshakeListener): void {
     this.#onHandshakeFailed = listener
   }
 
-  /** Creates an HTTPS server, or a plain HTTP server if no certificate is set. */
+  /** Creates an HTTPS server, or a plain HTTP server without a certificate or keys. */
   readonly createServer: CreateServer = (options, handler) => {
-    if (this.#credentials.cert === undefined) return loadHttp().createServer(options, handler)
+    if (!this.#isSecure) return loadHttp().createServer(options, handler)
     // By default, Node.js allows two minutes for a handshake.
     const timeout = options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }
     return this.#trackServer(createSecure({ ...options, ...this.#serverOptions, ...timeout }, handler))
@@ -138,14 +150,18 @@ export class TlsFiles {
   /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
   createStreamServer(handshakeTimeout: number): TcpServer {
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000, allowHalfOpen: true }
-    if (this.#credentials.cert === undefined) return createTcp(options)
+    if (!this.#isSecure) return createTcp(options)
     const server = this.#trackServer(createTls({ ...options, ...this.#serverOptions, handshakeTimeout }))
     return server.on('tlsClientError', (_, socket) => socket.destroy())
   }
 
+  get #isSecure(): boolean {
+    return this.#credentials.cert !== undefined || this.#settings.secretKeys !== undefined
+  }
+
   get #serverOptions() {
-    const isMutual = this.#settings.requireClientCertificate
-    return { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
+    const { secretKeys, requireClientCertificate: isMutual } = this.#settings
+    return secretKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
   }
 
   #trackServer<S extends TlsServer>(server: S): S {
@@ -153,9 +169,11 @@ export class TlsFiles {
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refusalReason = socket.authorizationError as unknown as string | null | undefined
-      this.#onHandshakeFailed(
-        refusalReason ? `the certificate of the other side was refused: ${refusalReason}` : handshakeFault(error),
-      )
+      const mismatch = this.#settings.secretKeys && mismatchOf(error)
+      if (mismatch) this.#onHandshakeFailed(messageOf(mismatch), mismatch.code)
+      else if (refusalReason)
+        this.#onHandshakeFailed(`the certificate of the other side was refused: ${refusalReason}`, 'LINK_TLS')
+      else this.#onHandshakeFailed(handshakeFault(error), faultOf(error) === 'tls' ? 'LINK_TLS' : undefined)
     })
     server.once('close', () => this.#servers.delete(server))
     return server

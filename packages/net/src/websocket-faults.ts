@@ -2,7 +2,7 @@
  * Classifies the errors of Node.js and ws into a few kinds of connection faults, for status and metrics, and turns them
  * into readable messages.
  */
-import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
+import { type ConnectionFault, type ErrorCode, isSojournError, messageOf } from '@sojourn/core/internal'
 
 /** Prefixes of Node's codes for TLS and certificate errors. */
 const TLS_FAULT =
@@ -37,6 +37,7 @@ const FAULTS_BY_MESSAGE: readonly (readonly [RegExp, ConnectionFault])[] = [
 
 export const faultOf = (error: Error & { readonly code?: string }): ConnectionFault => {
   const { code = '', message } = error
+  if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT') return 'timeout'
   if (TLS_FAULT.test(code)) return 'tls'
   // Node's HTTP parser failed, so the other side does not speak HTTP.
   if (code.startsWith('HPE_')) return 'not-websocket'
@@ -53,7 +54,11 @@ export const frameFault = ({ code }: Error & { code?: string }): ErrorCode | und
  * Returns a readable reason if a connection failed because of TLS, and otherwise undefined.
  * @example await sendHttpRequest(url, request).catch((error) => console.log(tlsFault(error) ?? 'nobody answers'))
  */
-export const tlsFault = (error: Error): string | undefined => (faultOf(error) === 'tls' ? errorText(error) : undefined)
+export const tlsFault = (error: Error): string | undefined => {
+  // `sendHttpRequest` has already named a mismatch of keys from the secret.
+  if (isSojournError(error)) return messageOf(error)
+  return faultOf(error) === 'tls' ? errorText(error) : undefined
+}
 
 /**
  * Returns a one-line message. It unwraps the AggregateError that Node.js throws for a host with several addresses,

@@ -15,6 +15,7 @@ import {
 import type { WebSocket } from 'ws'
 import { verifiedCertificate } from './certificate.js'
 import { sharedLookup, withLookupDelay } from './name-lookup.js'
+import { dialedMismatchOf } from './secret-keys.js'
 import type { TlsOptions } from './tls.js'
 import { errorText, faultOf, frameFault } from './websocket-faults.js'
 import { loadWs } from './websocket-library.js'
@@ -150,6 +151,11 @@ export class WebSocketConnection implements SocketConnection {
 
   explainTimeout(message: string): string {
     return this.#rawSocket ? message : withLookupDelay(message, [new URL(this.#socket.url).hostname])
+  }
+
+  /** Sets the reason that the handler gets at the close, in place of the socket's own error. */
+  failWith({ message, code }: SojournError): void {
+    this.#failure ??= { why: message, code, fault: 'tls' }
   }
 
   setRawSocket(rawSocket: Socket): void {
@@ -289,6 +295,10 @@ export const dialWebSocket = (
     followRedirects: false,
   })
   const connection = new WebSocketConnection(socket, options.clock, closeTimeoutMs)
+  socket.prependListener('error', (error) => {
+    const mismatch = dialedMismatchOf(error, tls)
+    if (mismatch) connection.failWith(mismatch)
+  })
   socket.once('upgrade', ({ socket: rawSocket }) => {
     connection.setRawSocket(rawSocket)
     if (isBackground) rawSocket.unref()

@@ -10,7 +10,7 @@ import {
   openShared,
   withCallWarnings,
 } from '@sojourn/core/internal'
-import { REPLICA_SIGNATURES, reportUnsafeLinks, warnOfRelativeLocation } from '@sojourn/replica'
+import { listensWithTls, REPLICA_SIGNATURES, reportUnsafeLinks, warnOfRelativeLocation } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
 import { reportPublicCalls } from './own-address.js'
@@ -50,7 +50,7 @@ export const openRegion = async <D = AnyData, Text extends string = string>(
   const region = await openShared('region', options, open)
   reportUnsafeLinks(options)
   warnOfRelativeLocation(options.location)
-  if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)
+  if (!listensWithTls(options.tls) && !options.ports?.processes) reportPublicCalls(region.member.address)
   return region
 }
 

@@ -173,7 +173,7 @@ const linkSettings = (options: ParsedOptions, clock: Clock) => {
   if (listen && secret === undefined)
     refuseOption('secret', 'is not set, but listen is; give the secret of all regions')
   const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = limits
-  const certificates = tls && certificatesOf(tls, region, Object.keys(peers))
+  const certificates = tls && certificatesOf(tls, region, Object.keys(peers), options)
   return {
     /** Undefined if this process accepts no links. */
     listen,

@@ -36,6 +36,7 @@ import { hashSharedOptions } from './peering/connecting/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 import { SendWindows } from './peering/sending/send-window.js'
 import type { ShardStart } from './peering/sync/handoff-state.js'
+import { type Secrets, tlsKeysOf } from './secrets.js'
 import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
 import { withMethodCheck } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
@@ -130,7 +131,9 @@ export const tooManyWaiting = (limits: Limits, option: keyof Limits, description
   return new SojournError('OVERLOADED', `${limit} ${description} (limits.${option}). Check the links`, { limit })
 }
 
-type TlsSettings = NonNullable<ReturnType<typeof readSettings>['tls']>
+type ParsedTls = NonNullable<ReturnType<typeof readSettings>['tls']>
+/** `fromSecret` is optional, because apps can call `certificatesOf`. */
+type TlsSettings = Omit<ParsedTls, 'fromSecret'> & { readonly fromSecret?: boolean }
 
 /** The TLS certificates of links, and how often their files are checked for changes. */
 export interface Certificates {
@@ -140,15 +143,21 @@ export interface Certificates {
 }
 
 /**
- * Reads the certificates of links.
+ * Reads the certificates of links, or derives their keys from the secrets.
  * @example webSocketTransport(clock, certificatesOf(tls, 'eu', ['us']).transport)
  * @throws INVALID_OPTION for invalid options or files
  */
-export const certificatesOf = (tls: TlsSettings, region: string, peers: Iterable<string>): Certificates => {
+export const certificatesOf = (
+  tls: TlsSettings,
+  region: string,
+  peers: Iterable<string>,
+  secrets: Secrets = {},
+): Certificates => {
   const { bindRegion, reloadInterval } = tls
   throwFirstFault(linkTlsFaults(tls, 'tls', [region, ...peers]))
   const hostOf = bindRegion === undefined ? undefined : (peer: string) => hostOfRegion(bindRegion, peer)
-  const files = new TlsFiles('tls', tls, hostOf?.(region))
+  const secretKeys = tls.fromSecret ? tlsKeysOf(secrets, 'tls.fromSecret') : undefined
+  const files = new TlsFiles('tls', { ...tls, secretKeys }, hostOf?.(region))
   return { files, reloadIntervalMs: reloadInterval, transport: { tls: files, hostOf } }
 }
 
@@ -219,7 +228,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
   const { clock = systemClock, random = systemRandom, storage } = ports
   const peerQueries = { isPeer: (name: string) => peers.has(name), peerCount: () => peers.size }
   const encryptionOptions = { encryption: rest.encryption, random, keepsKey: !!host?.visit }
-  const certificates = tls && certificatesOf(tls, region, peers.keys())
+  const certificates = tls && certificatesOf(tls, region, peers.keys(), settings)
   return {
     region,
     ...{ shard, shards },

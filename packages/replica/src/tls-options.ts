@@ -21,6 +21,11 @@ export const TLS_OPTIONS = {
 }
 
 export const LINK_TLS_OPTIONS = {
+  fromSecret: option(
+    FLAG_RULE,
+    false,
+    'TLS without certificates, with a key that is derived from `secret`. That needs at least 32 characters',
+  ),
   ...TLS_OPTIONS,
   bindRegion: optional(
     textRule(REGION_HOSTS, isRegionHost),
@@ -28,6 +33,8 @@ export const LINK_TLS_OPTIONS = {
     'not checked',
   ),
 }
+
+const CERTIFICATE_OPTIONS = ['certFile', 'keyFile', 'caFile', 'requireClientCertificate', 'bindRegion'] as const
 
 type TlsInput = InputOf<typeof TLS_OPTIONS>
 
@@ -50,13 +57,18 @@ export const tlsFaults = (tls: TlsInput, path: string): OptionFault[] => {
   return faults
 }
 
-/** Like {@link tlsFaults}, for links, whose certificates may contain the region's name. */
+/** Like {@link tlsFaults}, for links, which may use the secret, or certificates with the region's name. */
 export const linkTlsFaults = (
   tls: InputOf<typeof LINK_TLS_OPTIONS>,
   path: string,
   regions: readonly string[],
 ): OptionFault[] => {
-  const { bindRegion, requireClientCertificate } = tls
+  const { fromSecret, bindRegion, requireClientCertificate } = tls
+  if (fromSecret)
+    return CERTIFICATE_OPTIONS.filter((name) => tls[name]).map((name) => ({
+      option: `${path}.${name}`,
+      what: 'is set, but fromSecret uses no certificates; remove one of the two',
+    }))
   const faults = tlsFaults(tls, path)
   if (bindRegion === undefined) return faults
   const refuse = (what: string) => faults.push({ option: `${path}.bindRegion`, what })

@@ -1,7 +1,9 @@
 /** Loads the TLS certificates of a server's listeners from its settings, and logs their problems. */
 import { type HostOf, TlsFiles } from '@sojourn/net'
+import { tlsKeysOf } from '@sojourn/replica'
 import { hostOfRegion } from '@sojourn/wire'
 import type { ServerSettings } from './config/schema.js'
+import { readSecret } from './config/secrets.js'
 import type { LogThrottle } from './log-throttle.js'
 
 export const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
@@ -16,10 +18,17 @@ export const regionHostResolver = ({ links }: ServerSettings): HostOf | undefine
   return bindRegion === undefined ? undefined : (region) => hostOfRegion(bindRegion, region)
 }
 
-/** Loads the certificate files of one listener. @throws INVALID_OPTION */
+const readLinkSecrets = (settings: ServerSettings) => ({
+  secret: readSecret(settings, 'secret'),
+  acceptedSecret: readSecret(settings, 'acceptedSecret'),
+})
+
+/** Loads the certificate files of one listener, or derives its keys. @throws INVALID_OPTION */
 export const loadCertificates = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
-  const ownHost = listener === 'links' ? regionHostResolver(settings)?.(settings.region) : undefined
-  return new TlsFiles(`${listener}.tls`, settings[listener].tls, ownHost, listener === 'links')
+  if (listener !== 'links') return new TlsFiles(`${listener}.tls`, settings[listener].tls, undefined, false)
+  const { tls } = settings.links
+  const secretKeys = tls.fromSecret ? tlsKeysOf(readLinkSecrets(settings), 'links.tls.fromSecret') : undefined
+  return new TlsFiles('links.tls', { ...tls, secretKeys }, regionHostResolver(settings)?.(settings.region))
 }
 
 /** Loads the certificate files of all listeners. @throws INVALID_OPTION */
@@ -34,6 +43,10 @@ export const logCertificates = (tls: { readonly [name in ListenerName]: TlsFiles
   for (const [listener, files] of Object.entries(tls)) {
     const { warning } = files
     if (warning !== undefined) log.warn(`certificate ${listener}`, { listener }, warning)
-    files.onHandshakeFailed((why) => log.warn(`tls ${listener} ${why}`, { listener, why }, 'TLS handshake failed'))
+    files.onHandshakeFailed((why, code) => {
+      // A peer that cannot finish its handshake is cut off or hung, which the status of its link shows.
+      if (listener === 'links' && code === undefined) return
+      log.warn(`tls ${listener} ${why}`, { listener, why }, 'TLS handshake failed')
+    })
   }
 }

@@ -4,7 +4,6 @@ import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
 import { Machine } from '#support/pages/regional-shop.js'
 import { applyDiff, commandOf, snippetsOfPage } from '#support/pages/snippets.js'
-import { has } from '#support/processes/program.js'
 import { EVERYTHING } from '#support/runs.js'
 import { until } from '#support/until.js'
 import { pause } from '../../nemesis/src/pause.js'
@@ -123,97 +122,80 @@ const lostIn = async (machine: Machine, visits: readonly Visit[]): Promise<strin
   return lost
 }
 
-const hasOpenSsl = await has(
-  'sh',
-  ['-c', 'openssl req -help 2>&1 | grep -q CAkey'],
-  'the guide to regions, with OpenSSL 3',
-)
+it('[README-1] three embedded regions link over TLS, deploy without a failed request, and keep every replicated write when a machine is lost', {
+  timeout: 600_000,
+}, async () => {
+  const linkPorts = { eu: await freePort(), us: await freePort(), ap: await freePort() }
+  const cluster = { secret: randomBytes(32).toString('base64'), linkPorts }
+  const firstApp = snippetsOfPage('docs/guide/production.md')[0]!.code
+  const app = applyDiff(firstApp, snippetWith('REGION'))
+  const checkLinks = (machine: Machine) => machine.shell(snippetWith('status --check'))
+  const deployTo = async (region: string, code = app) => {
+    const machine = await Machine.create(region, cluster)
+    await machine.install(code)
+    await machine.start()
+    return machine
+  }
 
-it.runIf(hasOpenSsl)(
-  '[README-1] three embedded regions link over TLS, deploy without a failed request, and keep every replicated write when a machine is lost',
-  { timeout: 600_000 },
-  async () => {
-    const linkPorts = { eu: await freePort(), us: await freePort(), ap: await freePort() }
-    const cluster = { secret: randomBytes(32).toString('base64'), linkPorts }
-    const computer = await Machine.create('none', cluster)
-    const firstApp = snippetsOfPage('docs/guide/production.md')[0]!.code
-    const app = applyDiff(firstApp, snippetWith('REGION'))
-    const issueCertificates = () => computer.shell(snippetWith('-CAkey').replace('$region.shop.example', 'localhost'))
-    const copyCertificates = (machine: Machine) =>
-      machine.shell(`cd ${computer.folder}; cp ca.crt ${machine.region}.crt ${machine.region}.key /etc/shop`)
-    const checkLinks = (machine: Machine) => machine.shell(snippetWith('status --check'))
-    const deployTo = async (region: string, code = app) => {
-      const machine = await Machine.create(region, cluster)
-      await Promise.all([copyCertificates(machine), machine.install(code)])
-      await machine.start()
-      return machine
-    }
-    await computer.shell(snippetWith('shop-ca'))
-    await issueCertificates()
+  // The shop of the previous page has users.
+  const eu = await deployTo('eu', firstApp)
+  const traffic = new Traffic()
+  traffic.routes.set('eu', eu)
+  traffic.start()
+  onTestFinished(() => traffic.stop())
+  await traffic.flows()
 
-    // The shop of the previous page has users.
-    const eu = await deployTo('eu', firstApp)
-    const traffic = new Traffic()
-    traffic.routes.set('eu', eu)
-    traffic.start()
-    onTestFinished(() => traffic.stop())
+  // Link the regions, and route users.
+  await eu.install(app)
+  await eu.restart()
+  const us = await deployTo('us')
+  await until(async () => /us → eu +live/.test(await us.shell(commandOf(PAGE, 'status'))), 'the first link')
+  const ap = await deployTo('ap')
+  await Promise.all([eu, us, ap].map(checkLinks))
+  traffic.routes.set('us', us).set('ap', ap)
+  await traffic.flows()
+
+  // Deploy a release. To save time, the CI tier deploys all regions at once.
+  for (const machines of EVERYTHING ? [[eu], [us], [ap]] : [[eu, us, ap]])
+    await Promise.all(
+      machines.map(async (machine) => {
+        await machine.restart()
+        await checkLinks(machine)
+      }),
+    )
+  expect(traffic.failures.map(({ text }) => text)).toEqual([])
+
+  // A link carries writes in order, so `us` has all of these once it shows a later one.
+  const replicated = new Set(traffic.confirmed)
+  const { cookie } = await send(eu, 'POST', '/login', { user: 'ada', cookie: '' })
+  await send(eu, 'POST', '/cart/tea', { user: 'ada', cookie: cookie! })
+  await until(async () => (await send(us, 'GET', '/', { user: 'ada', cookie: cookie! })).cart[0], 'the tea in us')
+
+  /** The visits that a machine had served when it was lost. Only their requests may fail. */
+  const interrupted = new Set<Visit>()
+  const lose = async (lost: Machine, recover: () => Promise<Machine>) => {
+    await lost.kill()
+    traffic.routes.delete(lost.region)
+    for (const visit of traffic.visits) if (visit.writes.some(({ machine }) => machine === lost)) interrupted.add(visit)
     await traffic.flows()
-
-    // Link the regions, and route users.
-    await eu.install(app)
-    await eu.restart()
-    const us = await deployTo('us')
-    await until(async () => /us → eu +live/.test(await us.shell(commandOf(PAGE, 'status'))), 'the first link')
-    const ap = await deployTo('ap')
-    await Promise.all([eu, us, ap].map(checkLinks))
-    traffic.routes.set('us', us).set('ap', ap)
+    const machine = await recover()
+    await checkLinks(machine)
+    traffic.routes.set(machine.region, machine)
     await traffic.flows()
+    return machine
+  }
+  const replacement = await lose(eu, () => deployTo('eu'))
+  // The disk of `ap` survives, so all its writes must hold.
+  await lose(ap, () => ap.start().then(() => ap))
+  await traffic.stop()
+  expect(traffic.failures.filter(({ visit }) => !interrupted.has(visit)).map(({ text }) => text)).toEqual([])
 
-    // Deploy a release, with renewed certificates. To save time, the CI tier deploys all regions at once.
-    await issueCertificates()
-    for (const machines of EVERYTHING ? [[eu], [us], [ap]] : [[eu, us, ap]])
-      await Promise.all(
-        machines.map(async (machine) => {
-          await copyCertificates(machine)
-          await machine.restart()
-          await checkLinks(machine)
-        }),
-      )
-    expect(traffic.failures.map(({ text }) => text)).toEqual([])
+  for (const write of traffic.confirmed) if (write.machine === eu && !replicated.has(write)) write.mustHold = false
+  const machines = [replacement, us, ap]
+  const locations = machines.map((machine) => machine.localize('--location /var/lib/shop/sessions'))
+  await us.shell(`./node_modules/.bin/sojourn verify --wait 1m ${locations.join(' ')}`)
+  expect(await Promise.all(machines.map((machine) => lostIn(machine, traffic.visits)))).toEqual([[], [], []])
 
-    // A link carries writes in order, so `us` has all of these once it shows a later one.
-    const replicated = new Set(traffic.confirmed)
-    const { cookie } = await send(eu, 'POST', '/login', { user: 'ada', cookie: '' })
-    await send(eu, 'POST', '/cart/tea', { user: 'ada', cookie: cookie! })
-    await until(async () => (await send(us, 'GET', '/', { user: 'ada', cookie: cookie! })).cart[0], 'the tea in us')
-
-    /** The visits that a machine had served when it was lost. Only their requests may fail. */
-    const interrupted = new Set<Visit>()
-    const lose = async (lost: Machine, recover: () => Promise<Machine>) => {
-      await lost.kill()
-      traffic.routes.delete(lost.region)
-      for (const visit of traffic.visits)
-        if (visit.writes.some(({ machine }) => machine === lost)) interrupted.add(visit)
-      await traffic.flows()
-      const machine = await recover()
-      await checkLinks(machine)
-      traffic.routes.set(machine.region, machine)
-      await traffic.flows()
-      return machine
-    }
-    const replacement = await lose(eu, () => deployTo('eu'))
-    // The disk of `ap` survives, so all its writes must hold.
-    await lose(ap, () => ap.start().then(() => ap))
-    await traffic.stop()
-    expect(traffic.failures.filter(({ visit }) => !interrupted.has(visit)).map(({ text }) => text)).toEqual([])
-
-    for (const write of traffic.confirmed) if (write.machine === eu && !replicated.has(write)) write.mustHold = false
-    const machines = [replacement, us, ap]
-    const locations = machines.map((machine) => machine.localize('--location /var/lib/shop/sessions'))
-    await us.shell(`./node_modules/.bin/sojourn verify --wait 1m ${locations.join(' ')}`)
-    expect(await Promise.all(machines.map((machine) => lostIn(machine, traffic.visits)))).toEqual([[], [], []])
-
-    await Promise.all(machines.map((machine) => machine.kill()))
-    expect([eu, ...machines].map(({ printed }) => printed).join('')).not.toMatch(/SOJOURN_(UNSAFE|\w+_LOCATION)/)
-  },
-)
+  await Promise.all(machines.map((machine) => machine.kill()))
+  expect([eu, ...machines].map(({ printed }) => printed).join('')).not.toMatch(/SOJOURN_(UNSAFE|\w+_LOCATION)/)
+})

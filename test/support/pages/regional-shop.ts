@@ -57,7 +57,7 @@ export class Machine {
       await machine.kill()
       await rm(machine.folder, { recursive: true })
     })
-    for (const path of ['etc', 'lib']) await mkdir(join(machine.folder, path))
+    await mkdir(join(machine.folder, 'lib'))
     return machine
   }
 
@@ -66,7 +66,6 @@ export class Machine {
     const { linkPorts } = this.#cluster
     return text
       .replaceAll('/var/lib/shop', join(this.folder, 'lib'))
-      .replaceAll('/etc/shop', join(this.folder, 'etc'))
       .replace("host: '0.0.0.0', port: 7400", `host: '127.0.0.1', port: ${linkPorts[this.region]}`)
       .replace(/\$\{name\}\.shop\.example:7400/, `localhost:\${${JSON.stringify(linkPorts)}[name]}`)
   }

@@ -56,7 +56,7 @@ const ERRORS = {
   LINK_REGION: [500, 'The peer is not a member, or has a new store and does not answer at its address. Check `peers`, or run `sojourn region add`. A damaged region also refuses peers that cannot refill it.'],
   LINK_REGION_TAKEN: [500, 'Two stores run, or have run, as the same region. Stop the clone, or give it its own `secret` and `peers`.'],
   LINK_SKEW: [500, 'The clocks differ by more than maxClockSkew. Fix NTP.'],
-  LINK_TLS: [500, "The TLS handshake failed: a certificate is untrusted, expired, missing, or for another host."],
+  LINK_TLS: [500, "The TLS handshake failed: a certificate is untrusted, expired, missing, or for another host, or only one side has `fromSecret`."],
   LINK_CERTIFICATE: [500, "The peer's certificate is not for its region (`bindRegion`). Issue one with that name."],
   LINK_TIMEOUT: [500, "The peer was silent for links.timeout. Check the network and the peer's load."],
   LINK_DUPLICATE: [500, 'Both regions dialed, and kept the other connection.'],

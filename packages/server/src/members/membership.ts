@@ -52,7 +52,7 @@ export class MembershipPart implements Part {
       secret,
       acceptedSecret,
       clock,
-      credentials: () => tls.links.credentials,
+      credentials: () => tls.links.dialOptions,
       hostOf: regionHostResolver(config.settings),
       onError: ({ code, message }) => throttle.warn(`regions ${code}`, { code }, message),
     })
@@ -90,7 +90,7 @@ export class MembershipPart implements Part {
     const deadline = clock.monotonic() + PROBE_TIMEOUT_MS
     for (;;) {
       const request = { method: 'GET', path: '/', headers: {}, timeoutMs: PROBE_TIMEOUT_MS } as const
-      const fault = await sendHttpRequest(new URL(url), { ...request, tls: tls.links.credentials }).then(
+      const fault = await sendHttpRequest(new URL(url), { ...request, tls: tls.links.dialOptions }).then(
         async (answer) => {
           // A WebSocket listener answers plain HTTP with 426. The body tells a client listener from a link listener.
           const isWebSocketListener = answer.statusCode === 426

@@ -145,6 +145,8 @@ export {
   absent as decryptBytes,
   absent as EndLog,
   absent as cookieKeysOf,
+  absent as listensWithTls,
+  absent as tlsKeysOf,
   absent as endAll,
   absent as ExcessSessions,
   absent as inspectSession,

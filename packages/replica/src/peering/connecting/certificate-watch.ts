@@ -30,10 +30,11 @@ export class CertificateWatch {
   start(): void {
     const { certificates, clock, onError } = this.#options
     if (certificates === undefined) return
-    certificates.files.onHandshakeFailed((reason) => {
+    certificates.files.onHandshakeFailed((reason, code) => {
+      if (code === undefined) return
       if (this.#reportedReasons.has(reason) || this.#reportedReasons.size >= MAX_REPORTED_REASONS) return
       this.#reportedReasons.add(reason)
-      onError(new SojournError('LINK_TLS', `a TLS handshake with a peer failed: ${reason}`))
+      onError(new SojournError(code, `a TLS handshake with a peer failed: ${reason}`))
     })
     this.#timer = clock.after(certificates.reloadIntervalMs, () => {
       this.#reportedReasons.clear()

@@ -75,7 +75,7 @@ export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {})
   checkOption(clock, 'clock', CLOCK_RULE)
   checkOptions(options, OPTION_TABLE, 'webSocketTransport')
   const { tls, hostOf, name = 'listen', option = 'listen', allowedOrigins = [] } = options
-  const { createServer = tls?.createServer, dialOptions = tls && (() => tls.credentials) } = options
+  const { createServer = tls?.createServer, dialOptions = tls && (() => tls.dialOptions) } = options
   return {
     dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
       const connection = dialWebSocket(url, withTlsErrorCode(handler, tls), {
@@ -118,6 +118,8 @@ const forLink = (connection: SocketConnection, hostOf: HostOf | undefined): Conn
   })
 }
 
+const PROTOCOL_ADVICE = 'Check ws:// or wss:// in peers. If the peer has tls.fromSecret, set it here, too'
+
 /**
  * Maps TLS failures to the error code LINK_TLS.
  * @param ownCertificate the certificate that this side presents
@@ -135,6 +137,7 @@ const withTlsErrorCode = (handler: ConnectionHandler, ownCertificate?: TlsFiles)
       // A server that refuses our certificate only resets the connection, so add the likely reason ourselves.
       const refusal = fault === 'reset' && !isOpen ? ownCertificate?.warning : undefined
       if (refusal !== undefined) handler.closed(`${why}. ${refusal}`, 'LINK_TLS', 'tls')
+      else if (why.endsWith('(EPROTO)')) handler.closed(`${why}. ${PROTOCOL_ADVICE}`, 'LINK_TLS', fault)
       else handler.closed(why, code ?? (fault === 'tls' ? 'LINK_TLS' : undefined), fault)
     },
   }

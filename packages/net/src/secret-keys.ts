@@ -1,0 +1,69 @@
+/**
+ * TLS without certificates, for the option `tls.fromSecret` (ADR 142). Both sides derive a pre-shared key from the
+ * regions' secret, and TLS 1.3 authenticates them with it. Each connection still has its own key exchange, so a secret
+ * that leaks later opens no recorded traffic.
+ */
+import { hkdfSync } from 'node:crypto'
+import { SojournError } from '@sojourn/core/internal'
+
+/** Node.js gives a pre-shared key the digest SHA-256, so it works only with a cipher suite that has this digest. */
+const SUITE = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } as const
+
+const derive = (secret: string, purpose: string, bytes: number): Buffer =>
+  Buffer.from(hkdfSync('sha256', secret, 'sojourn tls', purpose, bytes))
+
+/** The identity is sent unencrypted. It tells a listener which of its two keys the dialer uses. */
+const keyOf = (secret: string) => ({
+  psk: derive(secret, 'key', 32),
+  identity: derive(secret, 'identity', 8).toString('hex'),
+})
+
+/** Returns the TLS options of both sides. The dialer uses `secret`, and the listener also takes `acceptedSecret`. */
+export const secretKeysOf = (secret: string, acceptedSecret = secret) => {
+  const own = keyOf(secret)
+  const accepted = keyOf(acceptedSecret)
+  // An unknown identity gets our key, too. TLS then fails with the alert for a wrong key, which a proxy does not send.
+  const findKey = (_socket: unknown, identity: string) => (identity === accepted.identity ? accepted : own).psk
+  return {
+    listening: { ...SUITE, pskCallback: findKey },
+    dialing: {
+      ...SUITE,
+      isFromSecret: true,
+      pskCallback: () => own,
+      // TLS would also accept a listener that shows a trusted certificate instead of knowing the key. So no authority
+      // is trusted, and NODE_TLS_REJECT_UNAUTHORIZED cannot turn the check off.
+      ca: [],
+      rejectUnauthorized: true,
+      checkServerIdentity: () => undefined,
+    },
+  }
+}
+
+export type SecretKeys = ReturnType<typeof secretKeysOf>
+
+const OTHER_SECRET = 'the other side has another secret, so tls.fromSecret gives it another key. Give all the same'
+const NO_TLS = 'the other side does not use TLS. Set tls.fromSecret there, too. Until then, dial it with ws://'
+const NO_KEY =
+  'the other side uses TLS with certificates. Set tls.fromSecret there, too. A proxy in between must pass TCP through, and not end TLS'
+
+/** The causes of a failed handshake, by OpenSSL's words for them. The first that matches applies. */
+const MISMATCHES = [
+  // A listener finds that the key's binder is wrong. Its alert is "illegal parameter" in Node.js 20.
+  [/binder does not verify|alert (decrypt error|illegal parameter)/, 'LINK_SECRET', OTHER_SECRET],
+  [/http request|wrong version number|packet length too long/, 'LINK_TLS', NO_TLS],
+  [
+    /certificate|alert (?!bad record mac)|no suitable signature|no shared cipher|unsupported protocol/,
+    'LINK_TLS',
+    NO_KEY,
+  ],
+] as const
+
+/** Names the cause of a failed handshake with a key from the secret. Undefined if the error shows no mismatch. */
+export const mismatchOf = (error: Error): SojournError | undefined => {
+  const [, code, message] = MISMATCHES.find(([words]) => words.test(error.message)) ?? []
+  return code && new SojournError(code, message!, { cause: error })
+}
+
+/** Like {@link mismatchOf}, for a connection that was dialed with any options. */
+export const dialedMismatchOf = (error: Error, tls: object = {}): SojournError | undefined =>
+  'isFromSecret' in tls ? mismatchOf(error) : undefined
