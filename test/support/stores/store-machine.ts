@@ -43,6 +43,8 @@ export class StoreMachine {
   journal: Journal | undefined
   /** Entries up to this number survive a power failure. */
   protected synced = 0
+  /** How often a full disk has refused to sync the journal. */
+  protected refusedSyncs = 0
   /** Entries up to this number have survived all power failures since the last check. */
   protected outlived = Number.POSITIVE_INFINITY
   /** Entries that could not be read at the last opening. */
@@ -161,7 +163,10 @@ export class StoreMachine {
         this.synced = Math.min(this.synced, journal.head)
         const sync = async () => {
           const { head } = journal
-          await journal.sync()
+          await journal.sync().catch((error: unknown) => {
+            this.refusedSyncs++
+            throw error
+          })
           this.synced = Math.max(this.synced, head)
         }
         const read = (after: number) => this.#noted(journal.read(after))

@@ -289,8 +289,12 @@ export class StoreWorld extends StoreMachine {
   #acknowledge(state: State): void {
     const process = this.process!
     const atRiskMs = AT_RISK_MS[this.#options.fsync]
+    const { refusedSyncs } = this
     const promise = () => {
-      if (process.isAlive()) state.isPromised = true
+      if (!process.isAlive()) return
+      // The times of KEEP-2 apply only while the disk accepts writes, so they begin again after a refusal.
+      if (this.refusedSyncs > refusedSyncs) this.#acknowledge(state)
+      else state.isPromised = true
     }
     state.isAcked = true
     if (atRiskMs === 0) promise()

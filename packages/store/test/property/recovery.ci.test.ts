@@ -385,6 +385,35 @@ describe.each(['always', 'everysec', 'never'] as const)('[KEEP-2] fsync: %s', (f
   })
 })
 
+describe('[KEEP-2] a disk that refuses to sync the journal', () => {
+  /** Acknowledges a write, and keeps the disk full for longer than the write would be at risk. */
+  const afterFullDisk = async (seed: number) => {
+    const world = new StoreWorld({ seed, fsync: 'everysec', limits: {}, appendMs: 0, isRemote: false })
+    await world.open()
+    await world.create(keyOf(0), 40)
+    await world.time.advance(0)
+    world.disk.fullParts.add('journal')
+    await world.time.advance(2 * AT_RISK_MS.everysec)
+    expect(world.failures).toContainEqual(expect.objectContaining({ code: 'STORE_FAILED' }))
+    return world
+  }
+  const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8]
+
+  test('is reported, and a power cut may then take a write', async () => {
+    for (const seed of SEEDS) await restart(await afterFullDisk(seed), 'power')
+  })
+
+  test('gets the write once it has room again, without a further commit', async () => {
+    for (const seed of SEEDS) {
+      const world = await afterFullDisk(seed)
+      world.disk.fullParts.clear()
+      await world.time.advance(AT_RISK_MS.everysec)
+      await restart(world, 'power')
+      expect(world.store.counts.sessions).toBe(1)
+    }
+  })
+})
+
 describe('[CRYPT-4] recovery with key rotation', () => {
   test('a repeatedly rekeyed store recovers like an unencrypted one, with no key older than its last completed rekey', async () => {
     const rekeys = { begun: 0, done: 0 }
