@@ -11,7 +11,12 @@ import { reached } from './situations.js'
 /** The steps in which time passes after a history, until the last tombstone is gone. */
 const LAST_MINUTES = [30, 30, 60, 80]
 
-export const play = async (cluster: Cluster, { names, granularity, steps }: History): Promise<void> => {
+/** @param expectSilence checks that settled regions neither commit nor send anything */
+export const play = async (
+  cluster: Cluster,
+  { names, granularity, steps }: History,
+  expectSilence?: () => Promise<void>,
+): Promise<void> => {
   const { regions, clock, links } = cluster
   const users = { Ada: new Shopper(cluster, granularity), Bob: new Shopper(cluster, granularity) }
   const previous = new Map<string, Prediction>()
@@ -56,8 +61,10 @@ export const play = async (cluster: Cluster, { names, granularity, steps }: Hist
     await compareWithModel()
   }
 
+  await expectSilence?.()
   cluster.heal(links)
   await compareWithModel()
+  await expectSilence?.()
   // This also compares the order of items, which the model leaves open.
   await regions.settled()
 

@@ -2,16 +2,24 @@
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
+import { TrafficWatch } from '#support/simulation/traffic-watch.js'
 import { withRegions } from '#support/simulation/virtual-regions.js'
 import { Cluster, optionsFor } from './cluster.js'
 import { histories } from './histories.js'
 import { play } from './play.js'
 
-test('[CONV-5] [LATER-1] [CRED-3] [EXP-1] [EXP-4] [QUO-1] after each step, every region has the values, deadlines, logins and tombstones that a model predicts', () =>
+const HEARTBEAT_MS = 5_000
+
+test('[CONV-5] [LATER-1] [CRED-3] [EXP-1] [EXP-4] [QUO-1] after each step, every region has the values, deadlines, logins and tombstones that a model predicts, and idle regions fall silent', () =>
   fc.assert(
     fc.asyncProperty(histories(50), (history) => {
-      const options = { ...optionsFor(history, '5s'), seed: history.seed }
-      return withRegions(history.names, options, (regions) => play(new Cluster(regions, options.ports.clock), history))
+      const traffic = new TrafficWatch()
+      const options = { ...optionsFor(history, HEARTBEAT_MS), seed: history.seed, wrapTransport: traffic.wrap }
+      return withRegions(history.names, options, (regions, { time }) =>
+        play(new Cluster(regions, options.ports.clock), history, () =>
+          traffic.expectSilence(regions.all, time, HEARTBEAT_MS),
+        ),
+      )
     }),
     { numRuns: runs(240) },
   ))

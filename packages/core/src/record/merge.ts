@@ -116,8 +116,7 @@ export const applyRecord = (
 /** @param item the item that has brought the record, if any */
 const mergeRecord = (current: SessionRecord | undefined, theirs: SessionRecord, now: number, item?: Item): Decision => {
   if (timestampedPartsOf(theirs).some((timestamped) => isFarAhead(timestamped, now))) return REFUSED
-  // Expired records are accepted too, and purged soon. If this region acknowledged a peer's writes without storing
-  // them, the peer would never send them again.
+  // Expired records are accepted too, because another region may have renewed the session.
   const next = current ? joinRecords(current, theirs) : theirs
   if (current && sameRecord(next, current)) return UNCHANGED
   const encoded = item?.type === 'record' && next === theirs ? item.record : undefined

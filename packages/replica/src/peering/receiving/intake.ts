@@ -19,6 +19,7 @@ import type { Conflicts } from '../../conflicts.js'
 import type { ReplicaContext } from '../../context.js'
 import type { Outbox } from '../../outbox/outbox.js'
 import { type LateWriteContext, LateWrites } from './late-writes.js'
+import { OverdueRecords } from './overdue-records.js'
 import { RefusedLogouts } from './refused-logouts.js'
 
 interface IntakeContext extends ReplicaContext, LateWriteContext {
@@ -76,6 +77,7 @@ export class Intake {
   readonly lateWrites: LateWrites
   readonly refusedLogouts = new RefusedLogouts()
   readonly #context: IntakeContext
+  readonly #overdueRecords: OverdueRecords
   /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
   readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
   /** Each watch belongs to a pending call, which bounds their number. */
@@ -84,6 +86,7 @@ export class Intake {
   constructor(context: IntakeContext) {
     this.#context = context
     this.lateWrites = new LateWrites(context)
+    this.#overdueRecords = new OverdueRecords(context)
   }
 
   watchMerges(key: SessionKey, onMerge?: MergeWatch['onMerge']): MergeWatch {
@@ -127,6 +130,7 @@ export class Intake {
     const { store, outbox } = this.#context
     const isCatchUp = arrival === 'scan'
     const mergeOptions = this.#mergeOptions
+    const { now } = mergeOptions
     const changedRecords = new Map<SessionKey, SessionRecord>()
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
@@ -151,11 +155,15 @@ export class Intake {
     }
     if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys.length)
     for (const { key, decision, reading, bytes } of accepted) {
+      // The items of an unknown record are judged together, because a later one may renew it.
+      if (reading?.state === 'absent' && !this.#overdueRecords.admit(region, key, changedRecords.get(key)!, now))
+        changedRecords.delete(key)
+      if (!changedRecords.has(key)) continue
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key, 'memory') as RecordRead)
       const { next } = decision
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
-      const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, mergeOptions.now)
+      const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, now)
       const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp, isLate })
       if (written) writes.add(written)
     }
@@ -241,6 +249,7 @@ export class Intake {
         const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
+        if (reading.state === 'absent' && !this.#overdueRecords.admit(region, key, theirs, mergeOptions.now)) continue
         this.#commitDecision(key, reading, decision, { source: region })
         mergedKeys.add(key)
       }

@@ -1,0 +1,59 @@
+/**
+ * Decides about *overdue* records: those that a peer sends, that are unknown here, and whose purge is already due
+ * (ADR 7).
+ *
+ * A region that stored each of them would pass it on, purge it, and take it again from the next peer, so that it circled
+ * for ever. But dropping each would lose a late edit that we must relay to a region that has renewed the session. So an
+ * overdue record is dropped unless somebody may need it, and is then stored only once.
+ */
+import { invisibleEverywhereAt, recordVersion, type SessionKey, type SessionRecord } from '@sojourn/core/internal'
+import type { ReplicaContext } from '../../context.js'
+
+/** The most overdue records that are remembered. Further ones are dropped, because forgetting one lets it circle. */
+export const MAX_REMEMBERED_RECORDS = 16_384
+/** The records are forgotten once none has been stored for this long. */
+export const FORGET_AFTER_MS = 600_000
+
+export class OverdueRecords {
+  readonly #context: ReplicaContext
+  /** The key and version of each overdue record that was stored. */
+  readonly #stored = new Set<string>()
+  /** When the last of them was stored (monotonic). */
+  #lastStoredAt = 0
+
+  constructor(context: ReplicaContext) {
+    this.#context = context
+  }
+
+  /** Returns true if a peer's record that is unknown here must be stored. */
+  admit(sender: string, key: SessionKey, record: SessionRecord, now: number): boolean {
+    const { settings, clock } = this.#context
+    const isOverdue = invisibleEverywhereAt(record) + settings.purgeGraceMs <= now && clock.mayPurge
+    if (!isOverdue) return true
+    // A region with sinks may have to deliver the record's events in the place of its writer.
+    const isNeeded = settings.events.sinks.length > 0 || this.#mayBeRenewed(sender, record, now)
+    return isNeeded && this.#tryRemember(key + recordVersion(record))
+  }
+
+  /**
+   * True if a third region may have kept the session alive. It has not if we have all its commits up to `purgeGrace`
+   * ago, because we would then still have the session, too.
+   */
+  #mayBeRenewed(sender: string, record: SessionRecord, now: number): boolean {
+    const { settings, clock, links } = this.#context
+    if (record.kind === 'ended' || record.limit.retainUntil <= now) return false
+    const graceBegin = clock.monotonic() - settings.purgeGraceMs
+    const hasCommitsOf = (region: string) => links.get(region)?.peerHead.isCompleteAt(graceBegin)
+    return [...settings.peers.keys()].some((region) => region !== sender && !hasCommitsOf(region))
+  }
+
+  /** Remembers a record. Returns false if it was stored before, or if too many were. */
+  #tryRemember(version: string): boolean {
+    const now = this.#context.clock.monotonic()
+    if (now - this.#lastStoredAt >= FORGET_AFTER_MS) this.#stored.clear()
+    if (this.#stored.has(version) || this.#stored.size >= MAX_REMEMBERED_RECORDS) return false
+    this.#stored.add(version)
+    this.#lastStoredAt = now
+    return true
+  }
+}

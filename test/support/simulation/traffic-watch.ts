@@ -1,0 +1,48 @@
+/** Watches the messages between regions in virtual time, to check that idle regions fall silent. */
+import assert from 'node:assert/strict'
+import { type ConnectionHandler, DEFAULT_LIMITS, type Transport } from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
+import { decodeMessage } from '@sojourn/wire'
+import type { WorldTime } from '../../../packages/sim/src/machine/time.js'
+
+/** The heartbeats for which regions may still report their progress after the last commit. */
+const SETTLING_HEARTBEATS = 2
+/** While a region has no link to another, a `vouch` for it goes with each heartbeat. */
+const HEARTBEAT_TYPES = ['heartbeat', 'vouch']
+
+export class TrafficWatch {
+  /** The types of the messages that have arrived. Undefined while nobody watches. */
+  #types: Set<string> | undefined
+
+  /** The option `wrapTransport` of the regions. */
+  readonly wrap = (transport: Transport): Transport => ({
+    dial: (url, handler, options) => transport.dial(url, this.#watching(handler), options),
+    listen: (at, accept, options) => transport.listen(at, (connection) => this.#watching(accept(connection)), options),
+  })
+
+  #watching(handler: ConnectionHandler): ConnectionHandler {
+    return {
+      received: (frame) => {
+        this.#types?.add(decodeMessage(frame, DEFAULT_LIMITS.maxFrameBytes).type)
+        handler.received(frame)
+      },
+      opened: () => handler.opened(),
+      drained: () => handler.drained(),
+      closed: (...reasons) => handler.closed(...reasons),
+    }
+  }
+
+  /** Checks that settled regions make no further commit, and soon send nothing but heartbeats. */
+  async expectSilence(regions: readonly Replica[], time: WorldTime, heartbeatMs: number): Promise<void> {
+    const heads = () => regions.map(({ region, runtime }) => `${region} ${runtime.store.committed}`)
+    const settledHeads = heads()
+    await time.sleep(SETTLING_HEARTBEATS * heartbeatMs)
+    assert.deepEqual(heads(), settledHeads, 'idle regions still commit')
+    const types = new Set<string>()
+    this.#types = types
+    await time.sleep(heartbeatMs)
+    this.#types = undefined
+    for (const type of HEARTBEAT_TYPES) types.delete(type)
+    assert.deepEqual([...types], [], `idle regions still send ${[...types].join(', ')}`)
+  }
+}
