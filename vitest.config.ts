@@ -99,7 +99,10 @@ const TIERS = [
   // The store behaves the same if every row is split into a head and a body.
   {
     name: 'full:split',
-    include: ['packages/store/test/{integration,property,simulation}/*.test.ts', '!**/{bodies,split-rows}.ci.test.ts'],
+    include: [
+      'packages/store/test/{integration,property,simulation}/*.test.ts',
+      '!**/{bodies,default-format,split-rows}.ci.test.ts',
+    ],
     setupFiles: ['test/support/stores/split-every-row.ts'],
     env: { SOJOURN_ROWS: 'split' },
   },

@@ -267,7 +267,7 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     maxClockSkewMs: maxClockSkew,
     purgeGraceMs: rest.purgeGrace,
     ...linkSettings(links, windows ?? new SendWindows(clock, limits)),
-    maxFormat: rest.maxFormat,
+    maxFormat: options.maxFormat,
     ...{ ...hooks, host, move, limits },
     memory: rest.memory,
     ports: {

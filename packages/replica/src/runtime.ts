@@ -40,10 +40,11 @@ import { ForeignLogins } from './subjects/foreign-logins.js'
 import { Logins } from './subjects/logins.js'
 import { Subjects } from './subjects/subjects.js'
 
-/** A directory splits its large rows once all its processes allow that, and joins them if this one does not (ADR 59). */
+/** A directory may split its large rows once all its processes allow that, and joins them if this one does not (ADR 59). */
 const rowLayoutOf = ({ maxFormat, formatHost }: ReplicaSettings) => {
-  if (maxFormat < FORMATS.split) return 'whole'
-  return formatHost?.allowsSplitRows?.() === false ? 'unchanged' : 'split'
+  if (maxFormat !== undefined && maxFormat < FORMATS.split) return 'whole'
+  if (formatHost?.allowsSplitRows?.() === false) return 'unchanged'
+  return maxFormat === undefined ? 'default' : 'split'
 }
 
 export class Runtime implements ReplicaContext {

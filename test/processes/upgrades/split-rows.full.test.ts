@@ -51,7 +51,7 @@ it.each([undefined, ringOf('a')])(
       expect(sessions.map(({ data }) => data.n)).toEqual(ids.map(() => rounds))
     }
 
-    const second = await start('current', place)
+    const second = await start('current', { ...place, maxFormat: 6 })
     await until(async () => (await shardsOf(second)).length === 2, 'half of the shards')
     await addAt(second)
     await until(async () => (await shardsOf(second)).every(({ store }) => store.checkpoints.rows > 0), 'checkpoints')
@@ -80,6 +80,28 @@ it.each([undefined, ringOf('a')])(
     expect(await back.call('warnings')).toEqual([])
   },
 )
+
+it.each([0, 20])('[BODY-5] a deploy without maxFormat is rolled back, with %i sessions of 0.8.0', async (count) => {
+  const place = { region: 'eu', location: await temporary(), shards: 2, expectEmpty: true }
+  const first = await start('earlier', place)
+  await Promise.all(Array.from({ length: count }, () => first.call('create', largeData())))
+  await stop(first)
+  const current = await start('current', place)
+  const ids = await Promise.all(Array.from({ length: 20 }, async () => (await current.call('create', largeData())).id))
+  await stop(current)
+  const back = await start('earlier', place)
+  for (const id of ids) expect((await back.call('add', id)).data.n).toBe(1)
+})
+
+it('[BODY-5] 0.8.0 opens a new directory without large sessions', async () => {
+  const place = { region: 'eu', location: await temporary(), expectEmpty: true }
+  const current = await start('current', place)
+  const { id } = await current.call('create', { n: 0 })
+  await stop(current)
+  const back = await start('earlier', place)
+  expect((await back.call('add', id)).data.n).toBe(1)
+  expect(await back.call('warnings')).toEqual([])
+})
 
 it('[BODY-2] 0.8.0 restores the backup of a split directory', async () => {
   const location = await temporary()

@@ -2,7 +2,7 @@
  * Opens a server's region from its settings. Several servers may share one region, each running some of its shards, so
  * this also sets up the calls between them.
  */
-import { type Call, SessionCalls, SojournError, type Transport } from '@sojourn/core/internal'
+import { type Call, FORMATS, SessionCalls, SojournError, type Transport } from '@sojourn/core/internal'
 import { hostRegion, type Region } from '@sojourn/region'
 import { Meter, WholeRegion } from '@sojourn/region/admin'
 import { webSocketTransport } from '@sojourn/replica'
@@ -114,7 +114,8 @@ const replicaOptions = ({ settings, from, secret, acceptedSecret, subjectKey, re
     session,
     consistency,
     fsync,
-    maxFormat: settings.maxFormat,
+    // An explicit 6 also switches an older directory, which the default must not do.
+    ...((from.has('maxFormat') || settings.maxFormat < FORMATS.split) && { maxFormat: settings.maxFormat }),
     erasureInterval,
     maxClockSkew,
     purgeGrace,

@@ -24,6 +24,7 @@ import {
   type MaybePromise,
   type Row,
   type RowWrite,
+  warnOnce,
 } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import { formatRows } from '../opening/format.js'
@@ -57,8 +58,14 @@ const MAX_STEP_BYTES = 2 * 1024 * 1024
 /** A scan yields its rows when they have this size. */
 const SCAN_CHUNK_BYTES = 1024 * 1024
 
-/** `split` starts to split large rows, `whole` joins them, and `unchanged` does what the directory has done so far. */
-export type RowLayout = 'split' | 'whole' | 'unchanged'
+/**
+ * `split` starts to split large rows, `whole` joins them, and `unchanged` does what the directory has done so far.
+ * `default` is `split` for a directory that has a log of bodies, and otherwise `unchanged`.
+ */
+export type RowLayout = 'split' | 'whole' | 'unchanged' | 'default'
+
+const WHOLE_ROWS_ADVICE =
+  'this directory has large sessions, and keeps format 5. With maxFormat: 6, a small change would no longer rewrite the whole session, which saves most disk writes. Version 0.8.0 then cannot open the directory. Set maxFormat to 6, or to 5 to keep the format without this warning'
 
 export interface SplitRowsOptions {
   /** True if the format row says that the directory has split rows. */
@@ -79,10 +86,13 @@ const bytesIn = (found: Found): Uint8Array | undefined => (found instanceof Erro
 
 const [SPLIT_FORMAT_ROW] = formatRows(FORMATS.split) as [Row]
 const [WHOLE_FORMAT_ROW] = formatRows(FORMATS.newest) as [Row]
+const DELETE_LOG: RowWrite = { type: 'del', key: BODY_LOG_KEY }
 
 export class SplitRows {
   /** The bodies that the sweep could not read, and so has left behind. The next lap returns to them. */
   skippedBodies = 0
+  /** True if the directory has a log of bodies. A new one gets an empty log, which earlier versions ignore. */
+  hasLog = false
   readonly #rows: StoredRows
   readonly #local: LocalRows
   readonly #options: SplitRowsOptions
@@ -128,6 +138,15 @@ export class SplitRows {
     this.#log = log
     this.#syncedBefore = log.next
     this.#isSplit = isSplit || log.next > 0
+    this.hasLog = this.#isSplit || stored !== undefined
+  }
+
+  /** Gives a new directory an empty log, or removes that for the layout `whole`. Call it before the first record's write. */
+  async prepareLog(isNew: boolean): Promise<void> {
+    const needsLog = (isNew || this.hasLog) && this.#options.layout() !== 'whole'
+    if (this.#isSplit || needsLog === this.hasLog) return
+    await this.#rows.write([needsLog ? this.#log.toWrite() : DELETE_LOG], false)
+    this.hasLog = needsLog
   }
 
   async #positionAt(edge: 'first' | 'last', from = 0): Promise<number | undefined> {
@@ -197,12 +216,19 @@ export class SplitRows {
   /** Writes whole rows atomically, in the order of the calls. @throws as the engine */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     return this.#inTurn(async () => {
-      const mayStart = !this.#isSplit && this.#options.layout() === 'split'
-      if (mayStart && writes.some((write) => this.#largeRowIn(write))) this.#isSplit = true
+      if (!this.#isSplit && writes.some((write) => this.#largeRowIn(write))) this.#startSplitting()
       if (!this.#isSplit) return this.#rows.write(writes, sync)
       const log = this.#log.clone()
       await this.#commit(log, await this.#split(writes, log), sync)
     })
+  }
+
+  /** Starts to split rows, if the layout allows that. */
+  #startSplitting(): void {
+    const layout = this.#options.layout()
+    if (layout === 'split') this.hasLog = true
+    if (layout === 'split' || layout === 'default') this.#isSplit = this.hasLog
+    if (layout === 'default' && !this.hasLog) warnOnce('SOJOURN_OLDER_FORMAT', WHOLE_ROWS_ADVICE)
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -397,9 +423,10 @@ export class SplitRows {
     return this.#inTurn(async () => {
       if (!this.#isSplit || (await this.#positionAt('first')) !== undefined) return
       this.#isUnsettled = true
-      await this.#rows.write([{ type: 'del', key: BODY_LOG_KEY }, putOf(WHOLE_FORMAT_ROW)], true)
+      await this.#rows.write([DELETE_LOG, putOf(WHOLE_FORMAT_ROW)], true)
       this.#isUnsettled = false
       this.#isSplit = false
+      this.hasLog = false
     })
   }
 

@@ -94,6 +94,16 @@ export class Sweeper {
     return this.#rows.isSplit
   }
 
+  /** See {@link SplitRows.hasLog}. */
+  get hasLog(): boolean {
+    return this.#rows.hasLog
+  }
+
+  /** See {@link SplitRows.prepareLog}. A failure only leaves the directory as it is. */
+  prepareLog(isNew: boolean): Promise<void> {
+    return this.#rows.prepareLog(isNew).catch(this.#options.failed)
+  }
+
   get isJoining(): boolean {
     return this.isSplit && this.#options.layout() === 'whole'
   }

@@ -55,7 +55,7 @@ export const openParts = async (options: RecordStoreOptions, owner: PartsOwner):
 /** Rows stay whole while the records have an earlier format, so that the versions of that format can still open them. */
 const layoutOf = ({ rowLayout }: RecordStoreOptions, format: StoreFormat): RowLayout => {
   const layout = rowLayout?.() ?? 'unchanged'
-  return layout === 'split' && format.current < FORMATS.newest ? 'unchanged' : layout
+  return layout !== 'whole' && format.current < FORMATS.newest ? 'unchanged' : layout
 }
 
 const assembleParts = async (
@@ -105,7 +105,10 @@ const assembleParts = async (
   // Start a new feed under a new id: sequences that a crash has lost may already have reached peers.
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
-  const isNew = state === undefined && journal.head === 0 && !unmarked.hadMarker
+  // Each opening appends to the journal, so an empty one means a new or restored store, or damage.
+  const isFirstRun = journal.head === 0 && !unmarked.hadMarker
+  const isNew = isFirstRun && state === undefined
+  await sweeper?.prepareLog(isFirstRun && !recovered.isStateLost && !state?.lostTailEntries)
   await writer.beginIncarnation(incarnation, recovered.progress).catch(async (error: unknown) => {
     room.measure()
     if (!room.isFull) throw error

@@ -39,6 +39,8 @@ const layoutAt = async (location: string) => {
   return { format: verifyChecksum(FORMAT_KEY, rows.get('f'))?.[0], bodies, hasLog: rows.has('l') }
 }
 const WHOLE = { format: FORMATS.newest, bodies: 0, hasLog: false }
+/** A new directory without large sessions. */
+const NEW = { ...WHOLE, hasLog: true }
 
 const filled = async (count: number, options: Partial<RegionOptions> = {}) => {
   const location = await emptyPlace()
@@ -69,7 +71,7 @@ describe('[BODY-1] writes', () => {
     { minBodyBytes: 5 * KB, isSplit: false },
   ])('a session of 4 kB with %j', async ({ minBodyBytes, isSplit }) => {
     const { location } = await filled(1, { limits: { minBodyBytes } })
-    expect(await layoutAt(location)).toEqual(isSplit ? { format: FORMATS.split, bodies: 1, hasLog: true } : WHOLE)
+    expect(await layoutAt(location)).toEqual(isSplit ? { format: FORMATS.split, bodies: 1, hasLog: true } : NEW)
   })
 
   it('the files level off while sessions are replaced without a pause', async () => {
@@ -97,12 +99,12 @@ describe('[BODY-1] writes', () => {
 })
 
 describe('[BODY-2] the way back', () => {
-  it('whole rows stay as they are at a start, and each is split at its next write', async () => {
+  it('with maxFormat: 6, whole rows stay as they are at a start, and each is split at its next write', async () => {
     const { location, ids } = await filled(3, { maxFormat: 5 })
     expect(await layoutAt(location)).toEqual(WHOLE)
-    await (await open(location)).close()
+    await (await open(location, { maxFormat: 6 })).close()
     expect(await layoutAt(location)).toEqual(WHOLE)
-    const region = await open(location)
+    const region = await open(location, { maxFormat: 6 })
     await region.update(ids[0]!, { theme: 'dark' })
     await expectAll(region, ids)
     await region.close()

@@ -68,7 +68,7 @@ export class FormatGate {
 
   /** The option that prevents the switch, with its value. */
   get #blockingOption(): string | undefined {
-    const { maxFormat, protocolOffer } = this.#context.settings
+    const { maxFormat = FORMATS.split, protocolOffer } = this.#context.settings
     if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
     return protocolOffer.max < MIN_LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
   }
