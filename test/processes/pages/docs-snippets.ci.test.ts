@@ -44,6 +44,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: test of an app': ['js'],
   'run: task': ['js'],
   'run: cart': ['js'],
+  'run: drafts': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
   'run: production in three regions': ['sh', 'diff'],

@@ -7,6 +7,7 @@ export const RUNS_PER_UNIT = 40
 const ofCore = (...names: string[]) => names.map((name) => `packages/core/test/property/${name}.test.ts`)
 const ofReplica = (...names: string[]) => names.map((name) => `packages/replica/test/property/${name}.test.ts`)
 const ofStore = (...names: string[]) => names.map((name) => `packages/store/test/property/${name}.ci.test.ts`)
+const ofAutomerge = (...names: string[]) => names.map((name) => `packages/automerge/test/property/${name}.ci.test.ts`)
 const ofClusters = (...names: string[]) => names.map((name) => `test/convergence/${name}.ci.test.ts`)
 
 export const GROUPS = [
@@ -20,6 +21,11 @@ export const GROUPS = [
   { name: 'overlaps', title: 'Overlapping requests', files: ofCore('overlaps.ci', 'declared-overlaps.ci') },
   { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
   { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
+  {
+    name: 'documents',
+    title: 'Automerge documents from devices',
+    files: [...ofAutomerge('round-trip'), ...ofClusters('drafts')],
+  },
   {
     name: 'expiry',
     title: 'Expiry and garbage collection',
