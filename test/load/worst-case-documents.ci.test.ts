@@ -12,7 +12,7 @@ import {
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { cpuMs } from '#support/cpu-time.js'
-import { MAX_DEPTH, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { MAX_DEPTH } from '#support/documents/worlds.js'
 import { applyChange, changeFault, joinFolds } from '../../packages/core/src/document/fold.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
@@ -37,7 +37,7 @@ const map = (counter: number, fields: Readonly<Record<string, readonly LiveOp[]>
 const received = (fields: Readonly<Record<string, readonly LiveOp[]>>): FoldedDocument => {
   const seen = new Map([[A, { seq: 1, maxOp: MANY }]])
   const document: FoldedDocument = { seen, heads: [], registers: new Map(Object.entries(fields)) }
-  return (decodeRecord(encodeRecord({ kind: 'live', ...LIFE, document }), RECORD_LIMITS) as LiveRecord).document
+  return (decodeRecord(encodeRecord({ kind: 'live', ...LIFE, document })) as LiveRecord).document
 }
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index)

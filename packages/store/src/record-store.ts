@@ -82,7 +82,7 @@ export class RecordStore {
   readonly #parts: StoreParts
   readonly #index: SessionIndex
   readonly #reader: RecordReader
-  readonly #itemEncoder: ItemEncoder
+  readonly #itemEncoder = new ItemEncoder()
   #head: number
   #journaledThrough: number
   #expiredThrough: number
@@ -107,7 +107,6 @@ export class RecordStore {
     this.#head = this.#journaledThrough = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
     this.tail = new JournalTail(options.limits, recovered.head, options.hasPeers)
-    this.#itemEncoder = new ItemEncoder(options.limits)
     this.#reader = new RecordReader(parts, (key) => this.markCorrupt(key))
   }
 

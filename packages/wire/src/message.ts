@@ -53,7 +53,7 @@ export const LINK_DIALECT = {
     vouch: 6,
     /** Sends and accepts `relaying` and `busy`, and vouches on every link. */
     delays: 7,
-    /** Sends and accepts `skipping` and `skipped`. */
+    /** Accepts `skipping` and `skipped`. Only version 0.9 sends them, and later ones ignore them. */
     skipped: 9,
   },
 } as const satisfies Dialect<string>

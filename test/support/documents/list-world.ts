@@ -8,7 +8,6 @@ import {
   compactRecordOf,
   createDocument,
   createSession,
-  DEFAULT_LIMITS,
   decodeItem,
   decodeRecord,
   deriveView,
@@ -84,7 +83,7 @@ export class ListRegion {
   /** Applies the deltas of another region, and its record if they build on something else. */
   take(other: ListRegion): void {
     for (const item of other.items) {
-      const decision = applyItem(this.record, decodeItem(encodeItem(item)), { limits: DEFAULT_LIMITS, now: this.now })
+      const decision = applyItem(this.record, decodeItem(encodeItem(item)), { now: this.now })
       if (decision.isMissing) break
       this.#commit(decision)
     }
@@ -92,8 +91,8 @@ export class ListRegion {
   }
 
   join(other: ListRegion): void {
-    const theirs = decodeRecord(other.bytes, DEFAULT_LIMITS)
-    this.#commit(applyRecord(this.record, theirs, { limits: DEFAULT_LIMITS, now: this.now }))
+    const theirs = decodeRecord(other.bytes)
+    this.#commit(applyRecord(this.record, theirs, { now: this.now }))
   }
 
   /** As the store does: the record is encoded, and its view derived from the previous one. */

@@ -26,7 +26,6 @@ export const CHANGE_LIMITS: ChangeLimits = {
   maxDeps: 256,
   maxKeyBytes: 1024,
 }
-export const RECORD_LIMITS = { maxRecordBytes: 1 << 20, maxKeyBytes: 1024 }
 export const MAX_DEPTH = 16
 
 // Data.

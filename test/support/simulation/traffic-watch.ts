@@ -5,10 +5,8 @@ import type { Replica } from '@sojourn/replica'
 import { decodeMessage } from '@sojourn/wire'
 import type { WorldTime } from '../../../packages/sim/src/machine/time.js'
 
-/** The heartbeats for which regions may still report their progress after the last commit. */
-const SETTLING_HEARTBEATS = 2
-/** While a region has no link to another, a `vouch` for it goes with each heartbeat. */
-const HEARTBEAT_TYPES = ['heartbeat', 'vouch']
+/** The heartbeats for which settled regions may still report their progress, or vouch for a new link. */
+const SETTLING_HEARTBEATS = 5
 
 export class TrafficWatch {
   /** The types of the messages that have arrived. Undefined while nobody watches. */
@@ -42,7 +40,7 @@ export class TrafficWatch {
     this.#types = types
     await time.sleep(heartbeatMs)
     this.#types = undefined
-    for (const type of HEARTBEAT_TYPES) types.delete(type)
+    types.delete('heartbeat')
     assert.deepEqual([...types], [], `idle regions still send ${[...types].join(', ')}`)
   }
 }

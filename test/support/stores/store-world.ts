@@ -230,8 +230,7 @@ export class StoreWorld extends StoreMachine {
 
   #take(key: SessionKey, item: Item, origin: { readonly feed: string; readonly sequence: number }) {
     const bytes = encodeItem(item)
-    const limits = { ...DEFAULT_LIMITS, ...this.#options.limits }
-    return this.#transact(key, (record) => applyItem(record, decodeItem(bytes), { limits, now: this.clock.wall }), {
+    return this.#transact(key, (record) => applyItem(record, decodeItem(bytes), { now: this.clock.wall }), {
       source: 'b',
       origin,
       bytes,

@@ -10,7 +10,6 @@ import {
   isEndedRecord,
   isHandle,
   joinRecords,
-  NO_RECORD_LIMITS,
   refuseOption,
   type SessionKey,
   SojournError,
@@ -40,11 +39,10 @@ const mergeEvent = (
       'STORE_CORRUPT',
       'the topic has an event without a record. Give a topic that only `sojourn events snapshot` and sinks with `records: true` write',
     )
-  const record = decodeRecord(Buffer.from(data.record, 'base64'), NO_RECORD_LIMITS, 'STORE_CORRUPT')
+  const record = decodeRecord(Buffer.from(data.record, 'base64'), 'STORE_CORRUPT')
   const existing = records.get(key)
   // Skip a record that is due for purging: a region would have deleted it, and a new session may reuse its key.
-  if (existing !== undefined)
-    records.set(key, encodeRecord(joinRecords(decodeRecord(existing, NO_RECORD_LIMITS), record)))
+  if (existing !== undefined) records.set(key, encodeRecord(joinRecords(decodeRecord(existing), record)))
   else if (invisibleEverywhereAt(record) > now) records.set(key, encodeRecord(record))
 }
 

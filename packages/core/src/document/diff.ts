@@ -115,7 +115,7 @@ const diffObjects = (
   edits: Edit[],
 ): void => {
   const { maxKeyBytes, allowance, atomic, isAssigned, original } = options
-  const keys = dataKeys(next, path, maxKeyBytes, allowance)
+  const keys = dataKeys(next, path, maxKeyBytes, allowance, base)
   let sharedKeyCount = 0
   for (const key of keys) {
     const value = next[key]

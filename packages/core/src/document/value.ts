@@ -140,19 +140,26 @@ export const appendOps = (ops: Op[], map: ContentMap, obj: OpId | undefined, act
   return ops
 }
 
-/** Validates and returns the keys of an object. @throws INVALID_DATA */
+/**
+ * Validates and returns the keys of an object.
+ * @param base the object before the write. Its keys may be longer, if a region with a higher limit has written them
+ * @throws INVALID_DATA
+ */
 export const dataKeys = (
   object: Record<string, unknown>,
   path: Pointer,
   maxKeyBytes = Number.POSITIVE_INFINITY,
   allowance?: Allowance,
+  base?: object,
 ): string[] => {
   const keys = Object.keys(object)
   allowance?.spend(keys.length * FIELD_BYTES)
   for (const key of keys) {
     allowance?.spend(key.length)
-    const fault = segmentFault(key) ?? lengthFault(key, maxKeyBytes)
+    const fault = segmentFault(key)
     if (fault) throwInvalid(path, fault)
+    const excess = lengthFault(key, maxKeyBytes)
+    if (excess && !(base && Object.hasOwn(base, key))) throwInvalid(path, excess)
   }
   for (const symbol of Object.getOwnPropertySymbols(object)) throwInvalid(path, `a symbol key (${String(symbol)})`)
   return keys
@@ -161,7 +168,7 @@ export const dataKeys = (
 /** A UTF-16 code unit takes at most three bytes of UTF-8. */
 const MAX_UNIT_BYTES = 3
 
-/** Returns the reason if a key is too long. Such a key could not be decoded by peers or from disk. */
+/** Returns the reason if a key is too long. */
 export const lengthFault = (key: string, maxKeyBytes: number): string | undefined =>
   key.length * MAX_UNIT_BYTES > maxKeyBytes && utf8Length(key) > maxKeyBytes
     ? `a key of more than ${maxKeyBytes} bytes (limits.maxKeyBytes)`

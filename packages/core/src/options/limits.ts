@@ -14,11 +14,11 @@ export const LIMITS = {
     limit(512 * KB, 'Encoded bytes of a session after a local write. The default is at most half of `maxRecordBytes`'),
   ),
   maxRecordBytes: shared(
-    limit(MB, 'Encoded bytes of a session from a peer. Merged edits can be larger than each edit'),
+    limit(MB, 'Encoded bytes of a merged session, up to which local writes may still add metadata'),
   ),
   maxKeyBytes: shared(limit(KB, 'Bytes of an object key')),
   maxDepth: shared(limit(32, 'Nesting of objects and arrays in a session', MAX_MAP_DEPTH)),
-  maxFrameBytes: limit(4 * MB, 'Bytes of one frame on a link'),
+  maxFrameBytes: limit(4 * MB, 'Bytes of one frame on a link, and so of a session from a peer'),
   targetFrameBytes: limit(64 * KB, 'Bytes after which a sender begins the next frame'),
   maxBufferedBytes: limit(MB, "Bytes waiting in a link's socket before the sender pauses"),
   maxUnackedBytes: limit(4 * MB, 'Bytes sent on a link but not acknowledged. Each item counts 2,048 bytes extra'),
@@ -109,6 +109,11 @@ export const LIMITS_OPTION: typeof GROUP = {
 
 /** The bytes of a frame in addition to its record. */
 const FRAME_OVERHEAD = 1_024
+
+/** The size of the largest record that a link can carry, and so that a region stores for a peer. */
+export const recordBytesPerFrame = ({ maxFrameBytes }: Pick<Limits, 'maxFrameBytes'>): number =>
+  maxFrameBytes - FRAME_OVERHEAD
+
 /** The smallest frame in which regions can compare all their records. */
 const MIN_FRAME_BYTES = 32 * KB
 

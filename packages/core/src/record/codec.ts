@@ -9,7 +9,6 @@ import type { ErrorCode } from '../errors/errors.js'
 import { type Credentials, combineCredentials, credentialsFault, splitCredentials } from '../logins/credentials.js'
 import { type Cutoff, readCutoff, writeCutoff } from '../logins/cutoff.js'
 import { type Authentication, readAuthentication, writeAuthentication } from '../logins/identity.js'
-import type { Limits } from '../options/limits.js'
 import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
 import {
   type LiveRecord,
@@ -26,14 +25,6 @@ const KIND = { ended: 0, live: 1 } as const
 const PART = { idle: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
 /** The tag for the older credentials, if there are more than earlier versions accept. They keep this part unread. */
 const EARLIER_CREDENTIALS_TAG = 10
-
-export type RecordLimits = Pick<Limits, 'maxRecordBytes' | 'maxKeyBytes'>
-
-/** No limits for a store's own data, so that accepted records stay readable after limits are lowered. */
-export const NO_RECORD_LIMITS: RecordLimits = {
-  maxRecordBytes: Number.POSITIVE_INFINITY,
-  maxKeyBytes: Number.POSITIVE_INFINITY,
-}
 
 const writer = new ByteWriter(4096)
 
@@ -102,23 +93,18 @@ const otherPartsToWrite = (record: SessionRecord): UnknownParts | undefined => {
 /** True for the bytes of a tombstone. */
 export const isEndedRecord = (bytes: Uint8Array): boolean => bytes[0] === KIND.ended
 
-/** @throws only `code` (default: RECORD_INVALID), for invalid bytes or exceeded limits */
-export const decodeRecord = (
-  bytes: Uint8Array,
-  limits: RecordLimits,
-  code: ErrorCode = 'RECORD_INVALID',
-): SessionRecord => decodeParts(bytes, limits, code, (reader) => readDocument(reader, limits.maxKeyBytes), liveRecord)
+/** @throws only `code` (default: RECORD_INVALID), for invalid bytes */
+export const decodeRecord = (bytes: Uint8Array, code: ErrorCode = 'RECORD_INVALID'): SessionRecord =>
+  decodeParts(bytes, code, readDocument, liveRecord)
 
 /** Like {@link decodeRecord}, with a choice of how the document is read and kept. */
 export const decodeParts = <Document>(
   bytes: Uint8Array,
-  limits: RecordLimits,
   code: ErrorCode,
   documentIn: (reader: ByteReader) => Document,
   liveRecordOf: (document: Document, parts: RecordParts) => LiveRecord,
 ): SessionRecord => {
   const reader = new ByteReader(bytes, code)
-  if (bytes.length > limits.maxRecordBytes) reader.fail(`a record exceeds ${limits.maxRecordBytes} bytes`)
   const kind = reader.u8()
   if (kind === KIND.ended)
     return { kind: 'ended', end: readPart(reader, PART.end, readEnd), ...readOptionalParts(reader, kind) }

@@ -8,7 +8,7 @@ import type { FoldedDocument, Frontier } from '../document/fold.js'
 import type { ByteReader } from '../encoding/bytes.js'
 import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
 import type { Identity } from '../logins/identity.js'
-import { decodeParts, NO_RECORD_LIMITS, type RecordLimits, sliceEncodedParts } from './codec.js'
+import { decodeParts, sliceEncodedParts } from './codec.js'
 import type { IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { joinOrderPart, sharedParts } from './order-part.js'
 import { type LiveRecord, liveRecord, type RecordParts, type SessionRecord, type UnknownParts } from './record.js'
@@ -63,11 +63,11 @@ export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): Ses
 
 /** Decodes a record that was validated before, and leaves its document encoded. @throws STORE_CORRUPT */
 export const decodeTrustedRecord = (encoded: Uint8Array): SessionRecord =>
-  decodeParts(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT', rawDocument, compactRecord)
+  decodeParts(encoded, 'STORE_CORRUPT', rawDocument, compactRecord)
 
 /** Validates a record from a peer, and leaves its document encoded, as a view of the bytes. @throws RECORD_INVALID */
-export const decodeCompactRecord = (encoded: Uint8Array, limits: RecordLimits): SessionRecord =>
-  decodeParts(encoded, limits, 'RECORD_INVALID', (reader) => checkDocument(reader, limits.maxKeyBytes), compactRecord)
+export const decodeCompactRecord = (encoded: Uint8Array): SessionRecord =>
+  decodeParts(encoded, 'RECORD_INVALID', checkDocument, compactRecord)
 
 const rawDocument = (reader: ByteReader): Uint8Array => reader.raw(reader.left)
 const compactRecord = (document: Uint8Array, parts: RecordParts): LiveRecord => new CompactRecord(document, parts)

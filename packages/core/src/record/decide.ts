@@ -59,7 +59,7 @@ export interface Decision {
   readonly isMissing?: boolean
   /** For a delta from a peer: the author and the time of its last change. */
   readonly change?: Pick<Change, 'actor' | 'time'> | undefined
-  /** For an item from a peer: it is ignored, because it comes from a wrong clock or exceeds this region's limits. */
+  /** For an item from a peer: it is ignored, because it comes from a wrong clock. */
   readonly isRefused?: boolean
   /** A session that had expired here is live again, so the whole record must be sent to every region (ADR 7). */
   readonly isRevived?: boolean
@@ -229,7 +229,7 @@ const LARGE_CHANGE_BYTES = 1_024
 /** A record grows by less than this for each byte of a change. */
 const MAX_GROWTH = 64
 
-/** True if new lists take the record beyond half of the peers' limit. Merged edits need the other half. */
+/** True if new lists take the record beyond half of `maxRecordBytes`. Merged edits need the other half. */
 const exceedsHalfOfLimit = (before: LiveRecord, { record, changes, sets }: EditedRecord, maxRecordBytes: number) => {
   const growth = changes.reduce((sum, { bytes }) => sum + (bytes.length > LARGE_CHANGE_BYTES ? bytes.length : 0), 0)
   if (sets !== undefined || growth === 0) return false

@@ -1,6 +1,6 @@
 /**
  * Validates commits (items, see item.ts) and whole records from peers or from the journal, and merges them into the
- * local record. join.ts has the merge rules; this file adds the checks for limits, wrong clocks and missing changes.
+ * local record. join.ts has the merge rules; this file adds the checks for wrong clocks and missing changes.
  */
 
 import { decodeChange } from '../document/automerge/change.js'
@@ -17,7 +17,6 @@ import { isSojournError, SojournError } from '../errors/errors.js'
 import { checksCostlyInvariants } from '../errors/invariant.js'
 import { compareAuthentications, sameIdentity } from '../logins/identity.js'
 import { providerSubjectOf } from '../logins/provider-session.js'
-import { decodeRecord, type RecordLimits } from './codec.js'
 import {
   CompactRecord,
   decodeCompactRecord,
@@ -34,7 +33,8 @@ import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, 
 import type { Timestamp } from './timestamp.js'
 
 export interface MergeContext {
-  readonly limits: RecordLimits
+  /** The limit of the link on which an item came. Default: none, as for the journal. */
+  readonly maxFrameBytes?: number
   /** Wall-clock time, milliseconds. */
   readonly now: number
 }
@@ -43,9 +43,14 @@ const MISSING: Decision = { ...UNCHANGED, isMissing: true }
 const UPDATED: Transition = { name: 'updated' }
 const REFUSED: Decision = { ...UNCHANGED, isRefused: true }
 
-/** Limits for one change. Changes that fit into a record are below them. */
-const MAX_OPS = 16_384
-const MAX_DEPS = 1_024
+/** Limits for one change. A write that exceeds them travels as a whole record. Only the frame limits its bytes. */
+const CHANGE_LIMITS: ChangeLimits = {
+  maxChangeBytes: Number.POSITIVE_INFINITY,
+  maxKeyBytes: Number.POSITIVE_INFINITY,
+  maxOps: 16_384,
+  maxPreds: 16_384,
+  maxDeps: 1_024,
+}
 
 /**
  * Applies an item from a peer or the journal.
@@ -56,55 +61,23 @@ const MAX_DEPS = 1_024
 export const applyItem = (
   current: SessionRecord | undefined,
   item: Item,
-  { limits, now }: MergeContext,
+  { now, maxFrameBytes = Number.POSITIVE_INFINITY }: MergeContext,
   hasView = true,
 ): Decision => {
-  if (item.type === 'record') {
-    const theirs = decodeWithin(limits, item.record, decodeCompactRecord)
-    return theirs ? mergeRecord(current, theirs, now, item) : REFUSED
-  }
+  if (item.type === 'record') return mergeRecord(current, decodeCompactRecord(item.record), now, item)
   if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, now, item)
   if (item.idle && isFarAhead(item.idle, now)) return REFUSED
   if (current === undefined) return MISSING
   if (current.kind === 'ended') return UNCHANGED
-  const merged: MergedChanges =
-    item.type === 'changes' ? mergeChanges(current, item.changes, limits, hasView) : { record: current }
+  const merged: ChangedRecord | 'missing' =
+    item.type === 'changes' ? mergeChanges(current, item.changes, maxFrameBytes, hasView) : { record: current }
   if (merged === 'missing') return MISSING
-  if (merged === 'refused') return REFUSED
   const { sets, conflicts, change, event } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
   const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
   if (record === current && idle === record.idle) return UNCHANGED
   return decisionAfterMerge(current, withIdleDeadline(record, idle), now, { item, sets, conflicts, change, event })
 }
-
-/**
- * Decodes a peer's record or change. Returns undefined if it is too large, or has a key that is too long. The peer may
- * just have higher limits, as during a rolling deploy. An error would close the link, and each new link would begin with
- * the same item, so no other session would arrive either.
- * @throws the error of `decode`, if the bytes are invalid for another reason
- */
-const decodeWithin = <T>(
-  limits: RecordLimits,
-  bytes: Uint8Array,
-  decode: (bytes: Uint8Array, limits: RecordLimits) => T,
-): T | undefined => {
-  const { maxRecordBytes } = limits
-  if (bytes.length > maxRecordBytes) return undefined
-  try {
-    return decode(bytes, limits)
-  } catch {
-    // This throws again, unless the length of a key was the only fault.
-    decode(bytes, { maxRecordBytes, maxKeyBytes: maxRecordBytes })
-    return undefined
-  }
-}
-
-/** Decodes a peer's record. Returns undefined if it exceeds the limits. @throws RECORD_INVALID */
-export const decodePeerRecord = (bytes: Uint8Array, limits: RecordLimits): SessionRecord | undefined =>
-  decodeWithin(limits, bytes, decodeRecord)
-
-const decodePeerChange = (bytes: Uint8Array, limits: RecordLimits) => decodeChange(bytes, changeLimits(limits))
 
 /** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
 export const applyRecord = (
@@ -175,18 +148,15 @@ type ChangedRecord = { readonly record: LiveRecord } & Partial<
   Pick<Decision, 'sets' | 'conflicts' | 'change' | 'event'>
 >
 
-/** `missing`: a change depends on changes that the record lacks. `refused`: a change exceeds the limits. */
-type MergedChanges = ChangedRecord | 'missing' | 'refused'
-
-/** Applies changes. Returns the same record if all are known. */
+/** Applies changes. Returns the same record if all are known, and `missing` if one builds on changes that it lacks. */
 const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
-  limits: RecordLimits,
+  maxFrameBytes: number,
   hasView: boolean,
-): MergedChanges => {
-  const decoded = changes.map(({ bytes }) => decodeWithin(limits, bytes, decodePeerChange))
-  if (!decoded.every((change) => change !== undefined)) return 'refused'
+): ChangedRecord | 'missing' => {
+  const decoded = changes.map(({ bytes }) => decodeChange(bytes, CHANGE_LIMITS))
+  checkExpansion(decoded, maxFrameBytes)
   // Fast path: apply a single simple change to the encoded document.
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
@@ -219,23 +189,28 @@ const mergeChanges = (
   return { record, conflicts: conflictSet.list, change: decoded.at(-1)?.change }
 }
 
-/** True if a receiver with these limits accepts the encoded change. */
-export const isChangeAccepted = (change: Uint8Array, limits: RecordLimits): boolean => {
+/** True if a receiver accepts the encoded change. */
+export const isChangeAccepted = (change: Uint8Array): boolean => {
   try {
-    return contentFault(decodePeerChange(change, limits).change) === undefined
+    return contentFault(decodeChange(change, CHANGE_LIMITS).change) === undefined
   } catch (error) {
     if (isSojournError(error, 'CHANGE_INVALID')) return false
     throw error
   }
 }
 
-const changeLimits = ({ maxRecordBytes, maxKeyBytes }: RecordLimits): ChangeLimits => ({
-  maxChangeBytes: maxRecordBytes,
-  maxOps: MAX_OPS,
-  maxPreds: MAX_OPS,
-  maxDeps: MAX_DEPS,
-  maxKeyBytes,
-})
+/**
+ * Refuses changes whose keys would not fit into the records before and after them. A change stores a repeated key only
+ * once, so a few kilobytes could otherwise expand to gigabytes.
+ * @throws CHANGE_INVALID
+ */
+const checkExpansion = (changes: readonly { readonly change: Change }[], maxFrameBytes: number): void => {
+  let keyBytes = 0
+  for (const { change } of changes) for (const { key } of change.ops) keyBytes += key.length
+  if (keyBytes <= 2 * maxFrameBytes) return
+  const problem = `the keys of a change expand to ${keyBytes} bytes, and limits.maxFrameBytes is ${maxFrameBytes}`
+  throw new SojournError('CHANGE_INVALID', problem)
+}
 
 /** Returns the reason why a key or value of a change is invalid, or undefined. */
 const contentFault = ({ ops }: Change): string | undefined => {

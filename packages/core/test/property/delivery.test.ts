@@ -36,7 +36,6 @@ import {
   MAX_DEPTH,
   pathsOf,
   pointerTo,
-  RECORD_LIMITS,
   withField,
   withoutField,
 } from '#support/documents/worlds.js'
@@ -98,7 +97,7 @@ const maybeEnded = fc
     ends.reduce<Step[]>((all, [where, who]) => all.toSpliced(where, 0, { kind: 'end', at: who }), steps),
   )
 
-const travel = (record: SessionRecord): SessionRecord => decodeRecord(encodeRecord(record), RECORD_LIMITS)
+const travel = (record: SessionRecord): SessionRecord => decodeRecord(encodeRecord(record))
 
 class Replica {
   readonly actor: ActorId

@@ -22,7 +22,6 @@ import {
   leaf,
   MAX_DEPTH,
   pointerTo,
-  RECORD_LIMITS,
   withField,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
@@ -108,7 +107,7 @@ describe('increments', () => {
           } catch (error) {
             if (!isSojournError(error, 'INVALID_DATA')) throw error
           }
-          const restored = decodeRecord(encodeRecord(recordOf(folds[who]!)), RECORD_LIMITS)
+          const restored = decodeRecord(encodeRecord(recordOf(folds[who]!)))
           expect(restored).toEqual(recordOf(folds[who]!))
         }
         expect(dataOf(folds.reduceRight(joinFolds))).toEqual(dataOf(folds.reduce(joinFolds)))
@@ -188,7 +187,7 @@ describe('increments', () => {
             fold = counted(fold, actors[1]!, ['n'], -sign * by)
             left -= BigInt(by)
             expect(dataOf(fold)).toEqual({ n: left === 0n ? 0 : sign * Number(left > BigInt(max) ? max : left) })
-            expect(decodeRecord(encodeRecord(recordOf(fold)), RECORD_LIMITS)).toEqual(recordOf(fold))
+            expect(decodeRecord(encodeRecord(recordOf(fold)))).toEqual(recordOf(fold))
           }
         },
       ),

@@ -19,7 +19,7 @@ import {
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
-import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { joinCredentials, newCredentials, supersede } from '../../src/logins/credentials.js'
 import { joinCutoffs, withCutoff } from '../../src/logins/cutoff.js'
@@ -85,7 +85,7 @@ describe('the secrets of a session id', () => {
         // The next rotation keeps the maximum number, and so does a record that has more.
         const identity = { authentication: undefined, credentials: all }
         const record = { ...newRecordOf(live, ACTORS[0]!), identity }
-        const read = decodeRecord(encodeRecord(record), RECORD_LIMITS) as LiveRecord
+        const read = decodeRecord(encodeRecord(record)) as LiveRecord
         expect(hexOf(read.identity!.credentials!)).toBe(hexOf(all))
         expect(read.others).toBeUndefined()
         expect(supersede(all, secretOf(0), secretOf(9_999), 1e6, 0).length).toBeLessThanOrEqual(32 * 32)
@@ -268,7 +268,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
       fc.property(cutoffs, cutoffs, fc.nat(), fc.nat(255), (a, b, at, byte) => {
         const [one, other] = [tombstone(a), tombstone(b)]
         const bytes = encodeRecord(one)
-        expect(decodeRecord(bytes, RECORD_LIMITS)).toEqual(one)
+        expect(decodeRecord(bytes)).toEqual(one)
         const isSame = Buffer.compare(bytes, encodeRecord(other)) === 0
         expect(sameRecord(one, other)).toBe(isSame)
         expect(recordVersion(one) === recordVersion(other)).toBe(isSame)
@@ -276,7 +276,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
         const forged = Buffer.from(bytes)
         forged[at % forged.length] = byte
         try {
-          expect(Buffer.from(encodeRecord(decodeRecord(forged, RECORD_LIMITS)))).toEqual(forged)
+          expect(Buffer.from(encodeRecord(decodeRecord(forged)))).toEqual(forged)
         } catch (error) {
           if (!isSojournError(error, 'RECORD_INVALID')) throw error
         }

@@ -1,7 +1,6 @@
 /** The order of keys, compared with that of plain JavaScript objects, on every path by which data is read. */
 import {
   applyItem,
-  DEFAULT_LIMITS,
   decodeItem,
   documentOf,
   documentWithOrder,
@@ -97,7 +96,7 @@ test('[DATA-4] a new key travels as a delta with its order, and a region with a 
   const [eu, us] = listRegions({ tea: 1, milk: 1 })
   eu.write((s) => Object.assign(s, { coffee: 1 }))
   const item = decodeItem(encodeItem(eu.items[0]!))
-  const { next } = applyItem(us.record, item, { limits: DEFAULT_LIMITS, now: us.now })
+  const { next } = applyItem(us.record, item, { now: us.now })
   expect([item.type, Buffer.from(encodeRecord(next as LiveRecord))]).toEqual(['changes', Buffer.from(eu.bytes)])
   us.take(eu)
   us.now -= 60_000

@@ -20,7 +20,7 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { actorIds, dataOf, MAX_DEPTH, RECORD_LIMITS, withField, withoutField } from '#support/documents/worlds.js'
+import { actorIds, dataOf, MAX_DEPTH, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/document/fold.js'
 import { decodeCompactRecord } from '../../src/record/compact-record.js'
@@ -62,8 +62,7 @@ const write = (record: LiveRecord, next: Data, { author, now, touch = false, for
 
 const whole = (record: LiveRecord): Item => ({ type: 'record', key: KEY, record: encodeRecord(record) })
 
-const receive = (record: LiveRecord, item: Item) =>
-  (applyItem(record, item, { limits: RECORD_LIMITS, now: 0 }).next ?? record) as LiveRecord
+const receive = (record: LiveRecord, item: Item) => (applyItem(record, item, { now: 0 }).next ?? record) as LiveRecord
 
 const FIELDS = [['theme'], ['language'], ['address', 'city']]
 
@@ -175,10 +174,7 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
         const previous = data
         for (const [field, value] of edits) data = value ? withField(data, field, value) : withoutField(data, field)
         if (isReversed) data = Object.fromEntries(Object.entries(data).reverse())
-        const before = (isDecoded ? decodeRecord : decodeCompactRecord)(
-          encodeRecord(record),
-          RECORD_LIMITS,
-        ) as LiveRecord
+        const before = (isDecoded ? decodeRecord : decodeCompactRecord)(encodeRecord(record)) as LiveRecord
         const now = index + 1
         const {
           next,

@@ -1,14 +1,7 @@
 /** Arrays and fields under random concurrent edits in three regions. */
 import * as A from '@automerge/automerge'
 import type { Registers } from '@sojourn/core/internal'
-import {
-  DEFAULT_LIMITS,
-  decodeRecord,
-  documentFormatOf,
-  encodeRecord,
-  isMap,
-  materialize,
-} from '@sojourn/core/internal'
+import { decodeRecord, documentFormatOf, encodeRecord, isMap, materialize } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -58,7 +51,7 @@ const expectAgreement = (regions: readonly ListRegion[]): void => {
   meet(regions)
   for (const { data, bytes, record } of regions) {
     expect(data).toEqual(regions[0]!.data)
-    const stored = decodeRecord(bytes, DEFAULT_LIMITS)
+    const stored = decodeRecord(bytes)
     expect(stored.kind === 'live' && materialize(stored.document).data).toEqual(data)
     expect(comparable(record.document).registers).toEqual(comparable(regions[0]!.record.document).registers)
     expect(Buffer.compare(encodeRecord(stored), bytes)).toBe(0)

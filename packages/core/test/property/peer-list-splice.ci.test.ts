@@ -14,13 +14,12 @@ import { encodeChange } from '../../src/document/automerge/change.js'
 import type { Change, Op } from '../../src/document/automerge/op.js'
 import { joinFolds, MAX_MAP_DEPTH } from '../../src/document/fold.js'
 import { idOf, isMap, type LiveMap, type Registers } from '../../src/document/live.js'
-import { NO_RECORD_LIMITS } from '../../src/record/codec.js'
 import { decodeTrustedRecord, documentOf } from '../../src/record/compact-record.js'
 import type { Item } from '../../src/record/item.js'
 import { applyItem } from '../../src/record/merge.js'
 
 const ACTORS = ['01'.repeat(16), '02'.repeat(16)] as const
-const CONTEXT = { limits: NO_RECORD_LIMITS, now: 1_000 }
+const CONTEXT = { now: 1_000 }
 const KEY = 'ab'.repeat(16)
 
 const outcomeOf = (record: LiveRecord, delta: ChangeDelta) => {

@@ -1,11 +1,10 @@
 /** The binary encoding of records, for valid and for damaged input. */
-import type { FoldedDocument, LiveRecord, Registers, SessionRecord } from '@sojourn/core/internal'
+import type { FoldedDocument, LiveRecord, SessionRecord } from '@sojourn/core/internal'
 import {
   decodeRecord,
   encodeRecord,
   isSojournError,
   joinRecords,
-  MapNode,
   mutate,
   newIdleDeadline,
 } from '@sojourn/core/internal'
@@ -20,7 +19,6 @@ import {
   dataTrees,
   pathsOf,
   pointerTo,
-  RECORD_LIMITS,
   receive,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
@@ -41,23 +39,12 @@ const record = fc.oneof(
   { weight: 1, arbitrary: ended },
 )
 
-/** The keys of all maps, and of their overwritten fields. */
-const keysIn = (registers: Registers): string[] =>
-  [...registers].flatMap(([key, register]) => [
-    key,
-    ...register.flatMap(({ value }) =>
-      value instanceof MapNode ? [...keysIn(value.registers), ...lostKeys(value.overwritten)] : [],
-    ),
-  ])
-const lostKeys = (lost: MapNode['overwritten']): string[] =>
-  [...lost].flatMap(([key, one]) => (typeof one === 'string' ? [key] : [key, ...lostKeys(one)]))
-
 const LIFE = {
   idle: newIdleDeadline(1_000, 0, '0a'.repeat(16)),
   limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 },
 }
 
-const decode = (bytes: Uint8Array): SessionRecord => decodeRecord(bytes, RECORD_LIMITS)
+const decode = (bytes: Uint8Array): SessionRecord => decodeRecord(bytes)
 
 /** Its visible data can be edited, and peers accept the change. */
 const expectUsable = ({ document }: LiveRecord): void => {
@@ -126,25 +113,6 @@ describe('the encoding of records', () => {
         expect(bytes.length).toBeLessThanOrEqual(48)
       }),
       { numRuns: runs(100) },
-    )
-  })
-
-  test('[WIRE-2] decodeRecord refuses a record or key that exceeds the limits', () => {
-    fc.assert(
-      fc.property(record, (written) => {
-        const bytes = encodeRecord(written)
-        const within = { ...RECORD_LIMITS, maxRecordBytes: bytes.length }
-        expect(decodeRecord(bytes, within)).toEqual(written)
-        const over = () => decodeRecord(bytes, { ...within, maxRecordBytes: bytes.length - 1 })
-        expect(over).toThrow(expect.objectContaining({ code: 'RECORD_INVALID' }))
-        if (written.kind === 'ended') return
-        const longest = Math.max(0, ...keysIn(written.document.registers).map((key) => Buffer.byteLength(key)))
-        if (longest > 0)
-          expect(() => decodeRecord(bytes, { ...within, maxKeyBytes: longest - 1 })).toThrow(
-            expect.objectContaining({ code: 'RECORD_INVALID' }),
-          )
-      }),
-      { numRuns: runs(200) },
     )
   })
 })

@@ -2,7 +2,6 @@
 import type { FoldedDocument, LiveOp, Register } from '@sojourn/core/internal'
 import { ByteWriter, decodeRecord, encodeRecord, MapNode, newIdleDeadline } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import { RECORD_LIMITS } from '#support/documents/worlds.js'
 import type { ValueSummary } from '../../src/document/live.js'
 import { sliceEncodedParts } from '../../src/record/codec.js'
 
@@ -63,7 +62,7 @@ const sound: FoldedDocument = {
 }
 
 const encoded = (document: FoldedDocument): Buffer => Buffer.from(encodeRecord({ kind: 'live', ...LIFE, document }))
-const decode = (bytes: Uint8Array) => decodeRecord(bytes, RECORD_LIMITS)
+const decode = (bytes: Uint8Array) => decodeRecord(bytes)
 const withRegister = (key: string, register: readonly LiveOp[]): Buffer =>
   encoded({ ...sound, registers: new Map([...sound.registers, [key, register]]) })
 /** In a nested map. */
@@ -220,11 +219,6 @@ describe('decoding forged records', () => {
       'is reserved',
       () => withLost({ fd: mapOf(JSON.parse(`{"__proto__": "${HASH}"}`)) as ValueSummary }),
     ],
-    [
-      'an overwritten field with a name beyond maxKeyBytes',
-      'above 1024',
-      () => withLost({ ['k'.repeat(1_025)]: HASH }),
-    ],
     ['maps nested deeper than any session', 'deeper than 256', () => deep(257)],
     ['eighty thousand maps', 'deeper than 256', () => manyMaps(80_000)],
     ['overwritten maps nested deeper than any session', 'deeper than 256', () => deep(1, { lost: { k: lostIn(256) } })],
@@ -288,8 +282,6 @@ describe('decoding forged records', () => {
 
     test('[WIRE-2] decodeRecord refuses a reserved key', () =>
       expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
-    test('[WIRE-2] decodeRecord refuses a key longer than maxKeyBytes', () =>
-      expectRefused(at('k'.repeat(1_025), [op(A, 13)]), 'above 1024'))
     test('[WIRE-2] decodeRecord refuses a date out of range', () =>
       expectRefused(
         swapped(at('fd', [op(A, 13, { value: LAST_DATE })]), intHex(8.64e15), intHex(8.64e15 + 1)),

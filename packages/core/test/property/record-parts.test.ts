@@ -16,7 +16,7 @@ import {
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
-import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { type UnknownParts, withPart } from '../../src/record/record.js'
 
@@ -49,8 +49,7 @@ describe('record parts from a newer version', () => {
   test('[REC-1] unknown parts of a record are kept when the session is written, touched or rotated', () => {
     fc.assert(
       fc.property(parts, (others) => {
-        for (const made of [live(others), ended(others)])
-          expect(decodeRecord(encodeRecord(made), RECORD_LIMITS)).toEqual(made)
+        for (const made of [live(others), ended(others)]) expect(decodeRecord(encodeRecord(made))).toEqual(made)
         const touched = touchSession(live(others), 30_000, { key: KEY, renewal: {}, author: ACTOR })
         expect('next' in touched && touched.next).toMatchObject({ others })
         const document = () => createDocument({}, ACTOR, { maxDepth: 1 })
@@ -100,8 +99,6 @@ describe('record parts from a newer version', () => {
     ['tagged above the maximum', [0x80, 2, 0]],
   ])('[REC-1] decodeRecord refuses a record with an extra part that is %s', (_, bytes) => {
     const bad = Buffer.concat([encodeRecord(live()), Uint8Array.from(bytes)])
-    expect(() => decodeRecord(bad, RECORD_LIMITS)).toThrow(
-      expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')),
-    )
+    expect(() => decodeRecord(bad)).toThrow(expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')))
   })
 })

@@ -7,7 +7,6 @@ import {
   createDocument,
   createSession,
   createSuccessorSession,
-  DEFAULT_LIMITS,
   EMPTY_FOLD,
   encodeRecord,
   endSession,
@@ -27,7 +26,7 @@ const HOUR = 60 * MINUTE
 /** The deadline of a written renewal of 30 minutes, a twentieth longer. */
 const REACH = 31.5 * MINUTE
 const writer = { author: OURS, actorFor: () => OURS }
-const CONTEXT: MergeContext = { limits: DEFAULT_LIMITS, now: T }
+const CONTEXT: MergeContext = { now: T }
 
 const set = (path: string, value: string | number): Edit => ({ kind: 'set', path, value })
 const dataOf = (record: SessionRecord | undefined): Data => materialize((record as LiveRecord).document).data

@@ -10,7 +10,7 @@ import {
   nextTimestamp,
 } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { createdFold, RECORD_LIMITS } from '#support/documents/worlds.js'
+import { createdFold } from '#support/documents/worlds.js'
 
 const ACTOR = '0a'.repeat(16)
 const OTHER = '0b'.repeat(16)
@@ -36,10 +36,7 @@ describe('HLC timestamps', () => {
 
 const live = { idle: newIdleDeadline(1_000, 0, ACTOR), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }
 const read = (change: Partial<typeof live>) =>
-  decodeRecord(
-    encodeRecord({ kind: 'live', ...live, ...change, document: createdFold({ a: 1 }, ACTOR) }),
-    RECORD_LIMITS,
-  )
+  decodeRecord(encodeRecord({ kind: 'live', ...live, ...change, document: createdFold({ a: 1 }, ACTOR) }))
 const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
 describe('time limits in records', () => {

@@ -8,7 +8,6 @@
  */
 import {
   allSettled,
-  decodePeerRecord,
   isThenable,
   type QuorumTally,
   type SessionKey,
@@ -184,13 +183,10 @@ export class QuorumReads {
     let updateTally = withFailure
     question.mergesInFlight++
     try {
-      const theirs = reply.record && decodePeerRecord(reply.record, this.#context.settings.limits)
-      // A record beyond the limits counts as a failure of that region.
-      if (reply.record && theirs === undefined) return undefined
       // A peer that answers `corrupt` and still sends a record has not verified it yet.
       const state = reply.type === 'copy' || reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
-        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply, theirs)
+        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)
       question.responses.set(region, state)
       updateTally = TALLY_UPDATES[state]
       // Only a quorum read repairs the peer. Otherwise, the small deltas that it lacks are already on their way.

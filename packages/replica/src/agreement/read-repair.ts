@@ -3,8 +3,8 @@
  * of its record, and gets a `tell` with our record if that differs. It merges ours. After a quorum read, it sends the
  * result back if we lack part of it.
  */
-import type { SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { recordVersion } from '@sojourn/core/internal'
+import type { SessionKey } from '@sojourn/core/internal'
+import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
 import type { RecordReply, Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
@@ -52,19 +52,15 @@ const mergeRecord = async (
   await Promise.all(writes)
 }
 
-/**
- * Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's record lacks anything.
- * @param theirs the answer's record, decoded
- */
+/** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's record lacks anything. */
 export const mergeAnswer = async (
   { store, intake, totals }: ReadRepairContext,
   peer: Peer,
   key: SessionKey,
   reply: VersionReply | RecordReply,
-  theirs: SessionRecord | undefined,
 ): Promise<Records | undefined> => {
   if (reply.type === 'tell' && reply.what === 'same') return undefined
-  const theirVersion = theirs && recordVersion(theirs)
+  const theirVersion = reply.record && recordVersion(decodeRecord(reply.record))
   if (reply.record) {
     const versionBefore = versionOf(await store.journaled(key))
     if (reply.type === 'copy') await mergeRecord(intake, peer, key, reply)

@@ -2,7 +2,6 @@
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
  * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
- * So does a peer that is *skipping*: it also acknowledges the commits that it cannot accept, such as those above its limits.
  */
 import {
   withAnswer as addAnswer,
@@ -47,7 +46,6 @@ export class WriteQuorum {
   readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
-  readonly #skipping = new Set<string>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
   readonly #waitingWrites = new Set<PendingWrite>()
   #pendingCount = 0
@@ -121,8 +119,7 @@ export class WriteQuorum {
       reportFault,
     )
     let tally = startTally(need, settings.members, settings.region)
-    for (const [region, through] of this.#ackedThrough)
-      if (through >= sequence && this.#countsAcksOf(region)) tally = addAnswer(tally, region)
+    for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
@@ -170,38 +167,12 @@ export class WriteQuorum {
   /** Forgets the acknowledgements of a region that was removed. */
   forget(region: string): void {
     this.#ackedThrough.delete(region)
-    this.#skipping.delete(region)
   }
 
-  isSkipping(region: string): boolean {
-    return this.#skipping.has(region)
-  }
-
-  /** Notes that a region has skipped a record. */
-  recordSkipping(region: string): void {
-    this.#skipping.add(region)
-  }
-
-  /** Notes that a region has the same records as this one, so that it lacks none that it has skipped. */
-  recordEqual(region: string): void {
-    if (this.#skipping.delete(region)) this.#countAck(region)
-  }
-
-  /** Records a region's acknowledgement of our feed. */
+  /** Records a region's acknowledgement of our feed, and counts it for every waiting write that it covers. */
   recordAck(region: string, through: number): void {
     if (through <= this.ackedBy(region)) return
     this.#ackedThrough.set(region, through)
-    if (this.#countsAcksOf(region)) this.#countAck(region)
-  }
-
-  /** A region behind a relay cannot confirm single writes, so its acknowledgements count even while it is skipping. */
-  #countsAcksOf(region: string): boolean {
-    return !this.isSkipping(region) || this.#context.links.relayOf(region) !== undefined
-  }
-
-  /** Counts a region for every waiting write that it has acknowledged. */
-  #countAck(region: string): void {
-    const through = this.ackedBy(region)
     for (const write of this.#waitingWrites) if (write.sequence <= through) this.recordStored(region, write)
   }
 

@@ -12,6 +12,7 @@ import {
   LARGE_SESSION_BYTES,
   MAX_MAP_DEPTH,
   materialize,
+  recordBytesPerFrame,
   SojournError,
   sharesDocument,
   warnOnce,
@@ -24,19 +25,21 @@ const SCALAR_BYTES = 8
 const MAX_FIELDS_IN_ERROR = 3
 
 /**
- * Rejects a write that grows a session beyond the limit. Merges can make a session too large, so writes that do not
- * grow its data are allowed; otherwise it could not even be renewed or logged out.
+ * Rejects a write that grows a session beyond the limit. Merges and regions with higher limits can
+ * make a session too large, so writes that do not grow its data are allowed; otherwise it could not even be renewed
+ * or logged out.
  * @param bytes the encoded size of the next record
  * @param view the data of the next record, if it is already decoded
  * @throws SESSION_TOO_LARGE
  */
 export const checkSize = (
-  { maxSessionBytes, maxRecordBytes }: Limits,
+  limits: Limits,
   bytes: number,
   next: SessionRecord,
   before: RecordRead,
   view: View | undefined,
 ): void => {
+  const { maxSessionBytes, maxRecordBytes } = limits
   if (next.kind === 'ended') return
   if (bytes <= maxSessionBytes) {
     if (bytes > LARGE_SESSION_BYTES && maxSessionBytes === DEFAULT_LIMITS.maxSessionBytes) warnOfSize(next, bytes)
@@ -46,10 +49,12 @@ export const checkSize = (
   if (liveRecord && sharesDocument(liveRecord, next)) return
   const nextView = view ?? materialize(next.document)
   const sizeWithoutArrayIds = bytesWithoutArrayIds(next, nextView)
-  // An edited array stores an id for each element. Tolerate these ids while merges still fit the peers' record limit.
+  // An edited array stores an id for each element. Tolerate these ids while merges still fit `maxRecordBytes`.
   if (sizeWithoutArrayIds <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasEditedArray(nextView.data)) return
-  // Peers refuse records above `maxRecordBytes`, so a record that merges pushed beyond it may only shrink.
-  const isWithinRecordLimit = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
+  // Even a deletion can add metadata, such as its writer's id. So it may go beyond `maxRecordBytes`, up to a frame.
+  const isShrinking = liveRecord !== undefined && dataBytes(next) < dataBytes(liveRecord)
+  const recordLimit = isShrinking ? recordBytesPerFrame(limits) : maxRecordBytes
+  const isWithinRecordLimit = before.state === 'held' && bytes <= Math.max(recordLimit, before.size)
   if (
     liveRecord &&
     isWithinRecordLimit &&

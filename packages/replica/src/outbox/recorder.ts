@@ -146,7 +146,7 @@ export class Recorder {
     if (overtaken === undefined) return false
     const { store, settings, clock } = this.#context
     const { tombstone, end, entry: before } = overtaken
-    const decision = applyItem(before?.record, item, { limits: settings.limits, now: clock.now() })
+    const decision = applyItem(before?.record, item, { maxFrameBytes: settings.limits.maxFrameBytes, now: clock.now() })
     const after = store.preview(key, before ?? { state: 'absent' }, decision)
     if (after === undefined) return false
     // The end has now arrived in its order, so nothing of this session is left in that feed.

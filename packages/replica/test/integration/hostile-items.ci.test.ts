@@ -179,13 +179,21 @@ describe('invalid input from an authenticated peer', () => {
   const withChecksum = (hashed: Uint8Array): Uint8Array =>
     Buffer.concat([Buffer.from('856f4a83', 'hex'), createHash('sha256').update(hashed).digest().subarray(0, 4), hashed])
 
+  test("[HOST-9] a region refuses a peer's small change that repeats a long key in thousands of objects", async () => {
+    const objects = Array.from({ length: 4_000 }, (_, index) => made(String(index)))
+    const longKey = 'k'.repeat(100_000)
+    const bomb = change({ ops: [...objects, ...objects.map((_, index) => put(longKey, map(index + 1)))] })
+    expect(bomb.bytes.length).toBeLessThan(MAX_FRAME_BYTES)
+    await refused('CHANGE_INVALID', () => items(changesOf(bomb)))
+    expect(changes.map(({ why }) => why).join()).toMatch(/keys of a change expand/)
+  })
+
   test('[HOST-9] a region refuses a compressed change from a peer', () =>
     refused('CHANGE_INVALID', () =>
       items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), seeded(1).bytes(100)])), context: [] })),
     ))
 
-  test("[HOST-10] a region skips a peer's writes that are oversized or dated far in the future, and keeps the link", async () => {
-    const large = mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'x'.repeat(129 * 1024) }])!.fold
+  test("[HOST-10] a region ignores a peer's writes that are dated far in the future, and keeps the link", async () => {
     const idle = newIdleDeadline(60_000, Date.now() + 30 * 86_400_000, ACTOR)
     const before = await a.get(ID)
     const faults: Fault[] = []
@@ -194,16 +202,14 @@ describe('invalid input from an authenticated peer', () => {
     items(
       { type: 'lease', key: sessionKey(ID), idle },
       record({ idle }),
-      record({ document: large }, sessionKey('too large')),
       ...sound.map((id) => record({}, sessionKey(id))),
     )
     await until(() => a.status().vector[peer.feed] === 1, 'the feed to be claimed to its end')
     expect(peer.ended).toBeUndefined()
-    expect(a.status().totals.refusedItems).toBe(3)
-    expect(faults).toContainEqual({ code: 'ITEM_REFUSED', message: expect.stringContaining('sent 3 sessions') })
+    expect(a.status().totals.refusedItems).toBe(2)
+    expect(faults).toContainEqual({ code: 'ITEM_REFUSED', message: expect.stringContaining('sent 2 sessions') })
     expect((await a.get(ID))?.expiresAt).toBe(before?.expiresAt)
     expect(await a.get('what the hostile peer makes')).toBeUndefined()
-    expect(await a.get('too large')).toBeUndefined()
     for (const id of sound) expect(await a.get(id)).toBeDefined()
     await expectService()
   })

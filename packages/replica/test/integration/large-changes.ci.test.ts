@@ -84,7 +84,7 @@ describe('[DATA-3] the size limit of records', () => {
     await regions.shut('eu')
     const eu = await regions.reopen('eu')
     expect((await eu.get(id))!.data.eu).toBeDefined()
-    expect(regions.faults.filter(({ code }) => code !== 'ITEM_REFUSED')).toEqual([])
+    expect(regions.faults).toEqual([])
   })
 
   it('a record stays below the limit when counters under changing keys replace each other', async () => {

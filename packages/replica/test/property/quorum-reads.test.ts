@@ -16,24 +16,14 @@ const recordOf = (revision: number): EndedRecord => ({
   kind: 'ended',
   end: { reason: 'logout', timestamp: { time: 0, count: 0, actor: KEY }, retainUntil: revision },
 })
-const limits = { maxPendingQuorums: 1, maxKeyBytes: 1, maxRecordBytes: encodeRecord(recordOf(1)).length }
+const limits = { maxPendingQuorums: 1 }
 
 const revisions = fc.integer({ min: 1, max: 3 })
 const cases = fc.record({
   local: fc.record({ state: fc.constantFrom('sound', 'unverified', 'corrupt'), revision: revisions }),
   peers: fc.array(
     fc.record({
-      state: fc.constantFrom(
-        'sound',
-        'sound',
-        'sound',
-        'sound',
-        'unverified',
-        'unverified',
-        'corrupt',
-        'too large',
-        'unlinked',
-      ),
+      state: fc.constantFrom('sound', 'sound', 'sound', 'sound', 'unverified', 'unverified', 'corrupt', 'unlinked'),
       revision: revisions,
       capabilities: fc.constantFrom<string[][]>([], ['lanes'], ['lanes', 'keys']),
     }),
@@ -61,7 +51,7 @@ const regionOf = ({ local, peers }: Pick<Case, 'local' | 'peers'>, journalWrite 
   })
   const mergeRecords = async ([{ record }]: [{ record: Uint8Array }]) => {
     await journalWrite()
-    stored.revision = Math.max(stored.revision, (decodeRecord(record, limits) as EndedRecord).end.retainUntil)
+    stored.revision = Math.max(stored.revision, (decodeRecord(record) as EndedRecord).end.retainUntil)
     if (stored.state === 'corrupt') stored.state = 'sound'
   }
   const unverified = new Map(local.state === 'unverified' ? [[KEY, 1]] : [])
@@ -83,7 +73,7 @@ const regionOf = ({ local, peers }: Pick<Case, 'local' | 'peers'>, journalWrite 
 }
 
 const responseOf = ({ state, revision }: Case['peers'][number]) => {
-  const record = state === 'too large' ? new Uint8Array(limits.maxRecordBytes + 1) : encodeRecord(recordOf(revision))
+  const record = encodeRecord(recordOf(revision))
   const what = state === 'corrupt' || state === 'unverified' ? 'corrupt' : 'record'
   return { type: 'tell', request: 1, what, record: state === 'corrupt' ? undefined : record } as const
 }
@@ -93,7 +83,7 @@ const predict = ({ local, level }: Case, links: ReturnType<typeof regionOf>['lin
   const asked = links.filter(({ phase }) => phase !== 'unasked')
   const isQuorum = typeof level === 'number'
   const need = isQuorum ? level : asked.length + Number(local.state !== 'corrupt')
-  const isComplete = links.every(({ phase, state }) => phase === 'responded' && state !== 'too large')
+  const isComplete = links.every(({ phase }) => phase === 'responded')
   const readable = links.filter(({ phase, state }) => phase === 'responded' && ['sound', 'unverified'].includes(state))
   const countsHere = local.state === 'sound' || (local.state === 'unverified' && (isComplete || !isQuorum))
   const mayCountHere = countsHere || (local.state === 'unverified' && asked.length === links.length)

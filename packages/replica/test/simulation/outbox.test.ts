@@ -1,5 +1,5 @@
 /** Tests in virtual time which events the sinks receive, and when. */
-import { decodeRecord, type EventSink, NO_RECORD_LIMITS } from '@sojourn/core/internal'
+import { decodeRecord, type EventSink } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
@@ -410,7 +410,7 @@ it('[EVENT-1] a sink with `records` gets all existing records first, and then ea
   await restart({ events: [sink] })
   await run(eu().end(first!.id))
   await pass(100)
-  const records = sink.events.map(({ data }) => decodeRecord(Buffer.from(data.record!, 'base64'), NO_RECORD_LIMITS))
+  const records = sink.events.map(({ data }) => decodeRecord(Buffer.from(data.record!, 'base64')))
   expect(records.map(({ kind }) => kind)).toEqual(['live', 'live', 'live', 'ended'])
 })
 

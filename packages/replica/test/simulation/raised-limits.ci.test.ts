@@ -1,8 +1,6 @@
-/** A limit is raised region by region. A session that uses the new room must not keep other sessions from a peer. */
-import type { SessionApi } from '@sojourn/core'
+/** A limit is raised region by region. Size limits apply to a region's own writes, and it stores whatever fits a frame. */
 import { describe, expect, it } from 'vitest'
-import type { Regions } from '#support/regions/regions.js'
-import { openRegions, withRegions } from '#support/simulation/virtual-regions.js'
+import { contents, type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
 
 const LOW = { maxKeyBytes: 100, maxSessionBytes: 4_096, maxRecordBytes: 8_192 }
 const HIGH = { maxKeyBytes: 400, maxSessionBytes: 40_000, maxRecordBytes: 80_000 }
@@ -13,162 +11,131 @@ const text = (length: number) =>
     .slice(0, length)
 
 const all = { write: 'all' } as const
-const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
 
-const openMixed = async () => {
-  const regions = await openRegions(['eu', 'us'], { limits: LOW, links: { digestInterval: '1s' } })
-  await regions.shut('eu')
-  await regions.reopen('eu', { limits: HIGH })
-  return regions
-}
+type Name = 'eu' | 'us'
+
+/** Runs a test in which eu has raised its limits, and us has not. */
+const withMixed = (test: (regions: Regions<Name>, machines: Machines<Name>) => Promise<void>) =>
+  withRegions(['eu', 'us'], { seed: 1, limits: LOW, each: { eu: { limits: HIGH } } }, async (regions, machines) => {
+    await test(regions, machines)
+    await regions.settled()
+    expect(regions.faults.filter(({ code }) => code !== 'OPTIONS_DIFFER')).toEqual([])
+  })
 
 describe.each([
-  ['a key at the higher limit', { visited: { [text(HIGH.maxKeyBytes)]: true } }],
-  ['a key just above the lower limit', { [text(LOW.maxKeyBytes + 1)]: true }],
-  ['a large value', { draft: text(20_000) }],
-])('[DATA-3] %s', (_, large) => {
-  it.each(['create', 'update'])('in %s is skipped and reported, and arrives once the limit is raised', async (call) => {
-    await using regions = await openMixed()
-    const { id } = await regions.eu.create(call === 'create' ? large : {})
-    await regions.eu.create({}, all)
-    const failures = regions.us.status().links.eu!.failures
-    await regions.eu.update(id, large)
-    // The peer lacks the base of this change, and asks for the whole record.
-    await regions.eu.update(id, { later: true })
-    const login = await regions.eu.create({ user: 'ada' }, all)
-    expect(await regions.us.get(login.id)).toBeDefined()
-    await expect(regions.us.get(id, { read: 'all' })).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
-    // Anti-entropy keeps finding the difference, and must not close the link either.
-    await regions.until(() => regions.us.status().totals.refusedItems > 4, 'more reports')
-    expect(regions.us.status().links.eu!.failures).toEqual(failures)
-    expect(regions.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
+  ['a key at the higher limit', { visited: { [text(HIGH.maxKeyBytes)]: true } }, 'INVALID_DATA'],
+  ['a key just above the lower limit', { [text(LOW.maxKeyBytes + 1)]: true }, 'INVALID_DATA'],
+  ['a large value', { draft: text(20_000) }, 'SESSION_TOO_LARGE'],
+  ['a large array', { cart: Array.from({ length: 100 }, (_, n) => ({ n, note: text(200) })) }, 'SESSION_TOO_LARGE'],
+])('[DATA-3] a region with lower limits, and %s', (_, large, code) => {
+  const data = { ...large, user: 'ada', role: 'admin' }
 
-    await regions.shut('us')
-    await regions.reopen('us', { limits: HIGH })
-    await regions.until(async () => (await regions.us.get(id))?.data.later === true, 'anti-entropy')
-    expect((await regions.us.get(id))?.data).toEqual({ ...large, later: true })
-  })
+  it('refuses it in its own writes', () =>
+    withMixed(async ({ us }) => {
+      await expect(us.create(large)).rejects.toMatchObject({ code })
+      const { id } = await us.create({})
+      await expect(us.update(id, large)).rejects.toMatchObject({ code })
+    }))
 
-  it('[QUO-3] keeps the peer out of the quorums of its writes, until the peer can accept it', async () => {
-    await using regions = await openMixed()
-    await expectUnmet(regions.eu.create(large, all))
-    const { id } = await regions.eu.create({ role: 'admin' }, all)
-    await expectUnmet(regions.eu.update(id, large, all))
-    await expectUnmet(regions.eu.update(id, { role: 'guest' }, all))
-    // A repeated write changes nothing, and waits for the commit that the peer has already acknowledged.
-    await expectUnmet(regions.eu.update(id, { role: 'guest' }, all))
-    expect((await regions.us.get(id))?.data).toEqual({ role: 'admin' })
+  it.each(['create', 'update'])("[QUO-5] has stored a peer's %s when it counts toward the quorum", (call) =>
+    withMixed(async (regions) => {
+      const { id } = await regions.eu.create(call === 'create' ? data : {}, all)
+      if (call === 'update') await regions.eu.update(id, data, all)
+      await regions.cutAll()
+      expect((await regions.us.get(id))?.data).toEqual(data)
+      await regions.reopen('us')
+      expect((await regions.us.get(id))?.data).toEqual(data)
+      regions.healAll()
+    }),
+  )
 
-    await regions.shut('us')
-    await regions.reopen('us', { limits: HIGH })
-    await regions.eu.update(id, { theme: 'dark' }, all)
-    expect((await regions.us.get(id))?.data.role).toBe('guest')
-  })
+  it('gets it after a partition', () =>
+    withMixed(async (regions) => {
+      await regions.cutAll()
+      const { id } = await regions.eu.create(data)
+      regions.healAll()
+      expect((await regions.us.get(id, { read: 'all' }))?.data).toEqual(data)
+    }))
 
-  it('does not keep its own logout from the peer', async () => {
-    await using regions = await openMixed()
-    const { id } = await regions.eu.create({}, { write: 'all' })
-    await regions.eu.update(id, large)
-    await regions.eu.end(id, { write: 'all' })
-    expect(await regions.us.get(id)).toBeUndefined()
-  })
-})
+  it('can renew, shrink and end the session', () =>
+    withMixed(async ({ eu, us }) => {
+      const { id } = await eu.create(data, all)
+      await us.touch(id, { idleTimeout: '2h', ...all })
+      // This deletion frees fewer bytes than the id of its writer adds.
+      await us.update(id, (draft) => void delete draft.role, all)
+      await us.replace(id, large, { base: (await us.get(id))!.data, ...all })
+      expect((await eu.get(id))?.data).toEqual(large)
+      await us.replace(id, { small: true }, all)
+      expect((await eu.get(id))?.data).toEqual({ small: true })
 
-describe('[QUO-3] a write that a peer has skipped', () => {
-  const large = { draft: text(20_000), role: 'guest' }
-  /** A function that sets what is set commits nothing, so only earlier acknowledgements could confirm it. */
-  const repeatIn = (region: Pick<SessionApi, 'update'>, id: string) =>
-    region.update(id, (data) => void Object.assign(data, { role: 'guest' }), { ...all, touch: false })
-
-  const openSkipping = async () => {
-    const regions = await openMixed()
-    const { id } = await regions.eu.create({ role: 'admin' }, all)
-    await expectUnmet(regions.eu.update(id, large, all))
-    return { regions, id }
-  }
-
-  it('is not confirmed when it is repeated after a renewal', async () => {
-    const { regions, id } = await openSkipping()
-    await using _ = regions
-    await regions.eu.touch(id, { idleTimeout: '2h' })
-    await regions.eu.create({}, all)
-    await expectUnmet(repeatIn(regions.eu, id))
-  })
-
-  it.each(['eu', 'us'] as const)('is not confirmed when it is repeated after a restart of %s', async (name) => {
-    const { regions, id } = await openSkipping()
-    await using _ = regions
-    await regions.shut(name)
-    await regions.reopen(name, { limits: name === 'eu' ? HIGH : LOW })
-    await regions.eu.create({}, all)
-    await expectUnmet(repeatIn(regions.eu, id))
-  })
-
-  it('is not confirmed when a third region repeats it', async () => {
-    await using regions = await openRegions(['eu', 'us', 'ap'], { limits: HIGH })
-    await regions.shut('us')
-    await regions.reopen('us', { limits: LOW })
-    const { id } = await regions.eu.create({ role: 'admin' }, all)
-    await regions.eu.update(id, large, { write: 'majority' })
-    await regions.ap.create({}, all)
-    await expectUnmet(repeatIn(regions.ap, id))
-  })
-
-  it('is confirmed when it is repeated after the peer has raised its limit', async () => {
-    const { regions, id } = await openSkipping()
-    await using _ = regions
-    await regions.shut('us')
-    await regions.reopen('us', { limits: HIGH })
-    await repeatIn(regions.eu, id)
-    expect((await regions.us.get(id))?.data).toEqual(large)
-  })
-
-  it('no longer keeps acknowledgements from counting once both regions have the same records', () =>
-    withRegions(['eu', 'us'], { seed: 1, limits: LOW }, async (regions, { time }) => {
-      await regions.shut('eu')
-      await regions.reopen('eu', { limits: HIGH })
-      const skipped = await regions.eu.create(large)
-      const { id } = await regions.eu.create({ role: 'guest' }, all)
-      await regions.eu.end(skipped.id, all)
-      await time.sleep(10_000)
-      await regions.shut('us')
-      await expect(repeatIn(regions.eu, id)).resolves.toBeDefined()
+      const other = await eu.create(data, all)
+      await us.end(other.id, all)
+      expect(await eu.get(other.id)).toBeUndefined()
     }))
 })
 
-describe('[QUO-3] a peer that is skipping one session confirms the writes of others', () => {
-  const skipOne = async <N extends string>(regions: Regions<N | 'eu' | 'us'>) => {
-    await regions.shut('us')
-    await regions.reopen('us', { limits: LOW })
-    await regions.eu.create({ draft: text(20_000) })
-    const { id } = await regions.eu.create({ n: 0 }, all)
-    expect(regions.us.status().totals.refusedItems).toBeGreaterThan(0)
-    return id
-  }
-  const patient = { ...all, timeout: '30s' } as const
-
-  it('once its full storage has room again', () =>
-    withRegions(['eu', 'us'], { seed: 1, limits: HIGH }, async (regions, { time, disks }) => {
-      const id = await skipOne(regions)
-      const { fullParts } = disks.get('us')!
-      fullParts.add('journal')
-      const waiting = regions.eu.update(id, { n: 1 }, patient)
-      await time.sleep(500)
-      fullParts.clear()
-      await waiting
-      expect((await regions.us.get(id))?.data).toEqual({ n: 1 })
+describe('[DATA-3] a region with lower limits', () => {
+  it('edits the other fields of a session with a long key, but adds no such key', () =>
+    withMixed(async ({ eu, us }) => {
+      const longKey = text(LOW.maxKeyBytes + 1)
+      const { id } = await eu.create({ [longKey]: true }, all)
+      await us.update(id, (draft) => void Object.assign(draft, { theme: 'dark' }), all)
+      expect((await eu.get(id))?.data).toEqual({ [longKey]: true, theme: 'dark' })
+      const adding = us.update(id, (draft) => void Object.assign(draft, { [`${longKey}!`]: true }))
+      await expect(adding).rejects.toMatchObject({ code: 'INVALID_DATA' })
     }))
 
-  it('through a relay', () =>
-    withRegions(['eu', 'us', 'ap'], { seed: 1, limits: HIGH }, async (regions, { time, network }) => {
-      const id = await skipOne(regions)
-      await regions.until(() => regions.eu.status().links.us?.state === 'live', 'the direct link')
-      await time.sleep(1_000)
-      network.block('eu', 'us')
-      network.block('us', 'eu')
-      network.reset('eu', 'us')
-      await time.sleep(3_000)
-      await regions.eu.update(id, { n: 1 }, patient)
-      expect((await regions.us.get(id))?.data).toEqual({ n: 1 })
+  it('does not grow a session that is too large', () =>
+    withMixed(async ({ eu, us }) => {
+      const { id } = await eu.create({ draft: text(20_000) }, all)
+      await expect(us.update(id, { more: true })).rejects.toMatchObject({ code: 'SESSION_TOO_LARGE' })
+    }))
+})
+
+describe('[DATA-3] concurrent writes of the largest size', () => {
+  const NAMES = ['eu', 'us', 'ap'] as const
+  const limits = { maxSessionBytes: 20_000, maxRecordBytes: 40_000 }
+  const VALUE = text(19_000)
+
+  type MergeTest = (regions: Regions<Name | 'ap'>, id: string, machines: Machines<Name | 'ap'>) => Promise<void>
+
+  const withMerge = (maxFrameBytes: number, test: MergeTest) => {
+    const options = { seed: 1, limits: { ...limits, maxFrameBytes, targetFrameBytes: 1_000 } }
+    return withRegions(NAMES, { ...options, links: { digestInterval: '1s' } }, async (regions, machines) => {
+      const { id } = await regions.eu.create({}, all)
+      await regions.cutAll()
+      for (const name of NAMES) {
+        await regions[name].update(id, { [name]: VALUE })
+        await regions[name].touch(id, { idleTimeout: '2h' })
+      }
+      regions.healAll()
+      await machines.time.sleep(10_000)
+      await test(regions, id, machines)
+    })
+  }
+
+  it('merge beyond maxRecordBytes, also in a region that copies the session whole', () =>
+    withMerge(60_000, async (regions, id, { disks }) => {
+      await regions.shut('ap')
+      disks.get('ap')!.wipe()
+      await regions.reopen('ap')
+      await regions.settled()
+      expect((await regions.ap.get(id))?.data).toEqual({ eu: VALUE, us: VALUE, ap: VALUE })
+      expect(regions.faults).toEqual([])
+    }))
+
+  it('are reported if they would outgrow a frame, stop no link, and merge once the session has shrunk', () =>
+    withMerge(57_000, async (regions, id) => {
+      for (const region of regions.all) expect(Object.keys((await region.get(id))!.data)).toHaveLength(2)
+      expect(new Set(regions.faults.map(({ code }) => code))).toEqual(new Set(['ITEM_REFUSED']))
+      await regions.eu.create({}, all)
+
+      await regions.eu.update(id, (draft) => void delete draft.eu)
+      const haveMerged = async () => {
+        const held = await Promise.all(regions.all.map(contents))
+        return new Set(held.map((each) => JSON.stringify(each))).size === 1
+      }
+      await regions.until(haveMerged, 'anti-entropy')
+      expect((await regions.eu.get(id))?.data).toEqual({ us: VALUE, ap: VALUE })
     }))
 })

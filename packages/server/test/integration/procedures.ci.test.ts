@@ -341,13 +341,12 @@ describe('[OPS-1] other slips', () => {
     expect(await lossFoundAt()).toBeGreaterThan(startedAt / 1_000 - 60)
   })
 
-  it('a region that raises all limits at once keeps replicating, and its peers name the session that they skip', async () => {
+  it('a region that raises all limits at once keeps replicating, and its peers store its larger session', async () => {
     await using operator = await Operator.deploy(LIMITS.prepare)
     await raise(HIGH_LIMITS)(operator, 'eu')
-    const us = operator.server('us')
-    await until(() => us.log.some((line) => line.includes('ITEM_REFUSED')), 'the report')
     await operator.restart('eu')
     await operator.audit()
+    expect(operator.server('us').log.join('\n')).not.toContain('ITEM_REFUSED')
     expect(await operator.command('us', 'status')).toMatch(/us and eu differ in .*limits\.maxRecordBytes/)
   })
 

@@ -6,7 +6,6 @@ import {
   decodeRecord,
   documentFormatOf,
   FORMATS,
-  NO_RECORD_LIMITS,
   type Row,
   type SessionKey,
   SojournError,
@@ -46,13 +45,12 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
  * @example await fillStore(levelEngine, './data/eu', backupOfRecords(records), { isForeign: true })
  */
 export const backupOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
-  const needsNewestFormat = ([, encoded]: EncodedRecord) =>
-    documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
+  const needsNewestFormat = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded)) === 2
   if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
   for (let start = 0; start < records.length; start += ROWS_PER_CHUNK)
     yield records.slice(start, start + ROWS_PER_CHUNK).map(([key, encoded], index) => {
       const rowKey = recordRowKey(key)
-      const row = rowOf(key, decodeRecord(encoded, NO_RECORD_LIMITS), encoded, start + index + 1, undefined)
+      const row = rowOf(key, decodeRecord(encoded), encoded, start + index + 1, undefined)
       return [rowKey, encodeRecordRow(rowKey, row)]
     })
   yield [[STATE_KEY, new Uint8Array(0)]]

@@ -14,7 +14,6 @@ import {
   fitsReceiver,
   isChangeAccepted,
   orderOf,
-  type RecordLimits,
   setInView,
   sharesDocument,
   sliceEncodedParts,
@@ -184,11 +183,6 @@ const DELETION_SPARE_BYTES = 256
 /** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */
 export class ItemEncoder {
   readonly #writer = new ByteWriter(BLOCK_BYTES)
-  readonly #isAccepted: (change: Uint8Array) => boolean
-
-  constructor(limits: RecordLimits) {
-    this.#isAccepted = (change) => isChangeAccepted(change, limits)
-  }
 
   /**
    * Returns the delta, as received if a peer sent it. Returns the whole record instead if that is shorter, or if peers
@@ -205,7 +199,7 @@ export class ItemEncoder {
     // Copy the received item, because it is a view that would keep its whole frame in memory.
     if (received && item && !isRevived) return writer.raw(received).take()
     const maxDeltaBytes = record.length + (onlyDeletes ? DELETION_SPARE_BYTES : 0)
-    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(writer, item).length <= maxDeltaBytes
+    const isDelta = item && fitsReceiver(item, isChangeAccepted) && writeItem(writer, item).length <= maxDeltaBytes
     return (isDelta ? writer : writeItem(writer, { type: 'record', key, record })).take()
   }
 }

@@ -8,7 +8,6 @@ import {
   encodeRecord,
   isSojournError,
   KEY_BYTES,
-  NO_RECORD_LIMITS,
   readEnd,
   readIdleDeadline,
   SojournError,
@@ -89,7 +88,7 @@ const migrateRecordRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: nu
     const record = readFlatRecord(reader)
     const encoded = encodeRecord(record)
     // Verify that the record can be read back while the old files still exist.
-    decodeRecord(encoded, NO_RECORD_LIMITS)
+    decodeRecord(encoded)
     return { sequence, row: encodeRecordRow(rowKey, rowOf(key, record, encoded, sequence, undefined)) }
   } catch (error) {
     if (CORRUPTION_CODES.some((code) => isSojournError(error, code))) return { sequence: 0 }

@@ -10,7 +10,6 @@ import {
   decodeRecord,
   encodeRecord,
   joinRecords,
-  NO_RECORD_LIMITS,
   providerSessionOf,
   providerSubjectOf,
   type Row,
@@ -47,8 +46,7 @@ export interface ReshardOptions {
   readonly isForeign: boolean
 }
 
-const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord =>
-  decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
+const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, 'STORE_CORRUPT')
 
 /** The new shards for one range of keys: those into which an old shard splits, or the one that joins several. */
 class ShardRange {

@@ -21,7 +21,6 @@ import {
   encodeRecord,
   isSojournError,
   longestLifeMs,
-  NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
@@ -337,7 +336,7 @@ class Recovery {
     try {
       const item = decodeItem(bytes)
       const current = base === index.sequenceOf(key) ? await this.#readRecord(key) : undefined
-      const { next, encoded, isMissing } = applyItem(current, item, { limits: NO_RECORD_LIMITS, now: TRUSTED_NOW })
+      const { next, encoded, isMissing } = applyItem(current, item, { now: TRUSTED_NOW })
       const record = next ?? current
       if (isMissing || record === undefined) return undefined
       // The end of a session needs no base. Any other item could produce a state that never existed.

@@ -8,7 +8,6 @@ import {
   type LiveOp,
   type LiveRecord,
   materialize,
-  NO_RECORD_LIMITS,
   type Scalar,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
@@ -36,7 +35,7 @@ const recordOf = (fold: FoldedDocument): LiveRecord => {
   const idle = { timestamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, retainUntil: 2 }
   const limit = { createdAt: 1, deadline: 2, retainUntil: 2 }
   const record = { kind: 'live', idle, limit, document: nestedDocument(fold) } as const
-  return decodeRecord(encodeRecord(record), NO_RECORD_LIMITS) as LiveRecord
+  return decodeRecord(encodeRecord(record)) as LiveRecord
 }
 
 describe('conversion of the flat documents of version 0.1.0', () => {

@@ -1,5 +1,5 @@
 /** Checks that peers and readers see only the state of a record that the journal has accepted. */
-import { DEFAULT_LIMITS, decodeRecord, recordVersion } from '@sojourn/core/internal'
+import { decodeRecord, recordVersion } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { keyOf, StoreWorld } from '#support/stores/store-world.js'
 
@@ -16,7 +16,7 @@ it('[DOC-2] peers are sent the journaled state of a record, never a pending comm
   const sent = async () => {
     const held = await world.store.journaled(key)
     if (held.state !== 'held') return held.state
-    expect(recordVersion(decodeRecord(held.encoded, DEFAULT_LIMITS))).toBe(recordVersion(held.record))
+    expect(recordVersion(decodeRecord(held.encoded))).toBe(recordVersion(held.record))
     return recordVersion(held.record)
   }
   const first = await sent()

@@ -24,7 +24,7 @@ const MAX_DATE_MS = 8.64e15
 
 /** Decodes a document that was validated before. Its nested maps are decoded on first access. */
 export const decodeDocument = (bytes: Uint8Array): FoldedDocument =>
-  readDocument(new ByteReader(bytes, 'RECORD_INVALID'), Number.MAX_SAFE_INTEGER, new DocumentCursor(bytes))
+  readDocument(new ByteReader(bytes, 'RECORD_INVALID'), new DocumentCursor(bytes))
 
 /**
  * Visits the first eight bytes of each head's hash as two 32-bit words, in order. It decodes nothing else, because it
@@ -89,9 +89,9 @@ type ActorIndexes = ReadonlyMap<ActorId, number>
  * Reads a document, and validates it unless `trusted` is given.
  * @param trusted a cursor on the same bytes, if they were validated before
  */
-export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: DocumentCursor): FoldedDocument => {
+export const readDocument = (reader: ByteReader, trusted?: DocumentCursor): FoldedDocument => {
   const { actors, seen, heads } = readFrontier(reader)
-  const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
+  const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), trusted }
   return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
 }
 
@@ -99,10 +99,10 @@ export const readDocument = (reader: ByteReader, maxKeyBytes: number, trusted?: 
  * Validates a document like {@link readDocument}, but copies none of its texts and bytes. Returns the bytes from the
  * document's start on, without copying them.
  */
-export const checkDocument = (reader: ByteReader, maxKeyBytes: number): Uint8Array => {
+export const checkDocument = (reader: ByteReader): Uint8Array => {
   const bytes = reader.rest
   const { actors, seen } = readFrontier(reader)
-  readRegisters(reader, { actors, seen, maps: new Set(), maxKeyBytes, trusted: undefined, isDiscarded: true }, ROOT_MAP)
+  readRegisters(reader, { actors, seen, maps: new Set(), trusted: undefined, isDiscarded: true }, ROOT_MAP)
   return bytes
 }
 
@@ -210,8 +210,7 @@ export const decodeMapAt = (bytes: Uint8Array, at: number): MapNode => {
   const { actors, seen } = readFrontier(reader)
   const trusted = new DocumentCursor(bytes)
   reader.skip(at - reader.offset)
-  return readOp(reader, { actors, seen, maps: undefined, maxKeyBytes: bytes.length, trusted }, ROOT_MAP, at)
-    .value as MapNode
+  return readOp(reader, { actors, seen, maps: undefined, trusted }, ROOT_MAP, at).value as MapNode
 }
 
 /** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
@@ -248,7 +247,6 @@ interface DecodeContext {
   readonly seen: ReadonlyMap<ActorId, ActorProgress>
   /** The ids of the maps found so far, if validating. Edits refer to a map by its id, so each must occur once. */
   readonly maps: Set<string> | undefined
-  readonly maxKeyBytes: number
   /** A cursor on the same bytes if they were validated before, so that checks can be skipped. */
   readonly trusted: DocumentCursor | undefined
   /** True if the document is only validated, so that its values need not be built. */
@@ -286,8 +284,8 @@ const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: En
   return registers
 }
 
-const readKey = (reader: ByteReader, { maxKeyBytes, trusted }: DecodeContext): string => {
-  const text = reader.text(maxKeyBytes)
+const readKey = (reader: ByteReader, { trusted }: DecodeContext): string => {
+  const text = reader.text(reader.left)
   return trusted ? text : (internSegment(text) ?? reader.fail(segmentFault(text)!))
 }
 

@@ -118,7 +118,7 @@ class ViewReader extends DocumentCursor {
   #decoded(): FoldedDocument {
     if (this.#document) return this.#document
     const reader = new ByteReader(this.bytes, this.#code)
-    this.#document = readDocument(reader, this.bytes.length)
+    this.#document = readDocument(reader)
     this.#documentEnd = reader.offset
     return this.#document
   }

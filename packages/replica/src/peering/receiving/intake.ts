@@ -7,8 +7,10 @@ import {
   applyItem,
   applyRecord,
   decodeItem,
-  decodePeerRecord,
+  decodeRecord,
   frontierOf,
+  isSojournError,
+  recordBytesPerFrame,
   restoreIdleTimeout,
   SojournError,
 } from '@sojourn/core/internal'
@@ -48,8 +50,6 @@ export interface AppliedItems {
   readonly writes: readonly Promise<void>[]
   /** The keys of deltas whose base record is missing here. */
   readonly missingRecords: readonly SessionKey[]
-  /** The keys of the items that were skipped, if any. */
-  readonly refusedKeys?: readonly SessionKey[]
 }
 
 /** The decision about an item, before it is committed. */
@@ -102,13 +102,12 @@ export class Intake {
 
   get #mergeOptions() {
     const { settings, clock } = this.#context
-    return { limits: settings.limits, now: clock.now() }
+    return { maxFrameBytes: settings.limits.maxFrameBytes, now: clock.now() }
   }
 
   /**
    * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
-   * nothing. An item that exceeds the limits or is too far in the future is skipped, so that it does not
-   * block the feed. Anti-entropy (`Digests`) fetches the record later.
+   * nothing. An item from a clock that is far ahead is ignored, so that it does not block the feed.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
   applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
@@ -135,7 +134,7 @@ export class Intake {
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
     const accepted: DecidedItem[] = []
-    const refusedKeys: SessionKey[] = []
+    let refusedCount = 0
     // First decide on all items, which throws for a malformed one. An item sees the results of the earlier ones.
     for (let index = 0; index < items.length; index++) {
       const item = items[index]!
@@ -146,14 +145,14 @@ export class Intake {
       const hasView = stored.state === 'held' && stored.view !== undefined
       const decision = applyItem(before, item, mergeOptions, hasView)
       if (decision.isMissing) missingRecords.add(key)
-      if (decision.isRefused) refusedKeys.push(key)
+      if (decision.isRefused) refusedCount++
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
       if (decision.next) changedRecords.set(key, decision.next)
     }
-    if (refusedKeys.length > 0) this.#reportRefusedItems(region, refusedKeys.length)
+    this.#reportRefusedItems(region, refusedCount)
     for (const { key, decision, reading, bytes } of accepted) {
       // The items of an unknown record are judged together, because a later one may renew it.
       if (reading?.state === 'absent' && !this.#overdueRecords.admit(region, key, changedRecords.get(key)!, now))
@@ -164,8 +163,13 @@ export class Intake {
       const { next } = decision
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
       const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, now)
-      const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp, isLate })
-      if (written) writes.add(written)
+      const options = { source: region, origin, bytes, isCatchUp, isLate, checkSize: this.#checkSize }
+      const committed = this.#commitDecision(key, current, decision, options)
+      if (committed?.done) writes.add(committed.done)
+      if (committed) continue
+      // The record would outgrow a frame. Its later items build on this one, but its latest state may fit again.
+      changedRecords.delete(key)
+      missingRecords.add(key)
     }
     const recorded = arrival === 'ahead' ? undefined : outbox.recordOvertaken(items, origin)
     if (recorded) writes.add(recorded)
@@ -173,24 +177,31 @@ export class Intake {
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()
     if (writable) writes.add(writable)
-    return { writes: [...writes], missingRecords: [...missingRecords], refusedKeys }
+    return { writes: [...writes], missingRecords: [...missingRecords] }
   }
 
-  /** Tells the operator and all peers, because each may have these items. They must know before we acknowledge them. */
   #reportRefusedItems(region: string, count: number): void {
-    for (const link of this.#context.links) if (link.can('skipped')) link.send({ type: 'skipping' })
+    if (count === 0) return
     this.#context.totals.refusedItems += count
-    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or are larger than limits.maxRecordBytes, or have a key longer than limits.maxKeyBytes. The replica ignored them`
+    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or that a merge would grow beyond limits.maxFrameBytes. The replica ignored them`
     this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
   }
 
-  /** Commits the result of a merge, and reports the local edits that it has lost. Returns the write to the journal. */
+  /** Refuses to grow a record beyond a frame, because it would then stop every link that has to carry it. */
+  readonly #checkSize: NonNullable<TransactOptions['checkSize']> = (bytes, _next, before) => {
+    const limit = recordBytesPerFrame(this.#context.settings.limits)
+    // A record from an earlier version, or from before the limit was lowered, can be larger already.
+    if (bytes <= limit || (before.state === 'held' && before.size > limit)) return
+    throw new SojournError('SESSION_TOO_LARGE', `a merge would have ${bytes} bytes`, { limit })
+  }
+
+  /** Commits the result of a merge, and reports the local edits that it has lost. Undefined if it is too large. */
   #commitDecision(
     key: SessionKey,
     reading: RecordRead,
     decision: Decision,
     options: TransactOptions,
-  ): Promise<void> | undefined {
+  ): CommitResult | undefined {
     const { store, actors, conflicts } = this.#context
     const { next } = decision
     // A record that was missing here may return without some of our changes. So our actor (writer id) in it must not
@@ -202,14 +213,20 @@ export class Intake {
     if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
       this.#overwrittenDeadlines.set(key, before.idle)
     const commit = () => store.commitDecision(key, reading, decision, options)
-    const committed = this.refusedLogouts.watch(options.source!, key, before, next!, commit)
+    let committed: CommitResult
+    try {
+      committed = this.refusedLogouts.watch(options.source!, key, before, next!, commit)
+    } catch (error) {
+      if (isSojournError(error, 'SESSION_TOO_LARGE')) return undefined
+      throw error
+    }
     if (this.#watches.size > 0)
       for (const watch of this.#watches.get(key) ?? []) {
         watch.lastSequence = committed.sequence
         if (reading.state === 'held') watch.onMerge?.(committed, reading)
       }
     conflicts.reportLostEdits(key, committed, options.source!)
-    return committed.done
+    return committed
   }
 
   /** Restores the app-chosen idle timeouts that a peer's concurrent renewals overwrote. Returns the pending writes. */
@@ -234,12 +251,8 @@ export class Intake {
    */
   async mergeRecords(records: Records['records'], region: string): Promise<void> {
     const { store } = this.#context
-    const { limits } = this.#context.settings
-    const decoded = records.flatMap(({ key, record }) => {
-      const theirs = decodePeerRecord(record, limits)
-      return theirs ? { key, theirs } : []
-    })
-    let refusedCount = records.length - decoded.length
+    const decoded = records.map(({ key, record }) => ({ key, theirs: decodeRecord(record) }))
+    let refusedCount = 0
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const mergeOptions = this.#mergeOptions
@@ -250,12 +263,13 @@ export class Intake {
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
         if (reading.state === 'absent' && !this.#overdueRecords.admit(region, key, theirs, mergeOptions.now)) continue
-        this.#commitDecision(key, reading, decision, { source: region })
+        if (!this.#commitDecision(key, reading, decision, { source: region, checkSize: this.#checkSize }))
+          refusedCount++
         mergedKeys.add(key)
       }
       this.#restoreChosenTimeouts()
     })
-    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
+    this.#reportRefusedItems(region, refusedCount)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }

@@ -54,8 +54,8 @@ const isLateWrite = (
 ): boolean => {
   if (item === undefined || item.type === 'end') return false
   if (before?.kind !== 'live' || invisibleEverywhereAt(before) <= now) return false
-  const { limits, purgeGraceMs } = context.settings
-  if (item.type === 'record') return invisibleEverywhereAt(decodeCompactRecord(item.record, limits)) <= now
+  const { purgeGraceMs } = context.settings
+  if (item.type === 'record') return invisibleEverywhereAt(decodeCompactRecord(item.record)) <= now
   if (item.idle) return item.idle.retainUntil <= now
   // A delta without a renewal shows only that the session was live at its time. In document format 1, it has no time.
   if (!change?.time || now < change.time + purgeGraceMs) return false

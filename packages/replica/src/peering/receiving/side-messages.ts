@@ -3,7 +3,7 @@
  *
  * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
  * - *anti-entropy*, in which the two sides compare digests and exchange the records that differ;
- * - notices about the catch-up, skipped records, options, formats, splits and delivered events.
+ * - notices about the catch-up, options, formats, splits and delivered events.
  *
  * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
@@ -65,9 +65,8 @@ export class SideMessages {
    * @param peerHasThrough the sequence through which the peer has our feed
    */
   onLinked(peerHasThrough: number): void {
-    const { settings, outbox, totals } = this.#context
+    const { settings, outbox } = this.#context
     const { link, host } = this.#options
-    if (totals.refusedItems > 0 && link.can('skipped')) link.send({ type: 'skipping' })
     if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
     outbox.onLinked(link)
     host.split.sendState(link)
@@ -142,7 +141,7 @@ export class SideMessages {
   }
 
   #handleNotice(message: Message): boolean {
-    const { outbox, writes } = this.#context
+    const { outbox } = this.#context
     const { link, host } = this.#options
     switch (message.type) {
       case 'keys':
@@ -158,7 +157,8 @@ export class SideMessages {
         link.vouching.onRelaying(message.region)
         break
       case 'skipping':
-        writes.recordSkipping(link.peer.region)
+      case 'skipped':
+        // A peer of version 0.9 skips records that exceed its limits. It reports that to its own operator.
         break
       case 'options':
         this.#compareOptions(message.hashes)
@@ -183,10 +183,9 @@ export class SideMessages {
    * digests differ anyway, so they are ignored.
    */
   compareRootDigest({ sum }: Heartbeat): void {
-    const { digests, writes } = this.#context
+    const { digests } = this.#context
     const { link } = this.#options
     if (!link.isInSync || !link.can('digest')) return
-    if (sum === digests.rootDigest) writes.recordEqual(link.peer.region)
     this.#sendIfAny(digests.receivedRootDigest(link.peer, sum), 'bulk')
   }
 

@@ -7,17 +7,16 @@
  * in any order and any number of times. The commits still follow in their order, and only then does the peer count them
  * as a part of the feed that it has.
  *
- * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting, and the awaited
- * writes for a peer that is skipping records. Its acknowledgements do not show which it has.
+ * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
 import type { FeedSnapshot, RecordStore } from '@sojourn/store'
-import { type AheadItems, type AheadReply, encodeMessage, type Lane, type Message } from '@sojourn/wire'
+import { type AheadItems, type AheadReply, encodeMessage, type Lane } from '@sojourn/wire'
 import { versionText } from '../../agreement/digests.js'
 import type { AwaitedWrite } from '../../agreement/write-quorum.js'
 import type { LinkContext } from '../link-host.js'
-import type { Peer, PeerLink } from '../peer.js'
+import type { Peer } from '../peer.js'
 import type { Backlog } from './backlogs.js'
 import type { Lanes } from './lanes.js'
 import { RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
@@ -29,8 +28,6 @@ const CHECK_MS = 50
 const END_BYTES = 64
 /** The share of `limits.maxUnackedBytes` that each lane may have unconfirmed. */
 const UNCONFIRMED_SHARE = 1 / 8
-
-type SkippedItems = Extract<Message, { type: 'skipped' }>
 
 export interface OvertakingOptions {
   readonly peer: Peer
@@ -52,10 +49,8 @@ interface Unconfirmed {
   readonly through: number
   /** The memory that the peer needs for it. */
   readonly bytes: number
-  /** The records in it that the peer could not accept. */
-  skipped?: ReadonlySet<SessionKey>
   /** @param differing the records that the peer does not have in our version */
-  readonly onStored: (differing: ReadonlySet<SessionKey>, skipped?: ReadonlySet<SessionKey>) => void
+  readonly onStored: (differing: ReadonlySet<SessionKey>) => void
 }
 
 /**
@@ -146,12 +141,10 @@ export class Overtaking {
   /** Sends the ends and writes that would otherwise be delayed. Call it after `Outbound.pump`. */
   pump(): void {
     const { store, writes } = this.#context
-    const { peer, backlog, isDelayed, isLate } = this.#options
+    const { backlog, isDelayed, isLate } = this.#options
     const { acked } = backlog
     if (this.#task.isClosed) return
-    const isSkipping = writes.isSkipping(peer.region)
-    this.#confirmThrough(acked, isSkipping)
-    if (isSkipping && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
+    this.#confirmThrough(acked)
     if (acked >= store.committed && !this.hasEarlierEnds) return
     const hasLateAcks = isLate()
     if (hasLateAcks || isDelayed()) this.#freshEnds.list(store, acked)
@@ -258,11 +251,11 @@ export class Overtaking {
       }
     }
     const listed = Array.from(versions, ([key, version]) => ({ key, version }))
-    this.#send('writes', items, listed, (differing, skipped) => {
+    this.#send('writes', items, listed, (differing) => {
       for (const write of sent) {
-        const isAmong = (keys?: ReadonlySet<SessionKey>) => write.keys.some((key) => keys?.has(key))
-        if (this.#sentWrites.get(write) !== 'records' && isAmong(differing)) this.#sentWrites.set(write, 'needsRecords')
-        else if (!isAmong(skipped)) writes.recordStored(peer.region, write)
+        const differs = write.keys.some((key) => differing.has(key))
+        if (this.#sentWrites.get(write) !== 'records' && differs) this.#sentWrites.set(write, 'needsRecords')
+        else writes.recordStored(peer.region, write)
       }
     })
   }
@@ -303,43 +296,20 @@ export class Overtaking {
     this.#confirm(number, new Set(differing))
   }
 
-  /**
-   * Call it when the peer pauses or resumes our feed. Its storage may have refused the writes that were sent ahead, and
-   * it then never answers them. If it is skipping, no acknowledgement confirms them either, so they are sent again.
-   */
-  resendWrites(): void {
-    const { writes } = this.#context
-    const { region } = this.#options.peer
-    if (!writes.isSkipping(region)) return
-    for (const [number, { lane }] of this.#unconfirmed) if (lane === 'writes') this.#remove(number)
-    for (const write of writes.awaiting(region)) this.#sentWrites.delete(write)
-  }
-
-  /** Notes the records that the peer's next confirmation does not cover. */
-  skipped({ number, keys }: SkippedItems): void {
-    const message = this.#unconfirmed.get(number)
-    if (message) message.skipped = new Set(keys)
-  }
-
   /** Confirms the messages that an acknowledgement covers. Their own confirmations may have been lost. */
-  #confirmThrough(acked: number, isSkipping: boolean): void {
-    for (const [number, { lane, through }] of this.#unconfirmed) {
+  #confirmThrough(acked: number): void {
+    for (const [number, { through }] of this.#unconfirmed) {
       if (through > acked) return
-      if (!isSkipping || lane !== 'writes') this.#confirm(number, new Set())
+      this.#confirm(number, new Set())
     }
   }
 
   #confirm(number: number, differing: ReadonlySet<SessionKey>): void {
-    const message = this.#remove(number)
-    message?.onStored(differing, message.skipped)
-  }
-
-  #remove(number: number): Unconfirmed | undefined {
     const message = this.#unconfirmed.get(number)
-    if (message === undefined) return undefined
+    if (message === undefined) return
     this.#unconfirmed.delete(number)
     this.#unconfirmedBytes.set(message.lane, this.#unconfirmedBytes.get(message.lane)! - message.bytes)
-    return message
+    message.onStored(differing)
   }
 
   /** Stops, and leaves the progress in the backlog, so that the next link does not send the same ends again. */
@@ -356,13 +326,11 @@ export class Overtaking {
  */
 export const storeAhead = async (
   { intake, store, settings }: LinkContext,
-  link: PeerLink,
+  { region, feed }: Peer,
   { number, through, items, versions }: AheadItems,
 ): Promise<AheadReply> => {
-  const { region, feed } = link.peer
   const origin = { feed, sequence: through }
-  const { writes, refusedKeys = [] } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
-  if (refusedKeys.length > 0 && link.can('skipped')) link.send({ type: 'skipped', number, keys: refusedKeys })
+  const { writes } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
   await Promise.all(writes)
   await settings.cachesInvalidated?.()
   const differs = ({ key, version }: AheadItems['versions'][number]) => {
