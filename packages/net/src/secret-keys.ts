@@ -5,6 +5,7 @@
  */
 import { hkdfSync } from 'node:crypto'
 import { SojournError } from '@sojourn/core/internal'
+import { faultOf } from './websocket-faults.js'
 
 /** Node.js gives a pre-shared key the digest SHA-256, so it works only with a cipher suite that has this digest. */
 const SUITE = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } as const
@@ -41,8 +42,9 @@ export const secretKeysOf = (secret: string, acceptedSecret = secret) => {
 
 export type SecretKeys = ReturnType<typeof secretKeysOf>
 
-const OTHER_SECRET = 'the other side has another secret, so tls.fromSecret gives it another key. Give all the same'
+const OTHER_SECRET = 'the other side derives its TLS key from another secret. Give all regions the same'
 const NO_TLS = 'the other side does not use TLS. Set tls.fromSecret there, too. Until then, dial it with ws://'
+const PLAIN_DIALER = 'the other side has dialed without TLS. Set tls.fromSecret there, too, and use wss:// in its peers'
 const NO_KEY =
   'the other side uses TLS with certificates. Set tls.fromSecret there, too. A proxy in between must pass TCP through, and not end TLS'
 
@@ -50,7 +52,8 @@ const NO_KEY =
 const MISMATCHES = [
   // A listener finds that the key's binder is wrong. Its alert is "illegal parameter" in Node.js 20.
   [/binder does not verify|alert (decrypt error|illegal parameter)/, 'LINK_SECRET', OTHER_SECRET],
-  [/http request|wrong version number|packet length too long/, 'LINK_TLS', NO_TLS],
+  [/http request/, 'LINK_TLS', PLAIN_DIALER],
+  [/wrong version number|packet length too long/, 'LINK_TLS', NO_TLS],
   [
     /certificate|alert (?!bad record mac)|no suitable signature|no shared cipher|unsupported protocol/,
     'LINK_TLS',
@@ -60,6 +63,7 @@ const MISMATCHES = [
 
 /** Names the cause of a failed handshake with a key from the secret. Undefined if the error shows no mismatch. */
 export const mismatchOf = (error: Error): SojournError | undefined => {
+  if (faultOf(error) !== 'tls') return undefined
   const [, code, message] = MISMATCHES.find(([words]) => words.test(error.message)) ?? []
   return code && new SojournError(code, message!, { cause: error })
 }

@@ -10,6 +10,7 @@ import {
   type ConnectionFault,
   type ConnectionHandler,
   type ErrorCode,
+  messageOf,
   SojournError,
 } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
@@ -153,9 +154,9 @@ export class WebSocketConnection implements SocketConnection {
     return this.#rawSocket ? message : withLookupDelay(message, [new URL(this.#socket.url).hostname])
   }
 
-  /** Sets the reason that the handler gets at the close, in place of the socket's own error. */
-  failWith({ message, code }: SojournError): void {
-    this.#failure ??= { why: message, code, fault: 'tls' }
+  /** Sets the cause of a failed TLS handshake, which the handler then gets in place of the socket's error. */
+  failWith(mismatch: SojournError): void {
+    this.#failure ??= { why: messageOf(mismatch), code: mismatch.code, fault: 'tls' }
   }
 
   setRawSocket(rawSocket: Socket): void {

@@ -1,11 +1,12 @@
 /** The sockets between the processes of a region: Unix sockets for a directory, and WebSockets for a database. */
 import { join } from 'node:path'
 import type { Dial } from '@sojourn/client'
-import type { Clock } from '@sojourn/core/internal'
+import type { Clock, ConnectionHandler } from '@sojourn/core/internal'
 import type { ListenForSockets } from '@sojourn/gateway'
 import {
   dialLocally,
   dialWebSocket,
+  interceptClose,
   type LocalListener,
   listenForWebSockets,
   listenLocally,
@@ -52,13 +53,20 @@ export const localSockets = (directory: string) => {
   return { hasPaths: false, at: () => sockets, restore }
 }
 
-/** @param tls the certificates of links. All processes of a region present the same one */
+/** With `tls.fromSecret`, another secret fails in TLS, before the token is checked. Callers get the same error. */
+const withTokenRefusal = (handler: ConnectionHandler): ConnectionHandler =>
+  interceptClose(handler, (why, code, fault) => {
+    if (code === 'LINK_SECRET') handler.closed('TOKEN_REFUSED: the process has another secret')
+    else handler.closed(why, code, fault)
+  })
+
+/** @param tls the certificates or keys of links. All processes of a region have the same */
 export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => ({
   listen: (options, accept) =>
     listenForWebSockets({ ...options, createServer: tls?.createServer, isBackground: true }, accept),
   dial(url, handler, options) {
     const secure = tls?.siblingDialOptions
     const merged = { ...options, ...(secure && { tls: secure }), protocol: CLIENT_PROTOCOL, isBackground: true, clock }
-    return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, handler, merged)
+    return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, withTokenRefusal(handler), merged)
   },
 })

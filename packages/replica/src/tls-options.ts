@@ -24,7 +24,7 @@ export const LINK_TLS_OPTIONS = {
   fromSecret: option(
     FLAG_RULE,
     false,
-    'TLS without certificates, with a key that is derived from `secret`. That needs at least 32 characters',
+    'TLS without certificates, with a key from `secret`, which needs 32 characters or more',
   ),
   ...TLS_OPTIONS,
   bindRegion: optional(

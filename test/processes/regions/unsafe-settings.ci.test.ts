@@ -74,6 +74,15 @@ it('[SAFE-1] a plain listener for links is unsafe, unless wss:// peers show that
   expect(await warningsWith(null)).toEqual([findings(/^Links.*Set tls/)])
 })
 
+it('[SAFE-1] links with tls.fromSecret are safe, unless a peer has a ws:// address or the option is false', async () => {
+  const warningsWith = (fromSecret: boolean, us: string | null) =>
+    warningsOf(`reportUnsafeLinks(${JSON.stringify({ listen: { host: '10.1.0.11' }, peers: { us }, tls: { fromSecret } })})
+      session({ sessions: await openRegion(eu), signed: true })`)
+  const unsafe = [findings(/^Links.*Set tls/)]
+  const warnings = [warningsWith(true, null), warningsWith(true, 'ws://us.invalid:7400'), warningsWith(false, null)]
+  expect(await Promise.all(warnings)).toEqual([[], unsafe, unsafe])
+})
+
 it('[SAFE-2] the warning about unsafe settings appears even before the middleware has opened its sessions', async () => {
   const code = `
     const replica = await openReplica({ ...eu, peers: { us: 'ws://us.invalid:7101' } })

@@ -5,6 +5,7 @@ import { afterEach, expect, it } from 'vitest'
 import { install } from '#support/adapters/project.js'
 import { expectReadmeApp, linkedProject, QUIET } from '#support/pages/readme-app.js'
 import { output } from '#support/processes/program.js'
+import { FROM_SECRET } from '#support/regions/from-secret.js'
 import { closeOpened } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
@@ -40,6 +41,20 @@ inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => 
 inEach("[RUN-1] the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
   await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
   await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
+})
+
+inEach('[TLS-5] %s has no pre-shared keys, so a start with tls.fromSecret fails', async (runtime, ...args) => {
+  const input = `
+    import { openRegion } from 'sojourn'
+    const options = ${JSON.stringify({ region: 'eu', location: ':memory:', ...FROM_SECRET })}
+    await openRegion(options).catch(({ message }) => console.log(message))`
+  const cwd = await linkedProject()
+  const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
+    cwd,
+    input,
+    env: QUIET,
+  })
+  expect(printed).toMatch(/^INVALID_OPTION: tls\.fromSecret: .*Use Node\.js, or certificates/)
 })
 
 const THREADS = `

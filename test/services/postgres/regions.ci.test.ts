@@ -7,7 +7,9 @@ import type { EventSink } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions, settleMove } from '@sojourn/region'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { runSnippet, snippetsOf } from '#support/pages/snippets.js'
+import { sojourn } from '#support/processes/sojourn-process.js'
 import { CertificateDirectory } from '#support/regions/certificates.js'
+import { FROM_SECRET, LONG_SECRET, OTHER_SECRET } from '#support/regions/from-secret.js'
 import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { ROOT } from '#support/sources.js'
@@ -159,6 +161,32 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect(other.status().shards[0]!.replica).toBeUndefined()
     expect((await other.update(id, { seen: true })).data).toEqual({ by: 'the owner', seen: true })
     await using plain = await member({ processes: { host: '127.0.0.1', timeout: '500ms' } })
+    await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
+  })
+
+  it('[TLS-5] a region in PostgreSQL encrypts the calls of its processes and commands with keys from its secrets', async () => {
+    const member = (options: Partial<RegionOptions>) =>
+      openRegion({
+        ...{ region: 'eu', location: location('keys'), shards: 1, subjectKey: LONG_SECRET, ...FROM_SECRET },
+        processes: { host: '127.0.0.1', timeout: '10s' },
+        ...options,
+      })
+    await using owner = await member({ acceptedSecret: OTHER_SECRET })
+    await using rotated = await member({ secret: OTHER_SECRET, acceptedSecret: LONG_SECRET })
+    const { id } = await owner.create({ by: 'the owner' })
+    expect(rotated.status().shards[0]!.replica).toBeUndefined()
+    expect((await rotated.update(id, { seen: true })).data).toEqual({ by: 'the owner', seen: true })
+
+    const status = (secret: string) =>
+      sojourn(['status', '--location', location('keys'), '--tls-from-secret'], {
+        SOJOURN_SECRET: secret,
+        SOJOURN_PROCESSES_HOST: '127.0.0.1',
+      })
+    expect(await status(LONG_SECRET)).toMatchObject({ code: 0, stderr: '' })
+    expect((await status(`not ${LONG_SECRET}`)).stderr).toContain('the app has another secret')
+
+    const impatient = { host: '127.0.0.1', timeout: '500ms' } as const
+    await using plain = await member({ tls: undefined, acceptedSecret: OTHER_SECRET, processes: impatient })
     await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
   })
 

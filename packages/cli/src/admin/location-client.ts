@@ -29,10 +29,16 @@ const resolveStorePath = (location: string): string => {
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
 
+interface SecretSources {
+  readonly flags: AdminFlags & { readonly tlsFromSecret?: boolean }
+  readonly env: NodeJS.ProcessEnv
+}
+
 /** Reads the region's secrets, keys and certificates from flags and variables. @throws INVALID_OPTION */
-export const readRegionSecrets = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
-  const { certFile, keyFile, caFile } = flags
+export const readRegionSecrets = ({ flags, env }: SecretSources) => {
+  const { certFile, keyFile, caFile, tlsFromSecret } = flags
   const settings = loadAttachSettings(configInput({ ...flags }, env))
+  if (tlsFromSecret) return { ...settings, tls: { fromSecret: true } }
   return { ...settings, tls: certFile === undefined ? undefined : { certFile, keyFile, caFile } }
 }
 

@@ -3,11 +3,11 @@
  * also rewrites the region's errors so that they name these flags.
  */
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
-import { fileFlag, repeatedTextFlag } from './flags.js'
+import { fileFlag, repeatedTextFlag, switchFlag } from './flags.js'
 
 const group = 'For a region inside an app:'
 
-/** The secrets that all processes of a region share. The flags have the names of the server's settings. */
+/** The secrets that all processes of a region share. Their files have the names of the server's settings. */
 export const SECRET_FLAGS = {
   secretFile: fileFlag({
     about: 'A file with the secret, which a database needs [SOJOURN_SECRET: the secret itself]',
@@ -21,6 +21,7 @@ export const SECRET_FLAGS = {
     about: 'A file with a line id=key for each encryption key [SOJOURN_ENCRYPTION_KEYS]',
     group,
   }),
+  tlsFromSecret: { ...switchFlag('The app has tls.fromSecret, and its region is in a database'), group },
 } as const
 
 export const LOCATION_FLAGS = {
@@ -48,7 +49,7 @@ const messageWithAdvice = (error: SojournError): string | undefined => {
   if (error.code === 'ENCRYPTION_KEY')
     return `${text}. This command takes the keys from --encryption-keys-file or SOJOURN_ENCRYPTION_KEYS`
   if (error.code === 'UNAVAILABLE' && text.includes('processes.advertise'))
-    return `${text}. If the app has the option tls, give --cert-file, --key-file and --ca-file`
+    return `${text}. If the app has the option tls, give --tls-from-secret, or give --cert-file, --key-file and --ca-file`
   if (error.code !== 'INVALID_OPTION') return undefined
   if (error.option === 'secret') return `${text}. Give the app's secret in ${SECRET_SOURCES}`
   if (!text.includes('no key for subjects')) return undefined

@@ -122,7 +122,10 @@ export const failureIn = (reply: unknown): string | undefined => {
 /** Ends a message about an unreachable process with the connection's error, and with advice that fits it. */
 export const explainFailure = (failure: string | undefined, networkAdvice: string): string => {
   if (!failure) return networkAdvice
-  const isTls = /certificate|\b(TLS|SSL)\b/.test(failure)
-  const advice = isTls ? 'Give all processes the same valid certificate in the option tls' : networkAdvice
+  // Node.js also mentions TLS if the network cuts a connection during its handshake.
+  const isTls = /certificate|\b(TLS|SSL)\b/.test(failure) && !failure.includes('socket disconnected')
+  const advice = isTls
+    ? 'Give all processes fromSecret, or the same valid certificate, in the option tls'
+    : networkAdvice
   return `The connection failed (${failure}). ${advice}`
 }

@@ -1,6 +1,6 @@
 /** The JSON of the handshake between processes, which other versions read and write. */
 import { expect, it } from 'vitest'
-import { answerIn, handshakeIn, toWireAnswer, toWireHandshake } from '../../src/routing/handshake.js'
+import { answerIn, explainFailure, handshakeIn, toWireAnswer, toWireHandshake } from '../../src/routing/handshake.js'
 
 const notice = { taint: 'draining', revision: 2 } as const
 const REQUEST = { senderId: 'a', wantsFullAnswer: true, notice, wantsCall: true }
@@ -22,4 +22,10 @@ it('[UPGRADE-1] the handshake of an earlier version is understood, and answered 
 
 it('[UPGRADE-1] an unknown taint of a later version counts as `new`', () => {
   expect(handshakeIn({ lists: 'a', notice: { handicap: 'unknown', revision: 1 } })!.notice?.taint).toBe('new')
+})
+
+it('[TLS-6] a connection that is cut during its TLS handshake gets advice about the network', () => {
+  const cut = 'Client network socket disconnected before secure TLS connection was established'
+  expect(explainFailure(cut, 'Check the network')).toMatch(/Check the network$/)
+  expect(explainFailure('the other side does not use TLS', 'Check the network')).toMatch(/fromSecret.* option tls$/)
 })

@@ -11,6 +11,7 @@ import { openIdle } from '#support/hostile/idle.js'
 import { run } from '#support/processes/program.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { type Authority, openAuthority } from '#support/regions/certificates.js'
+import { LONG_SECRET, OTHER_SECRET } from '#support/regions/from-secret.js'
 import { openProxy } from '#support/regions/proxy.js'
 import { type Flags, type Server, startServer, TOKENS } from '#support/regions/servers.js'
 import { ROOT } from '#support/sources.js'
@@ -47,7 +48,10 @@ const tlsOf = (listener: string, name: string, ca = 'ca'): Flags => ({
 const mutual = (listener: string): Flags => ({ [`${listener}.tls.requireClientCertificate`]: 'true' })
 
 /** Two servers that connect to each other over TLS. */
-const pair = async (flags: { readonly eu: Flags; readonly us: Flags }) => {
+const pair = async (
+  flags: { readonly eu: Flags; readonly us: Flags },
+  env: { readonly [region: string]: NodeJS.ProcessEnv } = {},
+) => {
   const open: { eu?: Server; us?: Server } = {}
   const proxies = {
     eu: await openProxy(() => open.eu?.status().listeners.links),
@@ -56,6 +60,7 @@ const pair = async (flags: { readonly eu: Flags; readonly us: Flags }) => {
   const start = (name: 'eu' | 'us', other: 'eu' | 'us') =>
     startServer(name, ':memory:', {
       flags: { 'links.port': '0', peers: `${other}=${proxies[other].url.replace('ws:', 'wss:')}`, ...flags[name] },
+      env: { ...env[name] },
     })
   open.eu = await start('eu', 'us')
   open.us = await start('us', 'eu')
@@ -109,6 +114,73 @@ describe('[TLS-1] links', () => {
     await issue('stale', authority)
     us.reload()
     await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
+  })
+})
+
+describe('[TLS-5] links with TLS from the secret', () => {
+  const fromSecret = (secret: string, more = {}) => ({
+    SOJOURN_SECRET: secret,
+    SOJOURN_LINKS_TLS_FROM_SECRET: 'true',
+    ...more,
+  })
+  const noFlags = { eu: {}, us: {} }
+  const addRegion = (server: Server, region: string, url: string | null) =>
+    server.ask('/members', { token: TOKENS.admin, body: { call: 'add', region, url, check: true } })
+
+  it('servers link and exchange their members, also during a rotation of the secret', async () => {
+    const rotating = (secret: string, accepted: string) =>
+      fromSecret(secret, { SOJOURN_ACCEPTED_SECRET: accepted, SOJOURN_SUBJECT_KEY: LONG_SECRET })
+    await using servers = await pair(noFlags, {
+      eu: rotating(LONG_SECRET, OTHER_SECRET),
+      us: rotating(OTHER_SECRET, LONG_SECRET),
+    })
+    const { eu, us } = servers
+    await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
+    await addRegion(eu, 'ap', null)
+    await until(() => us.status().members.some(({ region }) => region === 'ap'), 'us to hear')
+    expect([...eu.log, ...us.log].join('\n')).not.toContain('TLS handshake failed')
+  })
+
+  it('[TLS-6] another secret is logged on both sides, and such a region cannot be added', async () => {
+    await using servers = await pair(noFlags, { eu: fromSecret(LONG_SECRET), us: fromSecret(OTHER_SECRET) })
+    const { eu, us } = servers
+    await until(() => us.log.some((line) => /"peer":"eu","code":"LINK_SECRET"/.test(line)), 'the dialer')
+    await until(() => eu.log.some((line) => /another secret.*TLS handshake failed/.test(line)), 'the listener')
+    const answer = await addRegion(eu, 'ap', us.url('links', 'wss'))
+    expect(await answer.text()).toMatch(/INVALID_OPTION.*another secret/)
+  })
+
+  it('[TLS-6] a handshake that a peer abandons is not logged as a fault of TLS', async () => {
+    const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' }, env: fromSecret(LONG_SECRET) })
+    onTestFinished(async () => void (await server.stop()))
+    const port = server.status().listeners.links!.port
+    const abandoned = await openIdle({ port, count: 1, says: '\x16\x03\x01' })
+    abandoned.end()
+    // A later handshake without TLS shows that the log is written.
+    await openIdle({ port, count: 1, says: 'GET / HTTP/1.1\r\n\r\n' }).catch(() => {})
+    const failures = () => server.log.filter((line) => line.includes('TLS handshake failed'))
+    await until(() => failures().length > 0 && server.status().replica.unauthenticated.connections === 0, 'the log')
+    expect(failures()).toEqual([expect.stringContaining('dialed without TLS')])
+  })
+
+  it('config check refuses a short secret and certificates, and warns only of a ws:// peer', async () => {
+    const check = async (tls: string, secret: string) => {
+      const config = join(directory, 'from-secret.yaml')
+      const peers = '{us: "ws://us.invalid:7400", ap: "wss://ap.invalid:7400"}'
+      await writeFile(
+        config,
+        `region: eu\ndata: ":memory:"\npeers: ${peers}\nlinks: {host: 0.0.0.0, port: 7400, tls: {${tls}}}`,
+      )
+      const { stdout, stderr } = await sojourn(['config', 'check', '--config', config], { SOJOURN_SECRET: secret })
+      return stdout + stderr
+    }
+    expect((await check('fromSecret: true', LONG_SECRET)).match(/\w+ [a-z ]+ without TLS/g)).toEqual([
+      'us is dialed without TLS',
+    ])
+    expect(await check('fromSecret: true', 'x'.repeat(31))).toMatch(/links\.tls\.fromSecret: needs .* 32 characters/)
+    expect(await check(`fromSecret: true, caFile: ${file('ca')}`, LONG_SECRET)).toMatch(
+      /links\.tls\.caFile .* is set, but fromSecret/,
+    )
   })
 })
 
