@@ -32,7 +32,7 @@ export {
   withLookupDelay,
 } from './name-lookup.js'
 export { isPublicAddress } from './public-address.js'
-export { type SecretKeys, secretKeysOf } from './secret-keys.js'
+export type { LinkSecrets } from './secret-keys.js'
 export { ownAddress, sourceAddress } from './source-address.js'
 export { encodingOf, readText } from './text-file.js'
 export { type CreateServer, TlsFiles, type TlsOptions } from './tls.js'

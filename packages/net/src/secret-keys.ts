@@ -4,9 +4,16 @@
  * that leaks later opens no recorded traffic.
  */
 import { hkdfSync } from 'node:crypto'
-import { SojournError } from '@sojourn/core/internal'
+import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { faultOf } from './websocket-faults.js'
 
+export interface LinkSecrets {
+  readonly secret?: string | undefined
+  readonly acceptedSecret?: string | undefined
+}
+
+/** A recorded handshake lets anybody test guesses of the secret. */
+const MIN_SECRET_CHARS = 32
 /** Node.js gives a pre-shared key the digest SHA-256, so it works only with a cipher suite that has this digest. */
 const SUITE = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } as const
 
@@ -19,8 +26,21 @@ const keyOf = (secret: string) => ({
   identity: derive(secret, 'identity', 8).toString('hex'),
 })
 
-/** Returns the TLS options of both sides. The dialer uses `secret`, and the listener also takes `acceptedSecret`. */
-export const secretKeysOf = (secret: string, acceptedSecret = secret) => {
+/**
+ * Returns the TLS options of both sides. The dialer uses `secret`, and the listener also takes `acceptedSecret`.
+ * @param option the name of `fromSecret`, for errors
+ * @throws INVALID_OPTION
+ */
+export const secretKeysOf = ({ secret = '', acceptedSecret = secret }: LinkSecrets, option: string) => {
+  // These runtimes ignore the key, so every handshake would fail.
+  if (process.versions.bun ?? process.versions.deno)
+    refuseOption(option, 'Bun and Deno have no TLS with a pre-shared key. Use Node.js, or certificates')
+  for (const [name, { length }] of Object.entries({ secret, acceptedSecret }))
+    if (length < MIN_SECRET_CHARS)
+      refuseOption(
+        option,
+        `needs a secret of at least ${MIN_SECRET_CHARS} characters, but ${name} has ${length}. Make one with \`openssl rand -base64 32\`. To replace one, first follow "Rotating a secret" in docs/reference/security.md`,
+      )
   const own = keyOf(secret)
   const accepted = keyOf(acceptedSecret)
   // An unknown identity gets our key, too. TLS then fails with the alert for a wrong key, which a proxy does not send.
@@ -39,8 +59,6 @@ export const secretKeysOf = (secret: string, acceptedSecret = secret) => {
     },
   }
 }
-
-export type SecretKeys = ReturnType<typeof secretKeysOf>
 
 const OTHER_SECRET = 'the other side derives its TLS key from another secret. Give all regions the same'
 const NO_TLS = 'the other side does not use TLS. Set tls.fromSecret there, too. Until then, dial it with ws://'

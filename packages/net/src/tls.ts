@@ -10,7 +10,7 @@ import { createSecureContext, createServer as createTls, type TLSSocket, type Se
 import { type ErrorCode, messageOf, quoted, SojournError } from '@sojourn/core/internal'
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
 import { loadHttp } from './http-module.js'
-import { mismatchOf, type SecretKeys } from './secret-keys.js'
+import { type LinkSecrets, mismatchOf, secretKeysOf } from './secret-keys.js'
 import { readText } from './text-file.js'
 import { faultOf } from './websocket-faults.js'
 
@@ -18,13 +18,13 @@ import { faultOf } from './websocket-faults.js'
 export type CreateServer = (options: ServerOptions, handler: RequestListener) => Server
 
 /** The paths of the PEM files of a listener. Links between regions also use them to dial. */
-export interface TlsSettings {
+export interface TlsSettings extends LinkSecrets {
   readonly certFile?: string | undefined
   readonly keyFile?: string | undefined
   readonly caFile?: string | undefined
   readonly requireClientCertificate: boolean
-  /** Replaces all files. */
-  readonly secretKeys?: SecretKeys | undefined
+  /** True to use keys from the secrets, and no files. */
+  readonly fromSecret?: boolean
 }
 
 /** @param code undefined if the connection was only cut or silent, which says nothing about certificates or keys */
@@ -66,6 +66,7 @@ export class TlsFiles {
   readonly #settings: TlsSettings
   readonly #ownHost: string | undefined
   readonly #isDialing: boolean
+  readonly #secretKeys: ReturnType<typeof secretKeysOf> | undefined
   #onHandshakeFailed: HandshakeListener = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
@@ -82,6 +83,7 @@ export class TlsFiles {
     this.#option = option
     this.#settings = settings
     this.#ownHost = ownHost
+    this.#secretKeys = settings.fromSecret ? secretKeysOf(settings, `${option}.fromSecret`) : undefined
     this.#credentials = this.#read()
     this.#flaws = this.#flawsOf(this.#credentials)
   }
@@ -92,7 +94,7 @@ export class TlsFiles {
 
   /** The options for dialing another region. */
   get dialOptions(): TlsOptions {
-    return this.#settings.secretKeys?.dialing ?? this.#credentials
+    return this.#secretKeys?.dialing ?? this.#credentials
   }
 
   /** Expiry of the first certificate of the chain, milliseconds since 1970; undefined without one. */
@@ -104,7 +106,7 @@ export class TlsFiles {
   /** The options for dialing another process of this region, which has the same certificate or keys. Undefined without TLS. */
   get siblingDialOptions(): TlsOptions | undefined {
     const { cert } = this.#credentials
-    if (cert === undefined) return this.#settings.secretKeys?.dialing
+    if (cert === undefined) return this.#secretKeys?.dialing
     const servername = firstHostOf(new X509Certificate(cert))
     return { ...this.#credentials, ...(servername !== undefined && { servername }) }
   }
@@ -156,12 +158,12 @@ export class TlsFiles {
   }
 
   get #isSecure(): boolean {
-    return this.#credentials.cert !== undefined || this.#settings.secretKeys !== undefined
+    return this.#credentials.cert !== undefined || this.#secretKeys !== undefined
   }
 
   get #serverOptions() {
-    const { secretKeys, requireClientCertificate: isMutual } = this.#settings
-    return secretKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
+    const isMutual = this.#settings.requireClientCertificate
+    return this.#secretKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
   }
 
   #trackServer<S extends TlsServer>(server: S): S {
@@ -169,7 +171,7 @@ export class TlsFiles {
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refusalReason = socket.authorizationError as unknown as string | null | undefined
-      const mismatch = this.#settings.secretKeys && mismatchOf(error)
+      const mismatch = this.#secretKeys && mismatchOf(error)
       if (mismatch) this.#onHandshakeFailed(messageOf(mismatch), mismatch.code)
       else if (refusalReason)
         this.#onHandshakeFailed(`the certificate of the other side was refused: ${refusalReason}`, 'LINK_TLS')

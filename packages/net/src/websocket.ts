@@ -99,14 +99,19 @@ export class WebSocketConnection implements SocketConnection {
   #isClosing = false
   #isBatching = false
 
-  /** @param url the path and query that the other side dialed, for an accepted connection */
-  constructor(socket: WebSocket, clock: Clock, closeTimeoutMs = CLOSE_TIMEOUT_MS, url?: string) {
+  /**
+   * @param url the path and query that the other side dialed, for an accepted connection
+   * @param tls the options of a dialed connection
+   */
+  constructor(socket: WebSocket, clock: Clock, closeTimeoutMs = CLOSE_TIMEOUT_MS, url?: string, tls?: TlsOptions) {
     this.#socket = socket
     this.url = url
     this.#clock = clock
     this.#closeTimeoutMs = closeTimeoutMs
     socket.on('error', (error: Error & { code?: string }) => {
       const fault = faultOf(error)
+      const mismatch = dialedMismatchOf(error, tls)
+      if (mismatch) this.#failure ??= { why: messageOf(mismatch), code: mismatch.code, fault }
       const why = fault === 'timeout' ? this.explainTimeout(errorText(error)) : errorText(error)
       this.#failure ??= { why, code: frameFault(error), fault }
     })
@@ -152,11 +157,6 @@ export class WebSocketConnection implements SocketConnection {
 
   explainTimeout(message: string): string {
     return this.#rawSocket ? message : withLookupDelay(message, [new URL(this.#socket.url).hostname])
-  }
-
-  /** Sets the cause of a failed TLS handshake, which the handler then gets in place of the socket's error. */
-  failWith(mismatch: SojournError): void {
-    this.#failure ??= { why: messageOf(mismatch), code: mismatch.code, fault: 'tls' }
   }
 
   setRawSocket(rawSocket: Socket): void {
@@ -295,11 +295,7 @@ export const dialWebSocket = (
     handshakeTimeout: connectTimeoutMs,
     followRedirects: false,
   })
-  const connection = new WebSocketConnection(socket, options.clock, closeTimeoutMs)
-  socket.prependListener('error', (error) => {
-    const mismatch = dialedMismatchOf(error, tls)
-    if (mismatch) connection.failWith(mismatch)
-  })
+  const connection = new WebSocketConnection(socket, options.clock, closeTimeoutMs, undefined, tls)
   socket.once('upgrade', ({ socket: rawSocket }) => {
     connection.setRawSocket(rawSocket)
     if (isBackground) rawSocket.unref()

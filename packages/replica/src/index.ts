@@ -116,7 +116,7 @@ export { longestPast } from './peering/sync/phase.js'
 /** @internal */
 export { warnOfRelativeLocation } from './relative-location.js'
 export { Replica } from './replica.js'
-export { cookieKeysOf, listensWithTls, reportUnsafeLinks, tlsKeysOf } from './secrets.js'
+export { cookieKeysOf, listensWithTls, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { FormatHost, MoveHost, ShardHost, Visit } from './shard-host.js'
 export type { ShardReport } from './shard-probe.js'

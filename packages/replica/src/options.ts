@@ -25,7 +25,7 @@ import {
   systemRandom,
   throwFirstFault,
 } from '@sojourn/core/internal'
-import { TlsFiles } from '@sojourn/net'
+import { type LinkSecrets, TlsFiles } from '@sojourn/net'
 import { EncryptedEngine, levelEngine } from '@sojourn/store'
 import { hostOfRegion, LINK_DIALECT, type LinkShard, ONLY_SHARD, protocolOfferOf } from '@sojourn/wire'
 import { TrustedClock } from './agreement/trusted-clock.js'
@@ -36,7 +36,6 @@ import { hashSharedOptions } from './peering/connecting/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 import { SendWindows } from './peering/sending/send-window.js'
 import type { ShardStart } from './peering/sync/handoff-state.js'
-import { type Secrets, tlsKeysOf } from './secrets.js'
 import type { FormatHost, MoveHost, ShardHost } from './shard-host.js'
 import { withMethodCheck } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
@@ -131,9 +130,8 @@ export const tooManyWaiting = (limits: Limits, option: keyof Limits, description
   return new SojournError('OVERLOADED', `${limit} ${description} (limits.${option}). Check the links`, { limit })
 }
 
-type ParsedTls = NonNullable<ReturnType<typeof readSettings>['tls']>
 /** `fromSecret` is optional, because apps can call `certificatesOf`. */
-type TlsSettings = Omit<ParsedTls, 'fromSecret'> & { readonly fromSecret?: boolean }
+type TlsSettings = Omit<NonNullable<ReturnType<typeof readSettings>['tls']>, 'fromSecret'> & { fromSecret?: boolean }
 
 /** The TLS certificates of links, and how often their files are checked for changes. */
 export interface Certificates {
@@ -151,13 +149,12 @@ export const certificatesOf = (
   tls: TlsSettings,
   region: string,
   peers: Iterable<string>,
-  secrets: Secrets = {},
+  { secret, acceptedSecret }: LinkSecrets = {},
 ): Certificates => {
   const { bindRegion, reloadInterval } = tls
   throwFirstFault(linkTlsFaults(tls, 'tls', [region, ...peers]))
   const hostOf = bindRegion === undefined ? undefined : (peer: string) => hostOfRegion(bindRegion, peer)
-  const secretKeys = tls.fromSecret ? tlsKeysOf(secrets, 'tls.fromSecret') : undefined
-  const files = new TlsFiles('tls', { ...tls, secretKeys }, hostOf?.(region))
+  const files = new TlsFiles('tls', { ...tls, secret, acceptedSecret }, hostOf?.(region))
   return { files, reloadIntervalMs: reloadInterval, transport: { tls: files, hostOf } }
 }
 

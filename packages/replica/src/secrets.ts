@@ -1,7 +1,6 @@
-/** Derives the keys for cookies and for TLS from a region's secret, and warns about a weak secret or unencrypted links. */
+/** Derives the keys for cookies from a region's secret, and warns about a weak secret or unencrypted links. */
 import { hkdfSync } from 'node:crypto'
-import { isThisMachine, isUnencryptedRemote, refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
-import { type SecretKeys, secretKeysOf } from '@sojourn/net'
+import { isThisMachine, isUnencryptedRemote, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 import type { ReplicaOptions } from './options.js'
 
 type LinkOptions = Pick<
@@ -10,8 +9,6 @@ type LinkOptions = Pick<
 >
 
 const STRONG_SECRET_CHARS = 32
-const STRONG_SECRET_ADVICE =
-  'Make one with `openssl rand -base64 32`, and follow "Rotating a secret" in docs/reference/security.md'
 
 /**
  * @internal Derives a key from `secret`, and a second one from `acceptedSecret`. Undefined without a secret.
@@ -21,26 +18,6 @@ export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Arra
   if (secret === undefined) return undefined
   const secrets = acceptedSecret === undefined ? [secret] : [secret, acceptedSecret]
   return secrets.map((keyMaterial) => new Uint8Array(hkdfSync('sha256', keyMaterial, 'sojourn cookies', 'sign', 32)))
-}
-
-export type Secrets = Pick<ReplicaOptions, 'secret' | 'acceptedSecret'>
-
-/**
- * @internal Derives the keys for `fromSecret`. A recorded handshake lets anybody test guesses, so secrets must be long.
- * @example new TlsFiles('tls', { ...tls, secretKeys: tlsKeysOf({ secret }, 'tls.fromSecret') })
- * @param option the name of `fromSecret`, for errors
- * @throws INVALID_OPTION
- */
-export const tlsKeysOf = ({ secret, acceptedSecret }: Secrets, option: string): SecretKeys => {
-  // These runtimes ignore the key, so every handshake would fail.
-  if (process.versions.bun ?? process.versions.deno)
-    refuseOption(option, 'Bun and Deno have no TLS with a pre-shared key. Use Node.js, or certificates')
-  const needs = `needs a secret of at least ${STRONG_SECRET_CHARS} characters`
-  if (secret === undefined) return refuseOption(option, `${needs}, but none is set`)
-  for (const [name, value] of Object.entries({ secret, acceptedSecret }))
-    if (value !== undefined && value.length < STRONG_SECRET_CHARS)
-      refuseOption(option, `${needs}, but ${name} has ${value.length}. ${STRONG_SECRET_ADVICE}`)
-  return secretKeysOf(secret, acceptedSecret)
 }
 
 /**
@@ -58,7 +35,7 @@ export const reportUnsafeLinks = (options: LinkOptions): void => {
   warnOfWhiteSpace(options)
   if (secret !== undefined && secret.length < STRONG_SECRET_CHARS)
     reportUnsafe(
-      `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. ${STRONG_SECRET_ADVICE}`,
+      `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotating a secret" in docs/reference/security.md`,
     )
   // Another transport may encrypt by itself.
   if (ports?.transport) return

@@ -1,6 +1,5 @@
 /** Loads the TLS certificates of a server's listeners from its settings, and logs their problems. */
 import { type HostOf, TlsFiles } from '@sojourn/net'
-import { tlsKeysOf } from '@sojourn/replica'
 import { hostOfRegion } from '@sojourn/wire'
 import type { ServerSettings } from './config/schema.js'
 import { readSecret } from './config/secrets.js'
@@ -18,17 +17,13 @@ export const regionHostResolver = ({ links }: ServerSettings): HostOf | undefine
   return bindRegion === undefined ? undefined : (region) => hostOfRegion(bindRegion, region)
 }
 
-const readLinkSecrets = (settings: ServerSettings) => ({
-  secret: readSecret(settings, 'secret'),
-  acceptedSecret: readSecret(settings, 'acceptedSecret'),
-})
-
 /** Loads the certificate files of one listener, or derives its keys. @throws INVALID_OPTION */
 export const loadCertificates = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
   if (listener !== 'links') return new TlsFiles(`${listener}.tls`, settings[listener].tls, undefined, false)
   const { tls } = settings.links
-  const secretKeys = tls.fromSecret ? tlsKeysOf(readLinkSecrets(settings), 'links.tls.fromSecret') : undefined
-  return new TlsFiles('links.tls', { ...tls, secretKeys }, regionHostResolver(settings)?.(settings.region))
+  const secretOf = (name: 'secret' | 'acceptedSecret') => (tls.fromSecret ? readSecret(settings, name) : undefined)
+  const secrets = { secret: secretOf('secret'), acceptedSecret: secretOf('acceptedSecret') }
+  return new TlsFiles('links.tls', { ...tls, ...secrets }, regionHostResolver(settings)?.(settings.region))
 }
 
 /** Loads the certificate files of all listeners. @throws INVALID_OPTION */

@@ -29,13 +29,10 @@ const resolveStorePath = (location: string): string => {
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
 
-interface SecretSources {
-  readonly flags: AdminFlags & { readonly tlsFromSecret?: boolean }
-  readonly env: NodeJS.ProcessEnv
-}
+type SecretFlags = Partial<Pick<LocationInvocation['flags'], keyof AdminFlags | 'tlsFromSecret'>>
 
 /** Reads the region's secrets, keys and certificates from flags and variables. @throws INVALID_OPTION */
-export const readRegionSecrets = ({ flags, env }: SecretSources) => {
+export const readRegionSecrets = ({ flags, env }: { readonly flags: SecretFlags; readonly env: NodeJS.ProcessEnv }) => {
   const { certFile, keyFile, caFile, tlsFromSecret } = flags
   const settings = loadAttachSettings(configInput({ ...flags }, env))
   if (tlsFromSecret) return { ...settings, tls: { fromSecret: true } }

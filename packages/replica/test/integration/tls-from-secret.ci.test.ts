@@ -296,7 +296,7 @@ describe('[TLS-5] the options', () => {
 
   const beside = (more: ReplicaOptions['tls']): Options => ({ tls: { fromSecret: true, ...more } })
   it.each<[string, Options, RegExp]>([
-    ['no secret', { secret: undefined }, /tls\.fromSecret: needs a secret of at least 32 characters, but none is set/],
+    ['no secret', { secret: undefined }, /tls\.fromSecret: needs a secret of at least 32 characters, but secret has 0/],
     ['a short secret', { secret: 'x'.repeat(31) }, /at least 32 characters, but secret has 31\. Make one/],
     ['a short accepted secret', { acceptedSecret: 'x'.repeat(31) }, /but acceptedSecret has 31/],
     ['a certificate', beside({ certFile: 'a', keyFile: 'b' }), /tls\.certFile is set, but fromSecret uses no cert/],

@@ -146,7 +146,6 @@ export {
   absent as EndLog,
   absent as cookieKeysOf,
   absent as listensWithTls,
-  absent as tlsKeysOf,
   absent as endAll,
   absent as ExcessSessions,
   absent as inspectSession,
