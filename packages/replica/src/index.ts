@@ -104,7 +104,7 @@ export { eventSettings } from './outbox/settings.js'
 /** @internal */
 export { CertificateWatch } from './peering/connecting/certificate-watch.js'
 export type { LinkChange } from './peering/connecting/link-history.js'
-export { isRefusal, isWrongAnswer, REFUSAL_CODES } from './peering/connecting/refusals.js'
+export { AWAITS_PREVIOUS_STORE, isRefusal, isWrongAnswer, REFUSAL_CODES } from './peering/connecting/refusals.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/connecting/websocket.js'
 /** @internal */
 export { SendWindows } from './peering/sending/send-window.js'

@@ -16,7 +16,7 @@ export interface HealthCheckOptions {
   readonly isRemoved: () => boolean
   /** Returns false if the process has dropped out of its region because the storage does not answer. Default: true. */
   readonly isMember?: () => boolean
-  /** Returns the error that keeps this process from opening any shard. */
+  /** Returns the error that keeps this process from opening a shard. */
   readonly openingError?: () => Error | undefined
   /** @internal Returns the facts about writes that the storage refuses. */
   readonly storage?: () => Pick<HealthFacts, 'isStorageBroken' | 'pausedPeers'>
@@ -54,7 +54,7 @@ export class HealthCheck {
 
   /** @internal Returns the reasons that concern the storage of this process's shards. */
   storageReasons(): string[] {
-    return storageReasons(this.#options.storage?.() ?? {})
+    return storageReasons(this.#shardFacts)
   }
 
   get #shardFacts(): HealthFacts {

@@ -6,7 +6,7 @@
  * load balancer would remove them all, and cause an outage.
  */
 import { quoted } from '@sojourn/core/internal'
-import type { ReplicaStatus } from '@sojourn/replica'
+import { AWAITS_PREVIOUS_STORE, type ReplicaStatus } from '@sojourn/replica'
 
 /** The inputs of the health check. An omitted field means that there is no such fault. */
 export interface HealthFacts {
@@ -23,7 +23,7 @@ export interface HealthFacts {
   readonly isStorageBroken?: boolean | undefined
   /** For each shard, the linked peers whose commits the storage refuses, and those that do not take ours. */
   readonly pausedPeers?: readonly { readonly byUs: readonly string[]; readonly byThem: readonly string[] }[]
-  /** The error that keeps the process from opening any shard, such as a wrong key. */
+  /** The error that keeps the process from opening a shard, such as a wrong key or a full disk. */
   readonly openingError?: Error | undefined
   /** The reasons why it cannot call the owners of other shards. */
   readonly ownerFaults?: readonly string[] | undefined
@@ -40,19 +40,24 @@ const REMOVED = 'this region was removed from the others'
 export const REFUSING_STORAGE = 'its storage refuses writes'
 
 /** Returns the reasons that concern the storage, and therefore all processes of the region. */
-export const storageReasons = ({ isStorageBroken, pausedPeers = [] }: HealthFacts): string[] => {
+export const storageReasons = (facts: HealthFacts): string[] => {
+  const { isStorageBroken, pausedPeers = [], peersOfClone = [], shards } = facts
   const reasons = isStorageBroken ? [`${REFUSING_STORAGE}, even renewals and logouts`] : []
   // A peer whose commits we refuse has newer logins than we do. If it refuses ours, too, both regions keep their users.
   const betterPeer = pausedPeers
     .flatMap(({ byUs }) => byUs)
     .find((peer) => !pausedPeers.some(({ byThem }) => byThem.includes(peer)))
   if (betterPeer) reasons.push(`${REFUSING_STORAGE}, so it lacks the newest sessions of ${quoted(betterPeer)}`)
+  if (peersOfClone.some((peer) => shards?.links?.[peer]?.lastError?.why.includes(AWAITS_PREVIOUS_STORE)))
+    reasons.push(AWAITS_PREVIOUS_STORE)
+  else if (peersOfClone.length > 0)
+    reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   return reasons
 }
 
 /** Returns the reasons why a process should get no users, or an empty list if it is healthy. */
 export const unhealthyReasons = (facts: HealthFacts): string[] => {
-  const { openingError, ownerFaults = [], peersOfClone = [], catchUpReasons = [] } = facts
+  const { openingError, ownerFaults = [], catchUpReasons = [] } = facts
   const { clock, links = {}, vector = {} } = facts.shards ?? {}
 
   // Each of these hides the later reasons, which would only be its symptoms.
@@ -63,8 +68,6 @@ export const unhealthyReasons = (facts: HealthFacts): string[] => {
   if (openingError) return [`it cannot open the shards: ${openingError.message}`]
 
   const reasons = [...ownerFaults, ...storageReasons(facts)]
-  if (peersOfClone.length > 0)
-    reasons.push(`another process runs as this region, and is linked with ${peersOfClone.join(', ')}`)
   if (clock && !clock.isTrusted && !clock.isDisputed) {
     const offset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
     reasons.push(`its clock is ${offset}: it jumped, or most regions disagree with it`)

@@ -82,14 +82,15 @@ describe('[REGION-4] a store that has run beside the real one', () => {
     expect(await delivered(staging, moved)).toBe(0)
   })
 
-  it('[REGION-7] is accepted for good once it answers at the address', async () => {
+  it('[REGION-7] is accepted for good once it answers at the address, and the linked one has closed', async () => {
     const { world, eu, us, openEu, delivered } = await start(EU)
     const successor = await openEu('staging-1', 'db-dump')
     expect(await delivered(successor, us)).toBe(0)
     us.region.addPeer('eu', STAGING)
-    expect([await delivered(successor, us), await delivered(eu, us)]).toEqual([1, 0])
-    expect((await successor.region.health()).isHealthy).toBe(true)
+    expect([await delivered(successor, us), await delivered(eu, us)]).toEqual([0, 1])
     await world.stop(eu)
+    expect(await delivered(successor, us)).toBe(1)
+    expect((await successor.region.health()).isHealthy).toBe(true)
     us.region.addPeer('eu', null)
     expect(await delivered(await world.restart(successor, successor.options), us)).toBe(1)
   })

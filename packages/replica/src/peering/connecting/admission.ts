@@ -3,6 +3,7 @@
  * as staging, inherits it. A clone does not inherit the region's address in our `peers`, so there are three rules:
  *
  * 1. Of two stores that claim a name, the one that answers at the address wins. Otherwise, the one that linked first.
+ *    But a linked store may still have users, so the winner waits until it has closed, unless it is a dump of the winner.
  * 2. A store that has run beside the real one stays refused, until it answers at the address.
  * 3. A store that has started empty under the name of a known region must answer at the address, if there is one.
  *
@@ -14,7 +15,8 @@ import { quoted, SojournError, Task } from '@sojourn/core/internal'
 import type { Link } from '../link.js'
 import type { LinkContext } from '../link-host.js'
 import type { AuthenticatedPeer } from './handshake.js'
-import { feedsOf, type KnownStores, type StoreRun } from './known-stores.js'
+import { feedsOf, type KnownStores, leadOf, type StoreRun } from './known-stores.js'
+import { AWAITS_PREVIOUS_STORE } from './refusals.js'
 
 /** How long a linked process may take to show that it runs, in addition to the heartbeat interval. */
 const ANSWER_MARGIN_MS = 1_000
@@ -45,6 +47,8 @@ interface Evidence {
   /** The store that last answered at the address. Undefined if a probe has failed since. */
   atAddress?: StoreRun | undefined
   probing?: Promise<void> | undefined
+  /** When a link to a running process has last ended (monotonic). */
+  closedAt?: number
 }
 
 /** Dials a region without linking. Resolves with the store that answers, if any. */
@@ -61,6 +65,8 @@ const nameTakenError = (region: string) =>
     `another process runs as region ${quoted(region)}. Stop one of them, or rename it`,
   )
 
+const previousStoreError = () => new SojournError('LINK_REGION_TAKEN', AWAITS_PREVIOUS_STORE)
+
 /** Makes the other side dial again, and counts as no failure. */
 const undecidedError = (region: string) =>
   new SojournError('LINK_DUPLICATE', `a link with ${region} is open, and its process was asked for a sign of life`)
@@ -71,12 +77,14 @@ export class LinkAdmission {
   readonly #known: KnownStores
   readonly #evidence = new Map<string, Evidence>()
   readonly #task: Task
+  readonly #openedAt: number
 
   constructor(context: LinkContext, known: KnownStores, probe: AddressProbe) {
     this.#context = context
     this.#probe = probe
     this.#known = known
     this.#task = new Task(context.clock)
+    this.#openedAt = context.clock.monotonic()
   }
 
   /**
@@ -102,6 +110,7 @@ export class LinkAdmission {
     if (dialed) this.#recordAnswer(this.#evidenceOf(region), hello)
     if (!this.#hasAnswered(region, hello.feed) && this.#known.isClone(region, hello)) this.#refuseClone(region, hello)
     if (current && !current.isClosed && current.peer.feed !== hello.feed) this.#contest(current, hello)
+    else if (this.#known.isClone(region, hello)) this.#awaitHandover(region, current)
     if (this.#isDoubtful(peer)) {
       if (this.#evidenceOf(region).atAddress) throw nameTakenError(region)
       if (this.#known.isStranger(region, hello))
@@ -111,6 +120,26 @@ export class LinkAdmission {
         )
     }
     this.#known.addLinked(region, hello)
+  }
+
+  onLinkLost({ peer, heartbeat }: Link): void {
+    if (heartbeat.silentMs <= this.#maxSilentMs)
+      this.#evidenceOf(peer.region).closedAt = this.#context.clock.monotonic()
+  }
+
+  /** How long a process that runs may be silent, or take to answer. */
+  get #maxSilentMs(): number {
+    return this.#context.settings.heartbeatMs + ANSWER_MARGIN_MS
+  }
+
+  /**
+   * Keeps a new machine, which has run beside the old one, waiting for `links.timeout` after their link has ended. Either
+   * side may only be handing its shard over, and the old machine would then be refused with its last writes.
+   */
+  #awaitHandover(region: string, closingLink: Link | undefined): void {
+    const { clock, settings } = this.#context
+    const { closedAt = this.#openedAt } = this.#evidenceOf(region)
+    if (closingLink || clock.monotonic() - closedAt < settings.linkTimeoutMs) throw previousStoreError()
   }
 
   /** True if a store does not simply continue its region, and has yet to answer at the region's address. */
@@ -135,25 +164,35 @@ export class LinkAdmission {
    * its region has restarted, and the link has not timed out yet.
    */
   #contest(link: Link, run: StoreRun): void {
-    const { clock, settings } = this.#context
+    const { clock } = this.#context
     const { peer, heartbeat } = link
     const { region } = peer
-    const feedAtAddress = this.#evidenceOf(region).atAddress?.feed
+    const evidence = this.#evidenceOf(region)
+    const isAtAddress = evidence.atAddress?.feed === run.feed
     const isLinkAtAddress = this.#hasAnswered(region, peer.feed)
-    if (feedAtAddress === run.feed && !isLinkAtAddress) return
+    // The histories cannot tell a store from its exact copy. But staging has never answered at the address.
+    const lead = leadOf(run, peer) ?? -1
+    const isLinkDump = lead > 0 || (lead === 0 && !evidence.answeredAt.has(peer.feed))
+    const isLinkSilent = heartbeat.silentMs > this.#maxSilentMs
+    if (isAtAddress && !isLinkAtAddress && (isLinkDump || isLinkSilent)) return
 
     const claim = this.#claimOf(link, run)
     void this.#checkClaim(region, run, claim)
+    const isReplacement = isAtAddress && !isLinkDump
     if (!heartbeat.answeredSince(claim.since)) {
-      const silentMs = Math.min(clock.monotonic() - claim.since, heartbeat.ageMs)
-      if (silentMs <= settings.heartbeatMs + ANSWER_MARGIN_MS) throw undecidedError(region)
+      if (Math.min(clock.monotonic() - claim.since, heartbeat.ageMs) <= this.#maxSilentMs) throw undecidedError(region)
       // A full link can delay the answer of a process that runs.
-      if (!this.#hasAnswered(region, peer.feed, claim.since)) return
+      const isRunning = this.#hasAnswered(region, peer.feed, claim.since) || (isReplacement && !isLinkSilent)
+      if (!isRunning) return
     }
     if (!claim.isAddressChecked) throw undecidedError(region)
 
     const isTie = isLinkAtAddress === this.#hasAnswered(region, run.feed)
     if (isTie && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
+    if (isReplacement) {
+      if (heartbeat.answeredSince(claim.since + OVERLAP_AT_ADDRESS_MS)) this.#known.addClone(region, run)
+      throw previousStoreError()
+    }
     if (heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS) && this.#known.hasBranchedOff(region, run, peer))
       this.#recordClone(region, run, peer)
     throw nameTakenError(region)

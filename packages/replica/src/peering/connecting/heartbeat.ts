@@ -57,6 +57,11 @@ export class LinkHeartbeat {
     return this.#context.clock.monotonic() - this.#openedAt
   }
 
+  /** The time since the peer's last frame. */
+  get silentMs(): number {
+    return this.#context.clock.monotonic() - this.#lastFrameAt
+  }
+
   frameReceived(): void {
     this.#lastFrameAt = this.#context.clock.monotonic()
   }

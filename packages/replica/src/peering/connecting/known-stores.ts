@@ -19,6 +19,20 @@ export type StoreRun = Pick<Hello, 'feed' | 'lineage'>
 /** Returns the feeds of a store, the oldest first. */
 export const feedsOf = ({ feed, lineage }: StoreRun): FeedId[] => [...lineage.map((run) => run.feed).reverse(), feed]
 
+/**
+ * Returns how many more commits of their last common feed one store has than another. A store that is still writing that
+ * feed leads by Infinity. Undefined if they have no feed in common.
+ */
+export const leadOf = (run: StoreRun, other: StoreRun): number | undefined => {
+  if (run.lineage.some(({ feed }) => feed === other.feed)) return -Infinity
+  for (const { feed, through } of other.lineage) {
+    if (feed === run.feed) return Infinity
+    const common = run.lineage.find((ancestor) => ancestor.feed === feed)
+    if (common) return common.through - through
+  }
+  return undefined
+}
+
 interface RegionFeeds {
   /** The feeds of the stores that have linked, in the order in which we learned of them. */
   readonly linked: readonly FeedId[]
@@ -85,12 +99,8 @@ export class KnownStores {
    * their last common feed, or has started empty.
    */
   hasBranchedOff(region: string, run: StoreRun, original: StoreRun): boolean {
-    for (const { feed, through } of run.lineage) {
-      if (feed === original.feed) return true
-      const common = original.lineage.find((ancestor) => ancestor.feed === feed)
-      if (common) return common.through > through
-    }
-    return this.isStranger(region, run)
+    const lead = leadOf(original, run)
+    return lead === undefined ? this.isStranger(region, run) : lead > 0
   }
 
   /** True if our store has begun empty and without its peers, also in an earlier run, and has never linked. */

@@ -2,6 +2,13 @@
 import type { ErrorCode } from '@sojourn/core/internal'
 import type { LinkFailure } from '@sojourn/wire'
 
+/**
+ * @internal The text of LINK_REGION_TAKEN for the new machine of a region, which recognizes it. It must fit into the
+ * close frame of a WebSocket.
+ */
+export const AWAITS_PREVIOUS_STORE =
+  "the region's previous machine still runs, and the new one waits until that has closed. Stop it"
+
 /** @internal Link errors that mean that the peer is reachable, but one side is misconfigured. */
 export const REFUSAL_CODES: ReadonlySet<ErrorCode> = new Set([
   'LINK_VERSION',

@@ -1,0 +1,120 @@
+/** `eu` gets a new machine, while the old one may still run. */
+import type { RegionOptions } from '@sojourn/region'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { SECRET } from '#support/regions/regions.js'
+import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
+
+const ON_STANDBY = { processes: { standby: true } }
+const WAITING = { isHealthy: false, reason: expect.stringContaining('previous machine still runs') }
+const isHealthy = ({ region }: Running) => region.health().isHealthy
+
+const start = async (shards = 1, oldLocation = 'old') => {
+  const world = new MovingWorld('new machine')
+  onTestFinished(() => world.close())
+  let machineOfEu = 'old'
+  world.aroundLinks = (transport) => ({
+    ...transport,
+    dial: (url, ...more) => transport.dial(url.replace('//eu:', `//${machineOfEu}:`), ...more),
+  })
+  const common = { shards, secret: SECRET }
+  const openEu = (name: string, location: string, options: Partial<RegionOptions> = {}) =>
+    world.open(name, { ...common, region: 'eu', location, peers: { us: 'ws://us:7100' }, ...options })
+  const old = await openEu('old-1', oldLocation)
+  const us = await world.open('us-1', { ...common, location: 'us', peers: { eu: 'ws://eu:7100' } })
+  await world.until(() => [old, us].every(isHealthy))
+  const sessions = await Promise.all(Array.from({ length: 12 }, () => old.region.create({}, { write: 'all' })))
+  const ids = sessions.map(({ id }) => id)
+  const liveAt = async ({ region }: Running) => (await Promise.all(ids.map((id) => region.get(id)))).filter(Boolean)
+  const pointAt = (machine: string) => {
+    machineOfEu = machine
+  }
+  return { world, old, us, ids, openEu, pointAt, liveAt }
+}
+
+describe('[REGION-8] a new machine', () => {
+  it.each([
+    ['after', 0, 1],
+    ['before', 10_000, 2],
+  ])('that starts %s the address leads to it waits until the old one has closed', async (_, earlyMs, shards) => {
+    const { world, old, us, ids, openEu, pointAt, liveAt } = await start(shards)
+    if (earlyMs === 0) pointAt('new')
+    const next = [await openEu('new-1', 'new'), await openEu('new-2', 'new'), await openEu('new-3', 'new', ON_STANDBY)]
+    await world.after(earlyMs)
+    pointAt('new')
+    for (let step = 0; step < 70; step++, await world.after(1_000)) expect(next.some(isHealthy)).toBe(false)
+    for (const { region } of next) expect(region.health()).toEqual(WAITING)
+    expect([old, us].map(isHealthy)).toEqual([true, true])
+
+    for (const id of ids) await old.region.end(id)
+    await world.stop(old)
+    await world.until(() => next.every(isHealthy), 15_000)
+    expect([await liveAt(us), await liveAt(next[0]!)]).toEqual([[], []])
+  })
+
+  it('keeps waiting while the peer restarts, and the instances of the old machine stop one by one', async () => {
+    const { world, old, us, ids, openEu, pointAt, liveAt } = await start(2)
+    const others = [await openEu('old-2', 'old', ON_STANDBY), await openEu('old-3', 'old', ON_STANDBY)]
+    await world.after(2_000)
+    pointAt('new')
+    const next = await openEu('new-1', 'new', { links: { maxReconnectDelay: 250 } })
+    await world.after(6_000)
+    const peer = await world.restart(us, us.options)
+    await world.after(3_000)
+    world.kill(old.host)
+    await world.after(3_000)
+    await world.stop(others[0]!)
+    await world.after(3_000)
+    expect(next.region.health()).toEqual(WAITING)
+    for (const id of ids) await others[1]!.region.end(id)
+    await world.stop(others[1]!)
+    await world.until(() => isHealthy(next), 15_000)
+    expect([await liveAt(peer), await liveAt(next)]).toEqual([[], []])
+  })
+})
+
+it.each([
+  ['of its current run', false],
+  ['that was made at its last restart', true],
+])('[REGION-8] a new machine with a copy %s waits for the old one, too', async (_, isCold) => {
+  const { world, us, ids, openEu, pointAt, liveAt, ...first } = await start(1, 'db-old')
+  if (isCold) await world.stop(first.old)
+  world.cloneDatabase('db-old', 'db-new')
+  // It has no address for `us`, so `us` dials it, and so learns that it answers at the address of `eu`.
+  const old = isCold ? await openEu('old-1', 'db-old', { peers: { us: null } }) : first.old
+  await world.after(70_000)
+  pointAt('new')
+  const next = await openEu('new-1', 'db-new')
+  await world.after(20_000)
+  expect(next.region.health()).toEqual(WAITING)
+  for (const id of ids) await old.region.end(id)
+  await world.stop(old)
+  await world.until(() => isHealthy(next), 15_000)
+  expect([await liveAt(us), await liveAt(next)]).toEqual([[], []])
+})
+
+it('[REGION-2] the real region takes the link from an exact copy that has never answered at its address', async () => {
+  const { world, old, us, openEu } = await start(1, 'db-old')
+  await world.stop(old)
+  world.cloneDatabase('db-old', 'db-staging')
+  await openEu('staging-1', 'db-staging')
+  await world.after(20_000)
+  const real = await openEu('old-1', 'db-old')
+  await world.until(() => isHealthy(real), 5_000)
+  const { id } = await real.region.create({}, { write: 'all' })
+  expect(await us.region.get(id)).toBeDefined()
+})
+
+it.each<[string, (old: Running) => void]>([
+  ['has lost its power', ({ host }) => host.kill(false)],
+  ['hangs', ({ host }) => host.pause()],
+])('[REGION-8] a new machine replaces one that %s without a refusal', async (_, fail) => {
+  const { world, old, ids, openEu, pointAt, liveAt } = await start()
+  await world.after(70_000)
+  fail(old)
+  await world.after(2_100)
+  pointAt('new')
+  const next = await openEu('new-1', 'new')
+  await world.until(() => isHealthy(next), 500)
+  expect(await liveAt(next)).toHaveLength(ids.length)
+  expect(next.region.replicas.get(0)!.status().totals.refused).toEqual({})
+})
