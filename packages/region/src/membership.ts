@@ -153,7 +153,7 @@ export class Membership {
     const { linkPort } = Object(request) as Partial<PortRequest>
     const handshake = handshakeIn(request)
     this.#context.phase.notice()
-    if (linkPort !== undefined) yield encodeJson(this.#context.port.ownsPort(request as PortRequest))
+    if (linkPort !== undefined) yield encodeJson(this.#context.port.answer(request as PortRequest))
     else if (handshake) yield encodeJson(await this.#answerHandshake(handshake))
     else yield* this.#context.answer(request)
   }
@@ -178,10 +178,12 @@ export class Membership {
       leaseMs: leaseMs ?? settings.leaseMs,
       isLocal: leaseMs === undefined || this.located.location.sockets === undefined,
       maxClockSkewMs: settings.maxClockSkewMs,
+      isStandby: settings.processes.standby,
       nonOwners: this.nonOwners,
       ownShards: () => this.shards.all,
       isDraining,
       hasWrongKey: () => this.shards.keyError !== undefined,
+      isFailing: () => this.shards.failures.lastingError !== undefined,
       sendHandshake: (...request) => this.processes.sendHandshake(...request),
       onChange: () => {
         this.shards.requestStep()
@@ -214,11 +216,18 @@ export class Membership {
         const ids = [...members.map(({ id }) => id), ...this.shards.sparedIds]
         this.processes.retainClients(this.router.isForwarding ? [] : ids)
         this.ownerHealth.report()
+        this.#offerLinkPort()
         this.#context.phase.notice()
         onChange()
       },
       onError: (error) => isSojournError(error, 'STORE_MOVED') || onError(error),
     })
+  }
+
+  #offerLinkPort(): void {
+    if (!this.candidacy.isStandingBy || this.shards.all.length > 0) return
+    const [owner] = this.shards.otherOwners
+    if (owner) this.#context.port.offerTo(owner, this.processes)
   }
 
   #openReplica(shard: number, shardStorage: Storage, reserved: ReservedShard | undefined, isHandover: boolean) {

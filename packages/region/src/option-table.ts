@@ -97,6 +97,11 @@ export const REGION_OPTIONS = {
         true,
         'If false, this process only makes calls, so it delays no other process when it is blocked. Another process must run the shards',
       ),
+      standby: option(
+        FLAG_RULE,
+        false,
+        'If true, this process runs shards only while no process without this option can. Set it in those that serve requests',
+      ),
       maxWaiting: budgeted(
         limit(
           32_768,

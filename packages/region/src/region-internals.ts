@@ -130,7 +130,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
-      openingError: () => this.#shards.keyError,
+      openingError: () => this.#shards.keyError ?? this.#shards.failures.lastingError,
       storage: () => ({
         isStorageBroken: this.#shards.all.some(({ store }) => store.isRefusingEssentials),
         pausedPeers: this.#shards.all.map(({ syncTracker }) => syncTracker.pausedPeers),

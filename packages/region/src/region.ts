@@ -294,7 +294,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    */
   async rekey(encryption?: Encryption): Promise<void> {
     await this.parts.desired.setKeys(encryption)
-    this.#shards.forgetKeyError()
+    this.#shards.failures.forgetKeyError()
     if (!this.settings.processes.runsShards)
       this.parts.events.warn(
         'SOJOURN_NO_REKEY',

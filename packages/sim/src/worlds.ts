@@ -15,7 +15,7 @@ import { runReturns } from './peers/return-world.js'
 import { runPeers } from './peers/world.js'
 import { withAdminCalls } from './processes/admin-swarm.js'
 import { withBadDay } from './processes/bad-day-swarm.js'
-import { withDrains } from './processes/drain-swarm.js'
+import { withDrains, withStandbys } from './processes/drain-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import { relinkPlanOf } from './regions/relinks.js'
 import type { Violation } from './world/history.js'
@@ -38,7 +38,7 @@ export const BASIC_PLANS = {
 /** For each kind, the function that draws the plan of a seed. */
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
-  processes: (seed) => withBadDay(withDrains(withAdminCalls(processPlanOf(seed)))),
+  processes: (seed) => withStandbys(withBadDay(withDrains(withAdminCalls(processPlanOf(seed))))),
   moves: (seed) => withMishap(withAdminCalls(movePlanOf(seed))),
 }
 

@@ -8,6 +8,7 @@ import { SimulatedDatabase } from '../../../packages/sim/src/processes/database.
 export type { Running }
 
 const RECORD_ROW = 'r'
+const FAILING_OPEN_MS = 50
 
 /** An operation that changes a storage. */
 export interface Step {
@@ -19,6 +20,8 @@ export interface Step {
 export class MovingWorld extends Deployment {
   /** Called before each step. `lost`: it is made, and its answer is an error. */
   stepping: (step: Step) => 'refused' | 'lost' | undefined = () => undefined
+  /** Called when a process has taken a shard's lease, before it reads the shard. If this throws, the opening fails. */
+  opening: (shard: number, host: SimulatedProcess) => void = () => {}
   freeBytes: number | undefined
 
   /** Waits until the open processes have arrived with so many shards, releases the old place, and waits until it is erased. */
@@ -57,9 +60,17 @@ export class MovingWorld extends Deployment {
         write: (name, text) => step(`write ${name}`, () => notes.write(name, text)),
         claim: (name, text) => step(`claim ${name}`, () => notes.claim!(name, text)),
       },
-      async open(shard) {
+      open: async (shard) => {
         const opened = await storage.open(shard)
         if (opened === undefined) return undefined
+        try {
+          this.opening(shard, host)
+        } catch (error) {
+          // The roster lists the process as the owner meanwhile.
+          await this.after(FAILING_OPEN_MS)
+          await opened.close()
+          throw error
+        }
         const { journal, rows } = opened
         return {
           ...opened,

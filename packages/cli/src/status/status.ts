@@ -21,6 +21,8 @@ import { type Output, printable } from '../terminal/output.js'
 import { type Cell, formatDuration, formatTable, tableIfAny } from '../terminal/table.js'
 import { failedChecksOf, unownedShardsOf } from './check.js'
 
+type Server = NonNullable<AdminStatus['servers']>[number]
+
 const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
 
 const readinessCell = ({ ready, reasons }: Pick<AdminStatus, 'ready' | 'reasons'>): Cell =>
@@ -51,19 +53,24 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
     paint,
   )
 
+/** Says which of a region's shards a process runs, or why it runs none. */
+const shardsText = ({ shards, role, passedOver, isStandby }: Server, shardCount: number): string | undefined => {
+  if (shards.length === 0) return passedOver && passedOver !== role ? `none: ${sanitize(passedOver)}` : undefined
+  const share = shards.length === shardCount ? 'all' : `${shards.length} of ${shardCount} (${rangesOf(shards)})`
+  return isStandby ? `${share}, as a standby` : share
+}
+
 /** Formats a table of the servers and their shards. Empty if every region has a single server. */
 const serverTable = (reports: readonly RegionReport[], paint: Paint): string => {
   const rows = reports.flatMap(({ region, status }) =>
-    (status?.servers ?? []).map(
-      ({ host, role, ready, reasons, shards, passedOver, sessions, clients, uptimeSeconds }) => [
-        `${region} ${host}${role ? ` ${role}` : ''}`,
-        readinessCell({ ready, reasons }),
-        rangesOf(shards) || (passedOver && passedOver !== role ? `none: ${sanitize(passedOver)}` : undefined),
-        sessions,
-        clients,
-        formatDuration(uptimeSeconds * 1_000),
-      ],
-    ),
+    (status?.servers ?? []).map((server) => [
+      `${region} ${server.host}${server.role ? ` ${server.role}` : ''}`,
+      readinessCell(server),
+      shardsText(server, status?.shards ?? 1),
+      server.sessions,
+      server.clients,
+      formatDuration(server.uptimeSeconds * 1_000),
+    ]),
   )
   const silentRows = reports.flatMap(({ region, status }) =>
     (status?.silentCallers ?? []).map((address) => [`${region} ${sanitize(address)} caller`, 'no answer']),

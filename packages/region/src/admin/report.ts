@@ -13,6 +13,7 @@ export interface ProcessReport {
   readonly shards: readonly number[]
   /** The reason why the process is given no shards. */
   readonly passedOver?: string | undefined
+  readonly isStandby?: true | undefined
   readonly differingOptions?: readonly string[] | undefined
 }
 
@@ -23,11 +24,12 @@ export type ProcessCalls = ArchiveCalls & {
   readonly activity: (after: number) => Promise<Activity>
 }
 
-export const reportOf = ({ replicas, membership, member }: Region, status: AdminStatus): ProcessReport => ({
+export const reportOf = ({ replicas, membership, member, settings }: Region, status: AdminStatus): ProcessReport => ({
   status: { ...status, replica: withRelayedAs('down', status.replica) },
   host: processName(),
   shards: [...replicas.keys()],
   passedOver: membership.candidacy.passedOverReason(member.id),
+  isStandby: settings.processes.standby || undefined,
   differingOptions: membership.nonOwners.differingOptions,
 })
 
@@ -48,10 +50,10 @@ export const regionStatus = (
     ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),
   )
-  const servers = [...reports].map(([id, { status, host, shards, passedOver, differingOptions }]) => {
+  const servers = [...reports].map(([id, { status, host, shards, passedOver, isStandby, differingOptions }]) => {
     const { role, version, ready, reasons, uptimeSeconds, calls, replica } = status
     const statistics = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
-    return { id, host, role, version, ready, reasons, passedOver, differingOptions, ...statistics }
+    return { id, host, role, version, ready, reasons, passedOver, isStandby, differingOptions, ...statistics }
   })
   // Prefer a process that has the new options, because only it knows the target.
   const moves = [ownStatus, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])

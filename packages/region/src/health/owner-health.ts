@@ -19,7 +19,7 @@ interface RegionParts {
 }
 
 const BLOCKED_REMEDY =
-  'Calls for its sessions wait. If its requests block it, set processes.runsShards to false in all workers, and let the primary of node:cluster or `sojourn serve` run the shards'
+  'Calls for its sessions wait until you restart it. If its requests block it, set processes.standby in all instances that serve requests, and start one without it that serves none. Or set processes.runsShards to false in all workers, and let the primary of node:cluster or `sojourn serve` run the shards'
 
 export class OwnerHealth {
   readonly #membership: RegionParts

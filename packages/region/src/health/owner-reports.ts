@@ -6,7 +6,8 @@
  * while all of them are. One healthy owner is enough, because one faulty server must not stop every app.
  *
  * A process that may run shards, but has none at the moment, polls one owner and adopts only the faults of the storage.
- * It ignores the owner's other faults, because it may be about to replace that owner.
+ * It ignores the owner's other faults, because it may be about to replace that owner. A process that is standing by
+ * will not, so it adopts them all.
  */
 import { backoffMs, isSojournError, type Member, SojournError, Task } from '@sojourn/core/internal'
 import type { Membership } from '../membership.js'
@@ -95,7 +96,7 @@ export class OwnerReports {
 
   /** The reasons for the health check. */
   get reasons(): readonly string[] {
-    return this.#mayRunShards ? this.storageReasons : this.#report.reasons
+    return this.#adoptsAll ? this.#report.reasons : this.storageReasons
   }
 
   get storageReasons(): readonly string[] {
@@ -107,16 +108,17 @@ export class OwnerReports {
     return this.#hasImpairedShard
   }
 
-  get #mayRunShards(): boolean {
-    return this.#settings.processes.runsShards
+  get #adoptsAll(): boolean {
+    return !this.#settings.processes.runsShards || this.#membership().candidacy.isStandingBy
   }
 
   /** Begins to ask. Resolves at the first report, so that a process is usually healthy when it has opened. */
   async start(): Promise<void> {
-    if (this.#mayRunShards) return this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
+    const { runsShards, standby } = this.#settings.processes
+    if (runsShards && !standby) return this.#task.after(HEALTHY_POLL_MS, () => this.#poll(1))
     void this.#poll(1)
-    await this.#task.sleep(FIRST_REPORT_MS, true)
-    this.#checksOptions = true
+    if (this.reasons.length > 0) await this.#task.sleep(FIRST_REPORT_MS, true)
+    this.#checksOptions = !runsShards
   }
 
   /** Forgets the reports, and asks again. Call it when the region may have been away since the last ones. */
@@ -130,7 +132,7 @@ export class OwnerReports {
     const membership = this.#membership()
     const hasShards = membership.shards.all.length > 0
     if (hasShards) this.#adopt(HEALTHY)
-    const maxOwners = this.#mayRunShards ? Number(!hasShards) : Infinity
+    const maxOwners = this.#adoptsAll ? Infinity : Number(!hasShards)
     const reports = await Promise.all(
       askForReports(membership, this.#task.signal, maxOwners).map(async (asking) => {
         const report = await asking

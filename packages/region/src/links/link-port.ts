@@ -1,6 +1,9 @@
 /**
  * The port on which a process accepts links from other regions. It stays open while the region moves. The processes of
  * a machine may be given the same port: one binds it, and another takes it over when that process exits.
+ *
+ * The process with the port relays all incoming links, so they stop if it hangs. A process on standby therefore offers
+ * the port to the one that runs the shards. It does not just release it, because the two may have different addresses.
  */
 import { hostname } from 'node:os'
 import { type Connection, type ConnectionHandler, type Listener, type Member, Task } from '@sojourn/core/internal'
@@ -10,6 +13,8 @@ import { NO_CONNECTIONS } from '../process-sockets.js'
 import type { Processes } from '../routing/processes.js'
 
 const BIND_RETRY_MS = 200
+/** How long a process leaves the port free for the one that has accepted its offer. */
+const OFFER_MS = 1_000
 /** How long another process may take to say whether it has the port. */
 const ANSWER_TIMEOUT_MS = 1_000
 /** Attempts to find the process that has the port, before we assume that another program has it. */
@@ -19,6 +24,8 @@ const MAX_ATTEMPTS = 5
 export interface PortRequest {
   readonly linkPort: number
   readonly machine: string
+  /** Asks instead whether it waits to bind the port on this host. Earlier versions ignore that. */
+  readonly offeredHost?: string | undefined
 }
 
 export type Accept = (connection: Connection) => ConnectionHandler
@@ -33,6 +40,8 @@ export class LinkPort {
   #listener: Listener | undefined
   /** The error of the last attempt, while another process or program has the port. */
   #inUseError: unknown
+  /** The id of the process that has declined the port, or is being asked. */
+  #offeredTo: string | undefined
 
   constructor(settings: RegionSettings, accept: Accept, onError: (error: unknown) => void) {
     const { clock, links } = settings
@@ -68,13 +77,38 @@ export class LinkPort {
     } catch (error) {
       if (((error as Error | undefined)?.cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') throw error
       this.#inUseError = error
-      this.#task.after(BIND_RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#onError))
+      this.#listenAfter(BIND_RETRY_MS)
     }
   }
 
-  /** Answers another process's {@link checkPortOwner}. */
-  ownsPort({ linkPort, machine }: PortRequest): boolean {
-    return machine === hostname() && this.#listener?.address.port === linkPort
+  #listenAfter(delayMs: number): void {
+    this.#task.after(delayMs, () => this.#task.track(this.#listen()).catch(this.#onError))
+  }
+
+  /** Answers another process's {@link checkPortOwner} or {@link offerTo}. */
+  answer({ linkPort, machine, offeredHost }: PortRequest): boolean | 'wanted' {
+    if (machine !== hostname() || this.address?.port !== linkPort) return false
+    if (this.#listener) return true
+    return offeredHost === this.address.host && 'wanted'
+  }
+
+  /** Releases the port if this process has it, and the other one waits for it. */
+  offerTo(owner: Member, processes: Processes): void {
+    const listener = this.#listener
+    if (listener === undefined || this.#offeredTo === owner.id) return
+    this.#offeredTo = owner.id
+    const { host, port } = this.#settings.links.listen!
+    const request: PortRequest = { linkPort: port, machine: hostname(), offeredHost: host }
+    const offer = async () => {
+      const answer = await processes.askOnce(owner, request, this.#task.signal).catch(() => undefined)
+      if (typeof answer === 'boolean' || this.#listener !== listener) return
+      this.#offeredTo = undefined
+      if (answer !== 'wanted') return
+      this.#listener = undefined
+      await listener.close()
+      this.#listenAfter(OFFER_MS)
+    }
+    this.#task.track(offer()).catch(this.#onError)
   }
 
   /** Checks that a port in use belongs to a process of the region. @throws INVALID_OPTION if another program has it */

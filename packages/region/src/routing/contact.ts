@@ -146,7 +146,7 @@ export class Contact implements OtherProcess {
 
   get mayBeReady(): boolean {
     const isUnknown = this.firstHandshake !== undefined || this.handshakeAt === Number.NEGATIVE_INFINITY
-    return isUnknown ? this.isNew : this.isReached && this.ownTaint === undefined
+    return isUnknown ? this.isNew : this.isReached && [undefined, 'standby'].includes(this.ownTaint)
   }
 
   /** True if nothing has failed since its last answer. */

@@ -28,9 +28,13 @@ export type PassedOverReason = Taint | 'caller' | 'command' | 'other-options'
 export interface CandidacyOptions extends Omit<ContactOptions, 'own' | 'isCaller'> {
   readonly nonOwners: NonOwners
   readonly maxClockSkewMs: number
+  /** The option `processes.standby`. */
+  readonly isStandby: boolean
   readonly ownShards: () => readonly OwnShard[]
   readonly isDraining: () => boolean
   readonly hasWrongKey: () => boolean
+  /** True while this process keeps failing to open a shard. */
+  readonly isFailing: () => boolean
   readonly onError: (error: unknown) => void
 }
 
@@ -79,7 +83,10 @@ export class Candidacy {
     this.#options = options
     this.stalls = new Stalls(clock, () => this.#askIfInDoubt())
     this.#warmAt = clock.monotonic() + (isLocal ? 0 : Math.min(WARM_UP_LEASES * leaseMs, MAX_WARM_UP_MS))
-    this.notice = { taint: isLocal || this.#isCaller ? undefined : 'new', revision: 0 }
+    if (this.#isCaller) this.notice = { taint: undefined, revision: 0 }
+    else if (!isLocal) this.notice = { taint: 'new', revision: 0 }
+    // In a directory, the others assume no taint until they hear of a later revision.
+    else this.notice = options.isStandby ? { taint: 'standby', revision: 1 } : { taint: undefined, revision: 0 }
     this.contacts = new Contacts({ ...options, own: this, isCaller: (id) => options.nonOwners.roleOf(id) === 'caller' })
   }
 
@@ -92,6 +99,11 @@ export class Candidacy {
   get isReady(): boolean {
     const { taint } = this.notice
     return taint === undefined || (taint !== 'new' && this.#takerIds.has(this.#options.id))
+  }
+
+  /** True if this process is on standby, and a better one is there to run the shards. */
+  get isStandingBy(): boolean {
+    return this.passedOverReason(this.#options.id) === 'standby'
   }
 
   /** @param storedRoster the roster as stored, with fingerprints */
@@ -165,11 +177,15 @@ export class Candidacy {
 
   /** Brings {@link notice} up to date. @param rivals the other processes whose options let them run shards */
   #judgeSelf(rivals: readonly Contact[], { mustYield }: Separation<Contact>): void {
-    const { clock, isDraining, hasWrongKey } = this.#options
+    const { clock, isStandby, isDraining, hasWrongKey, isFailing } = this.#options
     if (rivals.length > 0) this.stalls.watch()
+    // Its stalls then delay nobody. Announcing them would look like an overload, in which stalling processes get shards.
+    const isSpare = isStandby && rivals.some(({ taint }) => taint === undefined)
     const applies: Record<Taint, boolean> = {
+      // A process that cannot open a shard gives up its precedence, so that those on standby try, too.
+      standby: isStandby || (isFailing() && rivals.some(({ taint }) => taint === 'standby')),
       new: !this.#hasShards && clock.monotonic() < this.#warmAt,
-      stalling: this.#judgeStalls(rivals),
+      stalling: !isSpare && this.#judgeStalls(rivals),
       'wrong-clock': this.#judgeClock(rivals),
       draining: isDraining(),
       'wrong-key': hasWrongKey(),

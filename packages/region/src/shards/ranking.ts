@@ -6,8 +6,11 @@
  * them. So a taint moves shards only while a better process exists.
  */
 
-/** The taints, from the mildest to the worst. */
-export const TAINTS = ['new', 'stalling', 'wrong-clock', 'draining', 'wrong-key', 'unreachable'] as const
+/**
+ * The taints, from the mildest to the worst. A process announces only its worst. `standby` comes first, so that it hides
+ * no other taint, and processes that are all on standby rank as they would without that option.
+ */
+export const TAINTS = ['standby', 'new', 'stalling', 'wrong-clock', 'draining', 'wrong-key', 'unreachable'] as const
 export type Taint = (typeof TAINTS)[number]
 
 /** A process whose options let it run shards. */
@@ -35,10 +38,13 @@ export interface Ranking {
 /** Ranks the candidates for the process `ownId`, which is one of them unless its options forbid it to run shards. */
 export const rank = (ownId: string, candidates: readonly RankedProcess[]): Ranking => {
   const countOf = (wanted: Taint | undefined) => candidates.filter(({ taint }) => taint === wanted).length
+  const calmTaint = countOf(undefined) === 0 && countOf('standby') > 0 ? 'standby' : undefined
   // If most processes stall, the whole app is overloaded. Their shards would only overload the calm ones, too.
-  const isOverload = countOf('stalling') > countOf(undefined)
-  const placeOf = ({ taint }: RankedProcess) =>
-    taint === undefined || (taint === 'stalling' && isOverload) ? -1 : TAINTS.indexOf(taint)
+  const isOverload = countOf('stalling') > countOf(calmTaint)
+  const placeOf = ({ taint }: RankedProcess) => {
+    const effectiveTaint = taint === 'stalling' && isOverload ? calmTaint : taint
+    return effectiveTaint === undefined ? -1 : TAINTS.indexOf(effectiveTaint)
+  }
   const reachable = candidates.filter(({ taint }) => taint !== 'unreachable')
   const bestPlace = Math.min(...reachable.map(placeOf))
   const takers = reachable.filter((candidate) => placeOf(candidate) === bestPlace)

@@ -22,17 +22,13 @@ import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import { NO_CANDIDATE_TEXT } from './non-owners.js'
+import { OpenFailures } from './open-failures.js'
 import { OwnLeases, RENEWALS_PER_LEASE, type RenewedRoster } from './own-leases.js'
 import { OwnShard, type ShardStates } from './own-shard.js'
 import type { WantedShards } from './ranking.js'
 import { ELSEWHERE, nextState, type ReservedShard, type ShardEvent, type ShardState } from './shard-state.js'
 import { assignShards, HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
 
-/**
- * How long a process remembers that its encryption keys could not open a shard. After that, the others offer it a shard
- * again, because its key service may have recovered.
- */
-const KEY_FAILURE_MS = 120_000
 /**
  * Urgent rounds pause for this many times the length of the last one, up to a limit. A renewal shares its connection with
  * reads, so on a busy machine or database, constant renewals would delay the very opening that they wait for.
@@ -102,6 +98,7 @@ export class Shards implements ShardStates {
   /** Counts the changes of the roster and of the shards. */
   changeCount = 0
   readonly leases: OwnLeases
+  readonly failures: OpenFailures
   readonly #options: ShardsOptions
   readonly #states: ShardState<OwnShard>[]
   /** The id of the process that was last seen to run each shard. */
@@ -128,8 +125,6 @@ export class Shards implements ShardStates {
    * does not take their shards before then.
    */
   #sparesOthersUntil = 0
-  /** The latest failure to open a shard with this process's encryption keys, and its monotonic time. */
-  #keyFailure: { readonly error: SojournError; readonly at: number } | undefined
   #isRoundRequested = false
   /** Shards that a move has copied into this location. They are opened when a roster has confirmed their leases. */
   readonly #reservedShards = new Map<number, ReservedShard>()
@@ -143,6 +138,7 @@ export class Shards implements ShardStates {
     this.count = options.storage.shards
     this.hasExpiringLeases = options.storage.leaseMs !== undefined
     this.leases = new OwnLeases(options.storage, options.clock)
+    this.failures = new OpenFailures(options.clock)
     this.#states = Array.from({ length: this.count }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
   }
@@ -231,13 +227,7 @@ export class Shards implements ShardStates {
    * processes run all shards for now.
    */
   get keyError(): SojournError | undefined {
-    const { error, at = 0 } = this.#keyFailure ?? {}
-    return this.all.length === 0 && this.#options.clock.monotonic() - at < KEY_FAILURE_MS ? error : undefined
-  }
-
-  /** Call it when the process has new keys. */
-  forgetKeyError(): void {
-    this.#keyFailure = undefined
+    return this.all.length === 0 ? this.failures.keyError : undefined
   }
 
   /**
@@ -316,6 +306,7 @@ export class Shards implements ShardStates {
       this.#isRoundRequested ||
       (this.hasExpiringLeases && !this.leases.areValid) ||
       this.#states.some(({ name }) => name === 'free') ||
+      this.failures.isWatching ||
       ((this.#wants === 'fewer' || this.#roles.wants === 'none') && this.all.length > 0) ||
       (!this.#roles.isToldOfFreeShards && isBelowShare(this.member.id, this.#roles.takers))
     const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
@@ -351,6 +342,7 @@ export class Shards implements ShardStates {
     const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = { ...roles, roster: { ...roster, owners } }
+    this.failures.onRoster(this.roster)
     // If our leases have expired because the database was silent, so have those of the others. They get time to regain
     // them, which is faster than reopening their shards. They get none if only this process was paused, or if a shard
     // already had no owner before.
@@ -412,6 +404,7 @@ export class Shards implements ShardStates {
       takers,
       assigned: this.#assigned,
       wants,
+      failureCountOf: this.failures.countOf,
       now,
     })
     for (const shard of take) void this.#acquire(shard)
@@ -432,7 +425,7 @@ export class Shards implements ShardStates {
       if (shardStorage) await this.#open(shard, shardStorage, { isAlone, isHandover }, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {
-      if (isSojournError(error, 'ENCRYPTION_KEY')) this.#keyFailure = { error, at: this.#options.clock.monotonic() }
+      this.failures.onFailed(shard, error)
       this.#apply(shard, { name: 'failed', error })
       this.#options.onError(error)
     }
@@ -462,7 +455,7 @@ export class Shards implements ShardStates {
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCacheEntries)
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
-      this.#keyFailure = undefined
+      this.failures.onOpened(shard)
       this.#handoverBackoff.recordAcquisition(shard, clock.monotonic())
       this.#storages.set(own, shardStorage)
       this.#apply(shard, { name: 'opened', own })

@@ -27,6 +27,8 @@ export interface RegionView {
   /** The result of {@link assignShards}. Any process may take a free shard that is not in this map. */
   readonly assigned: ReadonlyMap<number, string>
   readonly wants: WantedShards
+  /** Returns how often this process has failed to open a shard, also before the attempts of others. */
+  readonly failureCountOf?: (shard: number) => number
   /** The monotonic time. */
   readonly now: number
 }
@@ -34,7 +36,7 @@ export interface RegionView {
 /** Returns the shards that a process takes now, and those that it gives away. */
 export const planHandovers = (
   states: readonly ShardState<unknown>[],
-  { id, takers, assigned, wants, now }: RegionView,
+  { id, takers, assigned, wants, failureCountOf, now }: RegionView,
 ) => {
   const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
   const freeShards = shardsIn('free')
@@ -49,13 +51,13 @@ export const planHandovers = (
     return { take: unwanted.slice(0, capacity), give: ownShards.slice(0, count) }
   }
   // After failing to open a shard, wait long enough for another process to take it, because that one may succeed.
+  // An idle one first needs a roster to notice.
   const retryMs = takers.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
     const { since, failure } = freeState(shard)
-    return (
-      now - since >=
-      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : (assigned.get(shard) ?? id) === id ? 0 : ORPHANED_MS)
-    )
+    const failureCount = Math.max(failure?.count ?? 0, failureCountOf?.(shard) ?? 0)
+    if (failureCount > 0) return now - since >= backoffMs(failureCount, retryMs, ROSTER_MS + retryMs)
+    return (assigned.get(shard) ?? id) === id || now - since >= ORPHANED_MS
   }
   // Giving a paused shard away would abort a move's switch.
   const isSettled = shardsIn('elsewhere', 'open').length === states.length

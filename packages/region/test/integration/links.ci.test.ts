@@ -1,7 +1,7 @@
 /** Links between regions of several shards, whose processes share one address. */
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
-import { type AddressInfo, createServer } from 'node:net'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { sessionKey } from '@sojourn/core'
 import { openRegion, type Region } from '@sojourn/region'
 import { openReplica, type Replica, type ReplicaOptions, type ReplicaStatus } from '@sojourn/replica'
@@ -151,6 +151,29 @@ describe('processes that listen on the same port', () => {
     await eu.leave(eu.processes[0]!)
     const { id } = await eu.processes[0]!.create({ from: 'eu' })
     expect((await until(() => at.get(id), 'the session')).data).toEqual({ from: 'eu' })
+  })
+
+  it('[RANK-7] a process on standby leaves the port to the one that runs the shards, if that wants it', async () => {
+    const { eu } = await regionsOf(opened, ['eu', 'us'], { shards: 1 })
+    const port = await freePort()
+    const options = { listen: { port }, peers: { us: null } }
+    const accepts = (process: Region) => async () => {
+      const socket = connect(port, '127.0.0.1').on('error', () => {})
+      await Promise.race([once(socket, 'close'), once(socket, 'connect')]).catch(() => {})
+      await process.count()
+      const { connections } = process.status().unauthenticated
+      socket.destroy()
+      return connections > 0
+    }
+    const standby = await eu.join({ ...options, processes: { standby: true } })
+    const elsewhere = await eu.join({ ...options, listen: { port: 0 } })
+    await until(() => runs(elsewhere).length === 1, 'the handover')
+    await until(accepts(standby), 'a connection to the process on standby')
+    const owner = await eu.join(options)
+    await eu.leave(elsewhere)
+    await until(accepts(owner), 'a connection to the owner')
+    await eu.leave(owner)
+    await until(accepts(standby), 'the return of the port')
   })
 
   it('a process fails to start if another program has its link port, even while others run the region', async () => {

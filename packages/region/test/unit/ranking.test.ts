@@ -25,6 +25,10 @@ describe('[RANK-1] the ranking', () => {
     ['draining draining', 'keep keep'],
     ['stalling stalling fit fit', 'fewer fewer share share'],
     ['stalling stalling fit', 'share share share'],
+    ['fit standby standby', 'share fewer fewer'],
+    ['standby standby new stalling draining', 'share share keep fewer fewer'],
+    ['stalling stalling standby', 'share share share'],
+    ['stalling stalling fit standby', 'share share share fewer'],
   ])('of "%s" is "%s"', (taints, wants) => {
     expect(wantsOf(taints)).toBe(wants)
   })

@@ -1,6 +1,6 @@
 /**
  * Extends a random plan whose regions have several processes. It adds processes that drain while they serve, pauses that
- * outlast the timeouts of calls, and processes that run no shard.
+ * outlast the timeouts of calls, processes that run no shard, and processes on standby.
  */
 import { Prng } from '../machine/prng.js'
 import type { Plan } from '../world/plan.js'
@@ -30,6 +30,21 @@ export const withDrains = (plan: Plan): Plan => {
     processes: { ...processes, sites: Object.fromEntries(sites) },
     steps: [...plan.steps, ...faults].sort((a, b) => a.at - b.at),
   }
+}
+
+/** In a third of the regions, puts all apps on standby, or all but the first. */
+export const withStandbys = (plan: Plan): Plan => {
+  const random = new Prng(`standbys ${plan.seed}`)
+  const processes = plan.processes!
+  const sites = Object.entries(processes.sites).map(([region, site]) => {
+    if (!random.chance(1 / 3)) return [region, site]
+    const firstStandby = random.pick([0, 1, 1])
+    const roles = site.processes.map((process, number) =>
+      number >= firstStandby && (process.role ?? 'app') === 'app' ? { ...process, role: 'standby' } : process,
+    )
+    return [region, { ...site, processes: roles }]
+  })
+  return { ...plan, processes: { ...processes, sites: Object.fromEntries(sites) } }
 }
 
 /** Turns the last process into one with `runsShards: false`, unless it has another role. */

@@ -21,8 +21,9 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
   'events.takeoverAfter': [6_000],
   erasureInterval: [20_000],
   'session.maxPerSubject': [1, 2, 5],
-  // The role of a process decides this.
+  // The role of a process decides these.
   'processes.runsShards': [],
+  'processes.standby': [],
   'processes.maxGrants': [1],
   // It has no effect.
   'processes.maxGrantsInAll': [],
@@ -70,6 +71,7 @@ export const withDrawnOptions = (
     // A session option that differs from the apps' makes the script a non-owner, which runs no shard beside them.
     ...(role === 'script' && { 'session.atomic': ['/unused'] }),
     ...(role === 'caller' && { 'processes.runsShards': false }),
+    ...(role === 'standby' && { 'processes.standby': true }),
   }
   for (const [path, value] of Object.entries(values)) {
     const [group, name] = path.split('.') as [string, string?]

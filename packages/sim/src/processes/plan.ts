@@ -84,9 +84,9 @@ export interface BatchStep {
 /**
  * How a process opens its region. An `app` calls `openRegion`, and a `script` does so with different settings. A
  * `command` acts like `sojourn import`. A `server` can open a restored region, and accepts no calls until it has caught
- * up. A `caller` is an app with `processes.runsShards: false`.
+ * up. A `caller` is an app with `processes.runsShards: false`, and a `standby` one with `processes.standby`.
  */
-export type Role = 'app' | 'script' | 'command' | 'server' | 'caller'
+export type Role = 'app' | 'script' | 'command' | 'server' | 'caller' | 'standby'
 
 /** Returns true for the roles that make calls, but should run no shard while an app is available. */
 export const isNonOwner = (role: Role | undefined): boolean => role === 'script' || role === 'command'

@@ -348,6 +348,8 @@ const server = struct({
   shards: list(count),
   /** The reason why the process is given no shards, such as `stalling`. */
   passedOver: maybe(text()),
+  /** True with `processes.standby`, also while it runs shards. */
+  isStandby: maybe(flag),
   /** The options in which it differs from the processes that run the shards. */
   differingOptions: maybe(list(text())),
 })
