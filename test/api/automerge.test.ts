@@ -1,7 +1,7 @@
 /** An export of a session is edited with Automerge, and merged back. */
 import * as A from '@automerge/automerge'
 import { exportDocument, mergeDocument } from '@sojourn/automerge'
-import type { AnyData } from '@sojourn/core'
+import type { AnyData, Session } from '@sojourn/core'
 import { openRegion } from '@sojourn/region'
 import type { Replica, ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -27,6 +27,10 @@ const exported = async (data: object, only: string[], counters: string[] = [], o
     },
     update: (edit: Edit) => sessions.update(id, (draft) => void edit(draft)),
     merge: async (given = document) => (await mergeDocument(sessions, id, given, { only })).data,
+    async outcome(given = document) {
+      const { data, dropped } = await mergeDocument(sessions, id, given, { only })
+      return { data, dropped }
+    },
   }
 }
 
@@ -44,6 +48,11 @@ describe('[AM-1] exportDocument', () => {
       profile: { name: 'Ada' },
       cart: [{ quantity: new A.Counter(1), price: 3 }],
     })
+  })
+
+  it("has nested objects that work with Automerge's functions", async () => {
+    const { edit } = await exported({ profile: { name: 'Ada' }, views: 1 }, ['/*'])
+    expect(A.getConflicts(edit((draft) => draft.views++).profile, 'name')).toBeUndefined()
   })
 
   it('refuses a pointer into an array, and an unknown option', async () => {
@@ -137,6 +146,50 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
       { sku: 'tea', quantity: 1 },
       { sku: 'jam', quantity: 5 },
     ])
+  })
+
+  it.each([
+    ['another item', { product: 'tea' }, { product: 'jam' }],
+    ['an equal item', { product: 'tea' }, { product: 'tea' }],
+    ['an item with its id', { sku: 'tea', quantity: 1 }, { sku: 'tea', quantity: 2 }],
+    ['an equal string', 'tea', 'tea'],
+  ])('keeps %s that the document has inserted where both sides have removed one', async (_, removed, inserted) => {
+    const { edit, update, outcome } = await exported({ cart: ['egg', removed] }, ['/cart'])
+    edit((draft) => draft.cart.splice(1, 1, inserted))
+    await update((draft) => draft.cart.pop())
+    expect(await outcome()).toEqual({ data: { cart: ['egg', inserted] }, dropped: [] })
+  })
+
+  it('keeps an inserted item where both sides have removed several equal ones', async () => {
+    const { edit, update, merge } = await exported({ cart: ['tea', 'tea'] }, ['/cart'])
+    edit((draft) => draft.cart.splice(0, 2, 'tea'))
+    await update((draft) => draft.cart.splice(0))
+    expect(await merge()).toEqual({ cart: ['tea'] })
+  })
+
+  it('keeps an inserted item if another region has removed the one that was in its place', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    const { id } = await regions.eu.create({ cart: [{ product: 'tea' }] }, { write: 'all' })
+    const document = await editedExport(regions.eu, id, (draft) => draft.cart.splice(0, 1, { product: 'jam' }))
+    await regions.cut('eu', 'us')
+    await regions.us.update(id, (draft) => void draft.cart.pop())
+    await mergeDocument(regions.eu, id, document, { only: ['/cart'] })
+    await regions.heal('eu', 'us')
+    await regions.settled()
+    expect((await regions.us.get(id))?.data).toEqual({ cart: [{ product: 'jam' }] })
+  })
+
+  it('keeps the first items of both sides, if the export had no list', async () => {
+    const { edit, update, merge } = await exported({}, ['/cart', '/shop/wishes'])
+    edit((draft) => Object.assign(draft, { cart: ['jam'], shop: { wishes: ['cup'] } }))
+    await update((draft) => Object.assign(draft, { cart: ['milk'], shop: { wishes: ['pot'] } }))
+    expect(await merge()).toEqual({ cart: ['milk', 'jam'], shop: { wishes: ['pot', 'cup'] } })
+  })
+
+  it('stores an unsigned integer, and a field whose object was null', async () => {
+    const { edit, merge } = await exported({ address: null }, ['/quantity', '/address/city'])
+    const document = edit((draft) => Object.assign(draft, { quantity: new A.Uint(2), address: { city: 'Bern' } }))
+    expect(await merge(reloaded(document))).toEqual({ quantity: 2, address: { city: 'Bern' } })
   })
 
   it('keeps the order of keys in the items of a list', async () => {
@@ -261,6 +314,34 @@ describe('[AM-4] repeated and later merges', () => {
     expect(await merge()).toEqual({ cart: [{ name: 'tea', quantity: 4 }] })
   })
 
+  it.each<[string, object, object]>([
+    ['the same texts', { product: 17, size: 'M' }, { product: 19, size: 'M' }],
+    ['the same texts and another id', { productId: 17, size: 'M' }, { productId: 19, size: 'M' }],
+    ['the same id and other texts', { productId: 17, size: 'M' }, { productId: 17, size: 'L' }],
+  ])('does not take an item with %s for one that the document has added', async (_, added, other) => {
+    const { edit, update, merge, sessions, id } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push(added))
+    await merge()
+    await update((draft) => draft.cart.pop())
+    await update((draft) => draft.cart.push(other))
+    edit((draft) => draft.cart.push('jam'))
+    expect(await merge()).toEqual({ cart: [other, 'jam'] })
+    edit((draft) => draft.cart.shift())
+    await refuses(merge(), 'DOCUMENT_OUTDATED')
+    expect((await sessions.get(id))?.data).toEqual({ cart: [other, 'jam'] })
+  })
+
+  it('edits one of two equal items that the document has added, until the session changes one of them', async () => {
+    const { edit, update, merge } = await exported({ rows: [] }, ['/rows'], [], { session: { merge: ['/rows'] } })
+    edit((draft) => draft.rows.push({ id: 1, count: 0 }, { id: 1, count: 0 }))
+    await merge()
+    edit((draft) => draft.rows[1].count++)
+    expect((await merge()).rows).toMatchObject([{ count: 0 }, { count: 1 }])
+    await update((draft) => draft.rows[0].count++)
+    edit((draft) => draft.rows.shift())
+    await refuses(merge(), 'DOCUMENT_OUTDATED')
+  })
+
   it('removes a string that the document has removed and added again', async () => {
     const { edit, merge } = await exported({ cart: ['tea'] }, ['/cart'])
     for (const cart of [[], ['tea'], []]) {
@@ -312,6 +393,14 @@ describe('[AM-5] a document that cannot be merged', () => {
     expect(await merge()).toEqual({ cart: ['tea'] })
   })
 
+  it('is refused if Automerge holds back some of its changes', async () => {
+    const { sessions, id, edit, update, merge } = await exported({ cart: ['tea'] }, ['/cart'])
+    const change = A.getLastLocalChange(edit((draft) => draft.cart.push('jam')))!
+    await update((draft) => draft.cart.push('milk'))
+    const [document] = A.applyChanges((await exportDocument(sessions, id))!, [change])
+    await refuses(merge(document), 'DOCUMENT_INVALID')
+  })
+
   it('is refused if it has the key __proto__', async () => {
     const { document, merge } = await exported({ cart: [] }, ['/*'])
     A.getBackend(document).putObject('_root', '__proto__', { role: 'admin' })
@@ -324,5 +413,114 @@ describe('[AM-5] a document that cannot be merged', () => {
     await sessions.end(id)
     await refuses(merge(), 'SESSION_NOT_FOUND')
     expect(await sessions.count()).toBe(0)
+  })
+})
+
+describe('[AM-6] the dropped edits of a merge', () => {
+  const DATA = {
+    outline: [{ heading: 'Intro', views: 1, points: [{ text: 'a' }] }, { heading: 'End' }],
+    address: { city: 'Rome', zip: 1, tags: ['home'] },
+    gift: { text: 'hi' },
+  }
+  const set =
+    (fields: object): Edit =>
+    (draft) =>
+      Object.assign(draft, fields)
+  const rename: Edit = (draft) => Object.assign(draft.outline[0], { heading: 'Start' })
+  const move = set({ address: { city: 'Oslo', zip: 2, tags: ['home'] } })
+
+  it.each<[string, Edit, Edit, string[]]>([
+    ['an edit of a replaced item', (draft) => draft.outline[0].points.push('b'), rename, ['/outline/0/points/1']],
+    ['an edit of a removed item', rename, (draft) => draft.outline.shift(), ['/outline/0/heading']],
+    [
+      'an assignment to a removed item',
+      (draft) => Object.assign(draft.outline, { 1: { heading: 'Exit' } }),
+      (draft) => draft.outline.pop(),
+      ['/outline/1'],
+    ],
+    [
+      'an increment that another write resembles',
+      (draft) => draft.outline[0].views.increment(1),
+      (draft) => draft.outline[0].views++,
+      ['/outline/0/views'],
+    ],
+    ['a deletion in a replaced object', (draft) => delete draft.address.zip, move, ['/address/zip']],
+    ['a removal in a replaced object', (draft) => draft.address.tags.pop(), move, ['/address/tags']],
+    [
+      'a removal of an item that a new list has in another form',
+      (draft) => draft.outline.pop(),
+      set({ outline: [{ heading: 'Exit' }] }),
+      ['/outline'],
+    ],
+    [
+      'the move of a changed item, which keeps the change',
+      (draft) => draft.outline.unshift({ ...draft.outline.pop() }),
+      (draft) => Object.assign(draft.outline[1], { heading: 'Exit' }),
+      ['/outline/0', '/outline'],
+    ],
+    [
+      'a field whose object has become a string',
+      (draft) => Object.assign(draft.gift, { text: 'ho' }),
+      set({ gift: 'none' }),
+      ['/gift/text'],
+    ],
+    ['no edit that both sides have made', (draft) => draft.outline.pop(), (draft) => draft.outline.pop(), []],
+    ['no edit of an item that has moved', rename, (draft) => draft.outline.unshift('Title'), []],
+    ['no object that overwrites another', set({ address: { city: 'Bern' } }), move, []],
+  ])('list %s', async (_, onDevice, inRequest, dropped) => {
+    const { edit, update, outcome } = await exported(DATA, ['/outline', '/address', '/gift/text'], ['/outline/*/views'])
+    edit(onDevice)
+    await update(inRequest)
+    expect((await outcome()).dropped).toEqual(dropped)
+  })
+
+  it('list no edit of a nested item that a request has changed in place', async () => {
+    const { edit, update, outcome } = await exported(DATA, ['/outline'], [], { session: { merge: ['/outline'] } })
+    edit((draft) => Object.assign(draft.outline[0].points[0], { isDone: true }))
+    await update((draft) => Object.assign(draft.outline[0].points[0], { text: 'b' }))
+    const { data, dropped } = await outcome()
+    expect([data.outline[0].points, dropped]).toEqual([[{ text: 'b', isDone: true }], []])
+  })
+
+  it('list no edit of an atomic list, which loses no other write either', async () => {
+    const { edit, outcome, sessions } = await exported(DATA, ['/outline'], [], { session: { atomic: ['/outline'] } })
+    edit((draft) => draft.outline.splice(1, 1, { heading: 'Exit' }))
+    expect((await outcome()).dropped).toEqual([])
+    expect(sessions.status().conflicts).toEqual({})
+  })
+
+  it('list the edits outside of only, whether or not they guess a hidden value', async () => {
+    const { edit, outcome } = await exported({ pin: 1, user: { name: 'Ada', pin: 2 } }, ['/user/name'])
+    edit(set({ pin: 1, role: 'admin', user: { name: 'Eve', pin: 2 } }))
+    expect((await outcome()).dropped?.toSorted()).toEqual(['/pin', '/role', '/user/pin'])
+    expect((await outcome()).dropped).toEqual([])
+  })
+
+  it('are right if a write comes between the read and the write of the merge, which no number of writes stops', async () => {
+    const { edit, sessions, id } = await exported({ likes: { count: 0 }, views: 0 }, ['/likes'], ['/likes/count'])
+    const mergeAfter = (document: A.Doc<AnyData>, write: () => Promise<unknown>) => {
+      const busy = {
+        get: sessions.get.bind(sessions),
+        mergeLog: sessions.mergeLog.bind(sessions),
+        replace: (...call: Parameters<Replica['replace']>) => write().then(() => sessions.replace(...call)),
+      }
+      return mergeDocument(busy as unknown as Replica, id, document, { only: ['/likes'] })
+    }
+    const like: Edit = (draft) => draft.likes.count.increment(1)
+    const liked = await mergeAfter(edit(like), () => sessions.increment(id, '/views', 1))
+    expect([liked.data.likes, liked.dropped]).toEqual([{ count: 1 }, []])
+    const reset = await mergeAfter(edit(like), () =>
+      sessions.update(id, (draft) => void set({ likes: { count: 5 } })(draft)),
+    )
+    expect([reset.data.likes, reset.dropped]).toEqual([{ count: 5 }, ['/likes/count']])
+  })
+
+  it('leave the result a session, which a mock need not extend', async () => {
+    const { edit, sessions, id } = await exported({ cart: [] }, ['/cart'])
+    const document = edit((draft) => draft.cart.push('tea'))
+    const merged: Session = await mergeDocument(sessions, id, document, { only: ['/cart'] })
+    const mock: typeof mergeDocument = async <D extends object>() => (await sessions.get<D>(id)) as Session<D>
+    const session = await mock(sessions, id, document, { only: [] })
+    expect([JSON.stringify(merged), merged.written]).toEqual([JSON.stringify(session), session.written])
   })
 })

@@ -2,7 +2,7 @@
 import type { Doc, Heads } from '@automerge/automerge'
 // A named import would fail to load with Automerge 2, which is enough for an export.
 import * as Automerge from '@automerge/automerge'
-import { checkTopLevel, isPlainObject, SojournError } from '@sojourn/core/internal'
+import { checkTopLevel, isContainer, isPlainObject, NEW, SojournError, sameValue } from '@sojourn/core/internal'
 
 export type DocumentFields = Record<string, unknown>
 
@@ -15,6 +15,8 @@ interface Source {
   readonly objectId: string | null
   /** The keys or indexes that held a `Counter`. */
   readonly counterKeys: ReadonlySet<string>
+  /** For a list: Automerge's id of each element, which stays the same when another item is assigned to it. */
+  readonly elementKeys?: readonly string[] | undefined
 }
 
 const sources = new WeakMap<object, Source>()
@@ -39,12 +41,36 @@ export const copyCounterKeys = (copy: DocumentFields, source: DocumentFields): v
   if (counterKeys) sources.set(copy, { objectId: null, counterKeys })
 }
 
-/** Returns the index of each item of `next` in `base`, if it is the same Automerge object, and otherwise -1. */
-export const indexesByObjectId = (base: readonly unknown[], next: readonly unknown[]): number[] => {
-  const indexes = new Map(base.map((item, index) => [objectIdOf(item), index]))
-  indexes.delete(undefined)
-  return next.map((item) => indexes.get(objectIdOf(item)) ?? -1)
+const elementKeysOf = (value: unknown): readonly string[] => sources.get(value as object)?.elementKeys ?? []
+
+/** Returns the index of each item of `next` in `base`, or NEW if the document has inserted or assigned it. */
+export const originsIn = (base: readonly unknown[], next: readonly unknown[]): number[] => {
+  const indexes = new Map(elementKeysOf(base).map((key, index) => [key, index]))
+  return elementKeysOf(next).map((key, index) => {
+    const from = indexes.get(key) ?? NEW
+    if (isContainer(next[index])) return haveSameObjectId(base[from], next[index]) ? from : NEW
+    return hasCounterAt(base, from) || sameValue(base[from], next[index]) ? from : NEW
+  })
 }
+
+/** True if the document has inserted an item into a list. */
+export const hasInsertion = (base: object, next: object): boolean => {
+  const keys = new Set(elementKeysOf(base))
+  return haveSameObjectId(base, next) && elementKeysOf(next).some((key) => !keys.has(key))
+}
+
+/** Two equal values still differ if a list in them has lost an item, and has got an equal one. */
+const hasHiddenInsertion = (base: unknown, next: unknown): boolean => {
+  if (base === next || !isContainer(base) || !isContainer(next)) return false
+  return (
+    hasInsertion(base, next) ||
+    Object.entries(next).some(([key, value]) => hasHiddenInsertion(Reflect.get(base, key), value))
+  )
+}
+
+/** True if the document has left a value as it was. */
+export const isUnedited = (base: unknown, next: unknown): boolean =>
+  sameValue(base, next) && !hasHiddenInsertion(base, next)
 
 /** Names a set of keys, in whatever order they are. */
 const shapeOf = (keys: readonly string[]): string => JSON.stringify(keys.toSorted())
@@ -74,32 +100,36 @@ export class DocumentReader {
   /** Returns the data that the document had at these heads. The session API validates it. */
   dataAt(heads: Heads): DocumentFields {
     // With the key `__proto__`, Automerge builds no plain object, which must not pass for an empty one.
-    return checkTopLevel(this.#toData(Automerge.view(this.#document, heads), 0))
+    return checkTopLevel(this.#toData(Automerge.view(this.#document, heads), heads, 0))
   }
 
-  #toData(value: unknown, depth: number): unknown {
+  #toData(value: unknown, heads: Heads, depth: number): unknown {
     if (Automerge.isCounter(value)) return value.value
     if (Automerge.isImmutableString(value)) return value.toString()
+    // Automerge reads an unsigned integer as a BigInt, however small it is.
+    if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) return Number(value)
     if (!Array.isArray(value) && !isPlainObject(value)) return value
     if (depth > MAX_DEPTH) {
       const message = `mergeDocument: the document is nested more than ${MAX_DEPTH} levels deep`
       throw new SojournError('DOCUMENT_TOO_LARGE', message, { limit: MAX_DEPTH })
     }
     const data = Array.isArray(value)
-      ? value.map((item) => this.#toData(item, depth + 1))
-      : this.#toFields(value, depth)
+      ? value.map((item) => this.#toData(item, heads, depth + 1))
+      : this.#toFields(value, heads, depth)
     const counterKeys = Object.keys(value).filter((key) => Automerge.isCounter(Reflect.get(value, key)))
-    sources.set(data, { objectId: Automerge.getObjectId(value), counterKeys: new Set(counterKeys) })
+    const objectId = Automerge.getObjectId(value)
+    const elementKeys = Array.isArray(value) ? Automerge.getBackend(this.#document).keys(objectId!, heads) : undefined
+    sources.set(data, { objectId, counterKeys: new Set(counterKeys), elementKeys })
     return data
   }
 
-  #toFields(object: DocumentFields, depth: number): DocumentFields {
+  #toFields(object: DocumentFields, heads: Heads, depth: number): DocumentFields {
     const objectId = Automerge.getObjectId(object)
     const sortedKeys = Object.keys(object)
     const knownKeys = this.#earlierKeys.get(objectId) ?? this.#storedKeys.get(shapeOf(sortedKeys)) ?? []
     const keptKeys = knownKeys.filter((key) => Object.hasOwn(object, key))
     const keys = [...new Set([...keptKeys, ...sortedKeys])]
     this.#earlierKeys.set(objectId, keys)
-    return Object.fromEntries(keys.map((key) => [key, this.#toData(object[key], depth + 1)]))
+    return Object.fromEntries(keys.map((key) => [key, this.#toData(object[key], heads, depth + 1)]))
   }
 }

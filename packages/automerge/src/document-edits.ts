@@ -4,18 +4,28 @@
  */
 import {
   childOf,
+  isAtOrBelow,
   isPlainObject,
   type Lineage,
   matchElements,
   NEW,
   type Pointer,
-  sameValue,
+  type PointerSet,
 } from '@sojourn/core/internal'
-import { fieldOf, hasCounterAt, haveSameObjectId, indexesByObjectId, objectIdOf } from './document-data.js'
+import {
+  fieldOf,
+  hasCounterAt,
+  hasInsertion,
+  haveSameObjectId,
+  isUnedited,
+  objectIdOf,
+  originsIn,
+} from './document-data.js'
+import { checkItemsAreKnown, separateInsertions, storedIndexesOf } from './list-items.js'
 import type { DataVersions } from './selection.js'
 
 export interface DocumentEdits extends Lineage {
-  /** The outermost lists that were changed in place. */
+  /** The outermost lists that were changed in place, or created in an empty field. */
   readonly lists: readonly Pointer[]
   readonly counters: readonly Pointer[]
 }
@@ -25,40 +35,54 @@ interface Place {
   readonly path: Pointer
   readonly pattern: Pointer
   readonly isInList: boolean
+  /** The session's value in this place. */
+  readonly stored: unknown
 }
 
 /** A client can send this many pointers in the option `counters`. */
 const MAX_COUNTER_POINTERS = 1_024
 
-export const editsBetween = (versions: DataVersions): DocumentEdits => {
+/**
+ * Also prepares the lists of `versions.base` for their insertions, unless they are `atomic`, and so written whole.
+ * @param data the session's data
+ * @throws DOCUMENT_OUTDATED
+ */
+export const editsBetween = (versions: DataVersions, data?: object, atomic?: PointerSet): DocumentEdits => {
   const assigned: Pointer[] = []
   const origins = new Map<Pointer, readonly number[]>()
   const lists: Pointer[] = []
   const counterPlaces: Place[] = []
 
-  const visitFields = (base: unknown, next: object, { path, pattern, isInList }: Place) => {
+  const visitFields = (base: unknown, next: object, { path, pattern, isInList, stored }: Place) => {
     for (const [key, value] of Object.entries(next)) {
-      const place = { path: childOf(path, key), pattern: childOf(pattern, key), isInList }
+      const place = { path: childOf(path, key), pattern: childOf(pattern, key), isInList, stored: fieldOf(stored, key) }
       visit(fieldOf(base, key), value, hasCounterAt(base, key) || hasCounterAt(next, key), place)
     }
   }
 
-  const visitItems = (base: unknown, next: readonly unknown[], { path, pattern, isInList }: Place) => {
+  const visitItems = (base: unknown, next: readonly unknown[], { path, pattern, isInList, stored }: Place) => {
     const items = Array.isArray(base) ? base : []
-    const knownOrigins = indexesByObjectId(items, next)
+    const storedItems = Array.isArray(stored) ? stored : []
+    const storedIndexes = storedIndexesOf(items, storedItems)
+    const knownOrigins = originsIn(items, next)
     const isInPlace = haveSameObjectId(base, next)
+    if ((isInPlace || base === undefined) && !isInList) lists.push(pattern)
     if (isInPlace) origins.set(path, knownOrigins)
-    if (isInPlace && !isInList) lists.push(pattern)
+    if (isInPlace && !(atomic && isAtOrBelow(atomic, path))) {
+      checkItemsAreKnown(items, next, path)
+      if (hasInsertion(items, next)) separateInsertions(items, next, storedItems)
+    }
     for (const [index, from] of matchElements(items, next, knownOrigins).entries()) {
       // A new item is written whole, even if it resembles a removed one. Its counters are then no differences.
       if (isInPlace && objectIdOf(next[index]) && knownOrigins[index] === NEW) continue
       const place = { path: `${path}/${index}`, pattern: `${pattern}/*`, isInList: isInList || isInPlace }
-      visit(items[from], next[index], hasCounterAt(next, index), place)
+      const storedItem = storedItems[storedIndexes[from]!]
+      visit(items[from], next[index], hasCounterAt(next, index), { ...place, stored: storedItem })
     }
   }
 
   const visit = (base: unknown, next: unknown, isCounter: boolean, place: Place): void => {
-    if (sameValue(base, next)) return
+    if (isUnedited(base, next)) return
     if (isCounter) counterPlaces.push(place)
     if (Array.isArray(next)) visitItems(base, next, place)
     if (!isPlainObject(next)) return
@@ -66,7 +90,7 @@ export const editsBetween = (versions: DataVersions): DocumentEdits => {
     visitFields(base, next, place)
   }
 
-  visitFields(versions.base, versions.next, { path: '', pattern: '', isInList: false })
+  visitFields(versions.base, versions.next, { path: '', pattern: '', isInList: false, stored: data })
   // A pattern also covers the counters of assigned items, so it is the last resort.
   const form = counterPlaces.length <= MAX_COUNTER_POINTERS ? 'path' : 'pattern'
   const counters = new Set(counterPlaces.map((place) => place[form]))

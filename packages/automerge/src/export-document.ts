@@ -92,9 +92,8 @@ export const exportDocument = async (
   // Automerge refuses two different first changes of one actor. So the actor is a hash of the change.
   const trial = documentOf(data, counters, header, handle)
   const exported = documentOf(data, counters, header, getHeads(trial)[0]!.slice(0, ACTOR_DIGITS))
-  // A clone has a random actor, so that the edits of two exports can merge.
-  const editable = clone(exported)
   free(trial)
-  free(exported)
-  return editable
+  // A clone has a random actor, so that the edits of two exports can merge. It shares the nested objects of its
+  // original, which must therefore not be freed.
+  return clone(exported)
 }

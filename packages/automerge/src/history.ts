@@ -20,9 +20,10 @@ import {
 } from '@sojourn/core/internal'
 import { type ExportHeader, parseHeader } from './export-header.js'
 
-/** A merge reads the whole history on the event loop. Each character of a string is one operation. */
-const MAX_CHANGES = 10_000
-const MAX_OPERATIONS = 1_000_000
+/** A merge reads the whole history on the event loop. An editor may make a change for each key that is pressed. */
+const MAX_CHANGES = 100_000
+/** Each character of a string is one operation, so a form that assigns its text at each key needs this many for 10,000 characters. */
+const MAX_OPERATIONS = 50_000_000
 
 const EPOCH_DIGITS = 12
 /** A lagging region may lack some epochs. A larger lead is forged, and could use up the digits. */
@@ -87,11 +88,19 @@ const rankChanges = (changes: readonly ChangeMetadata[], exportHash: string, epo
 
 /** Reads the history of an edited export. @throws DOCUMENT_INVALID, DOCUMENT_TOO_LARGE */
 export const historyOf = (document: Doc<unknown>, handle: SessionKey): DocumentHistory => {
+  // This function came with the first version whose `view` reads the earlier states of a document correctly.
+  if (!('saveBundle' in Automerge))
+    throw new SojournError(
+      'INVALID_OPTION',
+      'mergeDocument needs Automerge 3.2.0 or later. Upgrade @automerge/automerge',
+    )
   if (!Automerge.isAutomerge(document))
     refuse("give an Automerge document. If you have its bytes, call Automerge's load first")
   const { numChanges, numOps } = Automerge.stats(document)
   checkCount(numChanges, MAX_CHANGES, 'changes')
   checkCount(numOps, MAX_OPERATIONS, 'operations')
+  if (Automerge.getMissingDeps(document, []).length > 0)
+    refuse('Automerge holds back changes whose earlier changes are missing. Apply them to the export that was edited')
   const heads = Automerge.getHeads(document)
   // An earlier state of a document shares its backend with the later ones, so Automerge lists their changes, too.
   const changes = withAncestors(Automerge.getChangesMetaSince(document, []), heads)

@@ -15,22 +15,41 @@ import {
   identifyAll,
   isSojournError,
   type MergeLogCall,
+  pointerSet,
   refuseOption,
   sessionKey,
   sessionNotFound,
   withContext,
 } from '@sojourn/core/internal'
 import { type DocumentFields, DocumentReader } from './document-data.js'
-import { editsBetween } from './document-edits.js'
+import { type DocumentEdits, editsBetween } from './document-edits.js'
+import { droppedInFields } from './dropped-edits.js'
 import { type DocumentHistory, historyOf, type NewChanges, newChangesOf } from './history.js'
 import { identify } from './identities.js'
 import { MERGE_TABLE, type MergeDocumentOptions } from './options.js'
 import { type DataVersions, graft, selectionOf } from './selection.js'
 
-/** An attempt fails only if another merge of the session succeeds, so this many can overlap. */
-const MAX_ATTEMPTS = 64
+/**
+ * The first attempts also fail if any other write comes between their read and their write, which would blur the search
+ * for dropped edits. The others do not, so that a busy session cannot keep a merge out.
+ */
+const STRICT_ATTEMPTS = 3
+/** Any other attempt fails only if another merge of the session succeeds, so at least 64 can overlap. */
+const MAX_ATTEMPTS = STRICT_ATTEMPTS + 64
 /** A client can send this many pointers in the option `merge`. */
 const MAX_MERGE_POINTERS = 64
+
+/** The session after a merge. */
+export interface MergedSession<D extends object = AnyData> extends Session<D> {
+  /**
+   * The JSON pointers of the document's new edits that had no effect. `mergeDocument` always sets it. It is not
+   * enumerable, so that the result still compares and serializes like any session.
+   */
+  readonly dropped?: readonly string[]
+}
+
+const withDropped = (session: Session<AnyData>, dropped: readonly string[]): MergedSession =>
+  Object.defineProperty(session, 'dropped', { value: dropped, configurable: true })
 
 type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
 
@@ -51,24 +70,25 @@ const versionsOf = (
 }
 
 /** Returns the options of the `replace` that applies a document's edits. */
-const replaceOptionsOf = (versions: DataVersions, { only, ...options }: MergeDocumentOptions): ReplaceOptions => {
-  const edits = editsBetween(versions)
+const replaceOptionsOf = (
+  base: object,
+  edits: DocumentEdits,
+  { only, ...options }: MergeDocumentOptions,
+): ReplaceOptions => {
   const declared = options.merge ?? []
   const lists = declared.length + edits.lists.length <= MAX_MERGE_POINTERS ? edits.lists : only
-  return addLineage(
-    { ...options, base: versions.base, counters: edits.counters, merge: [...declared, ...lists] },
-    edits,
-  )
+  return addLineage({ ...options, base, counters: edits.counters, merge: [...declared, ...lists] }, edits)
 }
 
-/** Makes one attempt. @throws SESSION_CHANGED if another merge has come first */
+/** Makes one attempt. @throws SESSION_CHANGED if another merge has come first, or with `isStrict` any write */
 const merge = async (
-  sessions: Sessions<AnyData> & MergeLogCall,
+  sessions: Sessions<AnyData> & MergeLogCall & Partial<Pick<SessionApi, 'lifetimes'>>,
   id: string,
   document: Doc<unknown>,
   history: DocumentHistory,
   options: MergeDocumentOptions,
-): Promise<Session<AnyData>> => {
+  isStrict: boolean,
+): Promise<MergedSession> => {
   // The log is read first, so that the data includes every merge that it lists.
   const log = await sessions.mergeLog(history.header.handle)
   const session = (await sessions.get(id)) ?? (await sessions.get(id, ASK_PEERS_FOR_WRITE))
@@ -76,18 +96,28 @@ const merge = async (
   const { data } = session
   const changes = newChangesOf(history, log)
   // This writes nothing, but waits for the quorum that an earlier merge of the same changes may have missed.
-  if (changes.entries === '')
-    return sessions.replace(id, data, { base: data, touch: false, write: options.write, timeout: options.timeout })
-  const versions = graft(data, versionsOf(document, history, changes, data), selectionOf(options.only))
-  const context = { mergedEntries: changes.entries, mergeLogHash: hashMergeLog(log) }
-  return sessions.replace(id, versions.next, withContext(replaceOptionsOf(versions, options), context))
+  if (changes.entries === '') {
+    const { write, timeout } = options
+    return withDropped(await sessions.replace(id, data, { base: data, touch: false, write, timeout }), [])
+  }
+  const selection = selectionOf(options.only)
+  const versions = versionsOf(document, history, changes, data)
+  const grafted = graft(data, versions, selection)
+  const atomic = pointerSet([...(options.atomic ?? []), ...(sessions.lifetimes?.().atomic ?? [])])
+  const edits = editsBetween(grafted, data, atomic)
+  const unlessAfter = isStrict ? session.written : undefined
+  const context = { mergedEntries: changes.entries, mergeLogHash: hashMergeLog(log), unlessAfter }
+  const replaceOptions = withContext(replaceOptionsOf(grafted.base, edits, options), context)
+  const merged = await sessions.replace(id, grafted.next, replaceOptions)
+  return withDropped(merged, droppedInFields({ ...versions, before: data, after: merged.data }, selection))
 }
 
 const hasMergeLog = (sessions: object): sessions is MergeLogCall => 'mergeLog' in sessions
 
 /**
  * Applies the changes that a document has had since its export, and keeps those that the session has had meanwhile.
- * Changes outside of `only` are ignored. So are changes that this region has merged before, so the call can be repeated.
+ * The result's `dropped` lists the edits that had no effect, such as those outside of `only`. Changes that this region has
+ * merged before are skipped, so the call can be repeated.
  *
  * @example await mergeDocument(sessions, id, load(bytes), { only: ['/cart'] }) // load: of @automerge/automerge
  * @param sessions a region, a replica or a client
@@ -99,13 +129,13 @@ export const mergeDocument = async <D extends object = AnyData>(
   id: string,
   document: Doc<unknown>,
   options: MergeDocumentOptions,
-): Promise<Session<D>> => {
+): Promise<MergedSession<D>> => {
   checkOptions(options ?? {}, MERGE_TABLE, 'mergeDocument')
   if (!hasMergeLog(sessions)) return refuseOption('sessions', 'must be a region, a replica or a client')
   const history = historyOf(document, sessionKey(checkId(id)))
   for (let attempt = 1; ; attempt++)
     try {
-      return await merge(sessions, id, document, history, options)
+      return await merge(sessions, id, document, history, options, attempt <= STRICT_ATTEMPTS)
     } catch (error) {
       if (attempt === MAX_ATTEMPTS || !isSojournError(error, 'SESSION_CHANGED')) throw error
     }

@@ -9,20 +9,19 @@ import {
   keysOf,
   type Pointer,
   refuseOption,
-  sameValue,
   tokenFor,
 } from '@sojourn/core/internal'
-import { copyCounterKeys, type DocumentFields, fieldOf } from './document-data.js'
+import { copyCounterKeys, type DocumentFields, fieldOf, isUnedited } from './document-data.js'
 
 /** For each pointer, the keys that remain below an object. `*` stands for any key. */
 export type FieldSelection = readonly (readonly string[])[]
 
 export const selectionOf = (only: readonly Pointer[]): FieldSelection => only.map(keysOf)
 
-const below = (selection: FieldSelection, key: string): FieldSelection =>
+export const below = (selection: FieldSelection, key: string): FieldSelection =>
   selection.filter(([first]) => first === key || first === '*').map((keys) => keys.slice(1))
 
-const isSelected = (selection: FieldSelection): boolean => selection.some((keys) => keys.length === 0)
+export const isSelected = (selection: FieldSelection): boolean => selection.some((keys) => keys.length === 0)
 
 /** A merge could not add or remove an item of which it may change only a part. @throws INVALID_OPTION */
 const checkOnTheWay = (value: unknown, path: Pointer): void => {
@@ -87,7 +86,7 @@ export const graft = (
     const inner = below(selection, key)
     const was = fieldOf(document.base, key)
     const value = fieldOf(document.next, key)
-    if (inner.length === 0 || sameValue(was, value)) continue
+    if (inner.length === 0 || isUnedited(was, value)) continue
     if (isSelected(inner)) {
       setField(base, key, was)
       setField(next, key, value)
@@ -100,7 +99,7 @@ export const graft = (
       const grafted = graft(stored, versions, inner, childOf(path, key))
       setField(base, key, grafted.base)
       setField(next, key, grafted.next)
-    } else if (stored === undefined && !wasStored(versions.base, inner)) {
+    } else if ((stored === undefined || stored === null) && !wasStored(versions.base, inner)) {
       // The object is new. One that the session has deleted must not return.
       const created = graft({}, versions, inner, childOf(path, key)).next
       if (Object.keys(created).length > 0) setField(next, key, created)

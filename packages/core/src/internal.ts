@@ -50,7 +50,16 @@ export {
   tokenFor,
 } from './document/identity.js'
 export { incrementEdits } from './document/increment.js'
-export { assignedBy, type IsAssigned, type Lineage, matchElements, NEW } from './document/lineage.js'
+export {
+  assignedBy,
+  type IsAssigned,
+  isContainer,
+  itemIdOf,
+  type Lineage,
+  lookupKeyOf,
+  matchElements,
+  NEW,
+} from './document/lineage.js'
 export { isMap, type LiveOp, MapNode, type Register, type Registers } from './document/live.js'
 export { type ChangeDelta, mutate } from './document/mutate.js'
 export { type KeyOrder, sameKeys } from './document/order/key-order.js'

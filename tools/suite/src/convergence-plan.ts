@@ -24,7 +24,7 @@ export const GROUPS = [
   {
     name: 'documents',
     title: 'Automerge documents from devices',
-    files: [...ofAutomerge('round-trip'), ...ofClusters('drafts')],
+    files: [...ofAutomerge('round-trip', 'exact-merges'), ...ofClusters('drafts')],
   },
   {
     name: 'expiry',

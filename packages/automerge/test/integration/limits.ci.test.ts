@@ -97,22 +97,33 @@ it('[AM-5] [WIRE-4] an older server exports a session, and refuses a merge', asy
 })
 
 describe('[AM-5] the size of a document', () => {
-  it('may be 10,000 changes', async () => {
+  it('may be 100,000 changes', async () => {
     const { exportNow, merge } = await shop()
     const document = await exportNow()
     const backend = A.getBackend(document)
-    for (let count = 1; count < 10_000; count++) backend.emptyChange(undefined, 0)
+    for (let count = 1; count < 100_000; count++) backend.emptyChange(undefined, 0)
     await merge(document)
-    await refuses(merge(view(document)), 'DOCUMENT_TOO_LARGE', { limit: 10_000 })
+    await refuses(merge(view(document)), 'DOCUMENT_TOO_LARGE', { limit: 100_000 })
   })
 
-  it('may be 1,000,000 operations', async () => {
+  it('may be 50,000,000 operations', async () => {
     const { exportNow, merge } = await shop()
-    const exported = await exportNow()
-    const note = 'x'.repeat(1_000_000 - A.stats(exported).numOps - 1)
-    const document = A.change(exported, (draft) => Object.assign(draft, { note }))
-    await merge(document)
-    await refuses(merge(view(document)), 'DOCUMENT_TOO_LARGE', { limit: 1_000_000 })
+    const document = view(await exportNow())
+    // The library would need gigabytes for a real one.
+    const stats = { ...A.stats(document), numOps: 50_000_000 }
+    A.getBackend(document).stats = () => stats
+    expect((await merge(document)).views).toBe(1)
+    stats.numOps++
+    await refuses(merge(document), 'DOCUMENT_TOO_LARGE', { limit: 50_000_000 })
+  })
+
+  it('allows a note of 1,500 characters that was assigned at each key', async () => {
+    const { sessions, id, exportNow } = await shop()
+    const note = 'word '.repeat(300)
+    let document = await exportNow()
+    for (let length = 1; length <= note.length; length++)
+      document = A.change(document, (draft) => Object.assign(draft, { note: note.slice(0, length) }))
+    expect((await mergeDocument(sessions, id, document, { only: ['/note'] })).data.note).toBe(note)
   })
 
   it('may be 256 levels', async () => {

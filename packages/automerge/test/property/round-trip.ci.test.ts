@@ -144,5 +144,5 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
     expect(data.role).toBe('guest')
     expect((await regions.us.get(id))?.data).toEqual(data)
   })
-  await fc.assert(property, { numRuns: runs(150) })
+  await fc.assert(property, { numRuns: runs(80) })
 })

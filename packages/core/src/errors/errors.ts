@@ -14,7 +14,7 @@ const ERRORS = {
   INVALID_DATA: [400, 'The data has a value that a session cannot hold; nothing was written. `path` says where.'],
   DOCUMENT_INVALID: [400, 'The Automerge document is no export of this session; nothing was written. Start from `exportDocument`.'],
   DOCUMENT_TOO_LARGE: [413, 'The Automerge document has too many changes, operations or levels; nothing was written. Start from a new export.'],
-  DOCUMENT_OUTDATED: [409, 'The session has merged so many later edits that it cannot tell whether it has these; nothing was written. Start from a new export.'],
+  DOCUMENT_OUTDATED: [409, 'The session cannot tell whether it has these edits, or which item they change; nothing was written. Start from a new export.'],
   INVALID_OPTION: [400, 'An option is missing, unknown or out of range. The message says what is allowed.'],
   COMMAND_REFUSED: [400, 'A Redis or Memcached command is unknown, or has wrong arguments. The reply says which.'],
   REQUEST_DIFFERS: [422, 'An HTTP request has the `name` or `Idempotency-Key` of an earlier one, but other writes. Only the earlier one counts. Give each request its own.'],
