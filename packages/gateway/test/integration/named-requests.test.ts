@@ -1,5 +1,6 @@
 /** Requests that are repeated under an `Idempotency-Key`, or under the `name` of a batch. */
 import { SojournError } from '@sojourn/core'
+import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { linesOf, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
 import { Gate, Opened } from '#support/regions/serve.js'
@@ -54,6 +55,21 @@ describe.each(ROUTES)('[EDGE-9] POST %s with an Idempotency-Key', (route) => {
       expect(answers.filter(({ error }) => error)).toEqual([])
       for (const session of sessions) expect(await replica.get(session.id), name).toBeUndefined()
     }
+  })
+
+  it('a key belongs to its token: it repeats a call of the same token, and never that of another', async () => {
+    const secrets = { checkout: 'the-token-of-the-checkout', stats: 'the-token-of-the-stats' }
+    const tokens = new Tokens(parseTokens(`checkout:write:${secrets.checkout}, stats:write:${secrets.stats}`))
+    const { call, replica } = await serveHttp(opened, { tokens })
+    const { id } = await replica.create({})
+    const viewsAfterCallOf = async (secret: string) => {
+      const headers = { ...KEY.headers, authorization: `Bearer ${secret}` }
+      return (await call(route, 'increment', { id, path: '/views' }, { headers })).result.data.views
+    }
+    expect(await viewsAfterCallOf(secrets.checkout)).toBe(1)
+    expect(await viewsAfterCallOf(secrets.stats)).toBe(2)
+    expect(await viewsAfterCallOf(secrets.checkout)).toBe(1)
+    expect((await replica.get(id))?.data).toEqual({ views: 2 })
   })
 
   it('two equal calls of create with one key get a session each', async () => {
