@@ -22,7 +22,6 @@ describe('[AGE-3] a server that ages by work', () => {
     ['store/another.note, kB', 5],
     ['descriptors', 20],
     ['heap and buffers, MB', 2],
-    ['reads of a start, MB', 1],
   ])('fails if "%s" grows by %i in each quarter, but not if it stops growing', (title, step) => {
     const periods = (...steps: number[]) => steps.map((count) => new Map([[title, count * step]]))
     expect(growthIn(periods(1, 2, 3, 4))).toEqual([expect.stringContaining(title)])

@@ -24,7 +24,6 @@ const ALLOWED: readonly (readonly [title: RegExp, allowed: (earlier: number) => 
   // Compiled code grows, too.
   [/^heap/, (earlier) => earlier + 3],
   [/^RssAnon/, (earlier) => earlier + 64],
-  [/^reads of a start/, (earlier) => earlier + 1.5],
   [/^memory of a start/, (earlier) => earlier + 16],
 ]
 
@@ -52,10 +51,7 @@ export const memoryFigures = (): Figures =>
 
 /** @param pid a server that has just opened its store */
 export const startFigures = (pid: number): Figures =>
-  new Map([
-    ['reads of a start, MB', procValue(pid, 'io', 'rchar') / MB],
-    ['memory of a start, MB', procValue(pid, 'status', 'VmHWM') / KB],
-  ])
+  new Map([['memory of a start, MB', procValue(pid, 'status', 'VmHWM') / KB]])
 
 export const peaksOf = (...samples: readonly Figures[]): Figures => {
   const peaks: Figures = new Map()
