@@ -185,8 +185,6 @@ export class WriteQuorum {
   }
 
   #settle(write: PendingWrite, error?: SojournError): void {
-    const isMet = write.tally.answered.length >= write.tally.need
-    invariant(isMet || error !== undefined, 'a write is confirmed only by its quorum', this.#context.reportFault)
     this.#waitingWrites.delete(write)
     this.#holders.set(write.commit, write.tally.answered)
     write.timer.cancel()

@@ -16,13 +16,13 @@ const LAST = MAX_PENDING / 2 + 1
 /** Returns a link that has received `LAST` segments. Until `unblock`, the first waits for a write of a third region. */
 const crowded = (mode: Segment['mode'] = 'live') => {
   const settings = { peers: new Map(), limits: { maxPendingFrames: MAX_PENDING, maxVectorFeeds: 8 } }
-  const store = { actor: OWN, recovered: { progress: { vector: [] } }, scheduleProgressEntry() {} }
+  const store = { actor: OWN, committed: 0, recovered: { progress: { vector: [] } }, scheduleProgressEntry() {} }
   const progress = new ReplicationProgress({ settings, store, links: [] } as never)
   const urgencies: boolean[] = []
   let applied: AppliedItems
   const settleAcks = () => settleAcknowledgements([inbound], progress)
   const inbound: Inbound = new Inbound(
-    { settings, progress, intake: { applyItems: () => applied } } as never,
+    { settings, store, progress, intake: { applyItems: () => applied } } as never,
     {
       link: { peer: { region: 'us', feed: SENDER }, send() {} },
       host: { settleAcks },
@@ -33,7 +33,7 @@ const crowded = (mode: Segment['mode'] = 'live') => {
   /** Receives a segment with the next sequence. */
   const receive = (fields: Partial<Segment> = {}, result: Partial<AppliedItems> = {}) => {
     const range = { from: inbound.position, through: inbound.position + 1 }
-    applied = { writes: [], missingRecords: [], ...result }
+    applied = { writes: [], lastCommit: 0, missingRecords: [], ...result }
     inbound.received({ type: 'segment', epoch: 0, mode, needs: [], holds: [], items: [], ...range, ...fields })
   }
   const unblock = (through = 1) => {

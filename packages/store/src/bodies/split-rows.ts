@@ -38,6 +38,7 @@ import {
   putOf,
   UNREADABLE_ROW,
 } from '../records/row.js'
+import { checkNewBodies, checkSweep } from './body-invariants.js'
 import { BodyLog, POSITION_BYTES } from './body-log.js'
 import {
   decodeHead,
@@ -246,8 +247,7 @@ export class SplitRows {
    * in a directory that an earlier version would open.
    */
   async #commit(log: BodyLog, batch: readonly RowWrite[], sync: boolean): Promise<void> {
-    invariant(log.next >= this.#log.next, 'no position of a body is used twice', this.#options.failed)
-    invariant(log.oldest <= log.next, 'the sweep passes only positions that were used', this.#options.failed)
+    if (checksCostlyInvariants()) checkNewBodies(batch, this.#log.next, this.#options.failed)
     const padding = this.#padding.add(batch) ? this.#paddingFor(log) : []
     // A failed write may have been stored, so its positions are used up in any case.
     this.#log.next = log.next
@@ -404,6 +404,8 @@ export class SplitRows {
       log.release(position, head.bodyBytes)
       batch.push(...(isJoining ? [putOf([rowKey, row])] : appendBody(log, rowKey, row)))
     }
+    if (checksCostlyInvariants())
+      checkSweep(batch, { start, rowKeys, values: values.map(bytesIn) }, this.#options.failed)
     log.advance(bytes > 0 ? stepEnd : await this.#endOfGap(stepEnd, end))
     await this.#commit(log, batch, true)
     this.skippedBodies += failures.length

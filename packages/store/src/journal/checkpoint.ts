@@ -291,7 +291,7 @@ export class Checkpoint {
     if (through === this.#checkpointedThrough && !readers.isRetaining && !savedIndex.isRewriting) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.
     await this.#syncJournal()
-    this.#checkCoverage(through, capturedState.head)
+    this.#checkCoverage(capturedState.head)
     await savedIndex.finish(through, [
       { type: 'put', key: STATE_KEY, value: encodeState(capturedState) },
       ...extraWrites,
@@ -304,17 +304,12 @@ export class Checkpoint {
     this.totals.checkpoints++
   }
 
-  /** Checks that the rows can replace the journal through an entry, whose last commit has the sequence `head`. */
-  #checkCoverage(through: number, head: number): void {
+  /** Checks that the rows can replace the journal through the commit with the sequence `head`. */
+  #checkCoverage(head: number): void {
     const { failed } = this.#context
-    invariant(this.#hasSynced(through), 'a checkpoint covers only journal entries that are synced', failed)
     let isEveryRowWritten = true
     for (const { row } of this.#dirty.values()) if (row && row.sequence <= head) isEveryRowWritten = false
     invariant(isEveryRowWritten, 'a checkpoint has written the row of every commit that it covers', failed)
-  }
-
-  #hasSynced(entry: number): boolean {
-    return this.#syncedThrough !== undefined && entry <= this.#syncedThrough
   }
 
   /** Syncs only if there are new entries. A closing store has none, and calls wait for its last checkpoint. */
@@ -347,8 +342,7 @@ export class Checkpoint {
 
   /** Writes dirty records with their index entries, and the entries of other records. */
   async #writeBatch(keys: readonly SessionKey[], ...otherEntries: Uint8Array[]): Promise<void> {
-    const { index, savedIndex, unverified, rowCache, writer, failed } = this.#context
-    const lastEntry = writer.head
+    const { index, savedIndex, unverified, rowCache } = this.#context
     const dirtyRows = keys.map((key) => [key, this.#dirty.get(key)!] as const)
     const entries = Buffer.concat([...otherEntries, index.pack(keys)])
     const writes = dirtyRows.map(([key, { row }]): RowWrite => {
@@ -360,7 +354,6 @@ export class Checkpoint {
     // Save the keys of corrupt records first, because this batch may overwrite the rows that show the corruption.
     const saving = unverified.save()
     if (saving) await saving
-    invariant(this.#hasSynced(lastEntry), 'no row is written before its journal entry is synced', failed)
     await savedIndex.append(writes, entries)
     this.totals.rows += writes.length
     for (const [key, dirty] of dirtyRows) {

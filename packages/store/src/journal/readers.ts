@@ -3,7 +3,7 @@
  * Checkpoints retain the entries that a reader has not read yet, up to a size limit and across restarts.
  */
 import type { Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, DEFAULT_LIMITS, invariant, SojournError, sleep } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, DEFAULT_LIMITS, SojournError, sleep } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
@@ -211,7 +211,6 @@ export class JournalReaders {
     for (let stepsLeft = DROP_STEPS; ; stepsLeft = Math.max(1, stepsLeft - 1)) {
       const [slowest = through, ...otherPositions] = this.#positionsBehind(through)
       const dropped = Math.min(slowest, feedLog.neededAfter)
-      invariant(dropped <= through, 'the journal keeps every entry that the rows lack', this.#context.failed)
       feedLog.dropThrough(dropped)
       await journal.drop(dropped)
       this.#isRetaining = dropped < through

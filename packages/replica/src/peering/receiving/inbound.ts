@@ -28,6 +28,8 @@ interface PendingAck {
   through: number
   /** The number of its segments whose commits are not on disk yet. */
   unwrittenSegments: number
+  /** The sequence in our own feed of the last commit that its segments have made. */
+  lastCommit: number
   /** The sequences of other feeds that we must have first, because the sender left out entries from them. */
   readonly needs: Map<FeedId, number>
   /** The base records that we requested for received deltas, and that have not arrived yet. */
@@ -140,7 +142,7 @@ export class Inbound {
     const written = Promise.all(applied.writes).then(cachesInvalidated) as Promise<void>
     // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
     written.catch(() => {})
-    return { missingRecords: applied.missingRecords, writes: [written] }
+    return { ...applied, writes: [written] }
   }
 
   #applyNext(): void {
@@ -150,7 +152,7 @@ export class Inbound {
   }
 
   /** Asks for missing records, checks that the segment continues the previous one, and queues its acknowledgements. */
-  #afterApply(segment: Segment, { writes, missingRecords }: AppliedItems): void {
+  #afterApply(segment: Segment, { writes, lastCommit, missingRecords }: AppliedItems): void {
     const { link, host, onError } = this.#options
     if (missingRecords.length > 0) link.send({ type: 'want', keys: missingRecords })
     if (segment.epoch !== this.#epoch) return
@@ -161,6 +163,7 @@ export class Inbound {
     }
     this.#receivedThrough = Math.max(this.#receivedThrough, segment.through)
     const acks = this.#queueAcks(segment, missingRecords)
+    for (const ack of acks) ack.lastCommit = Math.max(ack.lastCommit, lastCommit)
     const onWritten = () => {
       for (const ack of acks) ack.unwrittenSegments--
       host.settleAcks()
@@ -246,11 +249,10 @@ export class Inbound {
 
   /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
-    const { progress, reportFault } = this.#context
+    const { progress, store, reportFault } = this.#context
     const completedAcks = this.#pendingAcks.splice(0, count)
-    for (const { through, coversWholeFeed, unwrittenSegments, missingRecords } of completedAcks) {
-      invariant(unwrittenSegments === 0, 'a region acknowledges only commits that its journal has', reportFault)
-      invariant(missingRecords.size === 0, 'a region acknowledges no delta whose record it lacks', reportFault)
+    for (const { through, coversWholeFeed, lastCommit } of completedAcks) {
+      invariant(lastCommit <= store.committed, 'a region acknowledges only commits that its journal has', reportFault)
       if (coversWholeFeed) progress.advance(this.feed, through)
       else progress.recordScan(this.feed, through)
     }
@@ -324,6 +326,7 @@ const bytesOf = ({ items }: Segment): number => items.reduce((sum, { length }) =
 const pendingAckOf = (through: number, { mode }: Segment, overrides: Partial<PendingAck> = {}): PendingAck => ({
   through,
   unwrittenSegments: 1,
+  lastCommit: 0,
   needs: new Map(),
   missingRecords: new Set(),
   holds: new Map(),

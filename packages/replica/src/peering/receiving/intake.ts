@@ -48,6 +48,8 @@ export interface ReceivedItems {
 export interface AppliedItems {
   /** The writes that must complete before the items can be acknowledged. */
   readonly writes: readonly Promise<void>[]
+  /** The sequence of the last commit that the items have made here; 0 if they have changed nothing. */
+  readonly lastCommit: number
   /** The keys of deltas whose base record is missing here. */
   readonly missingRecords: readonly SessionKey[]
 }
@@ -135,6 +137,7 @@ export class Intake {
     const writes = new Set<Promise<void>>()
     const accepted: DecidedItem[] = []
     let refusedCount = 0
+    let lastCommit = 0
     // First decide on all items, which throws for a malformed one. An item sees the results of the earlier ones.
     for (let index = 0; index < items.length; index++) {
       const item = items[index]!
@@ -165,11 +168,14 @@ export class Intake {
       const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, now)
       const options = { source: region, origin, bytes, isCatchUp, isLate, checkSize: this.#checkSize }
       const committed = this.#commitDecision(key, current, decision, options)
-      if (committed?.done) writes.add(committed.done)
-      if (committed) continue
-      // The record would outgrow a frame. Its later items build on this one, but its latest state may fit again.
-      changedRecords.delete(key)
-      missingRecords.add(key)
+      if (committed) {
+        lastCommit = committed.sequence
+        writes.add(committed.done!)
+      } else {
+        // The record would outgrow a frame. Its later items build on this one, but its latest state may fit again.
+        changedRecords.delete(key)
+        missingRecords.add(key)
+      }
     }
     const recorded = arrival === 'ahead' ? undefined : outbox.recordOvertaken(items, origin)
     if (recorded) writes.add(recorded)
@@ -177,7 +183,7 @@ export class Intake {
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()
     if (writable) writes.add(writable)
-    return { writes: [...writes], missingRecords: [...missingRecords] }
+    return { writes: [...writes], lastCommit, missingRecords: [...missingRecords] }
   }
 
   #reportRefusedItems(region: string, count: number): void {
