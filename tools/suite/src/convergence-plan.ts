@@ -41,6 +41,11 @@ export const GROUPS = [
     ],
   },
   {
+    name: 'order',
+    title: 'The order of reads and calls',
+    files: [...ofReplica('call-order.ci'), ...ofClusters('read-order')],
+  },
+  {
     name: 'replication',
     title: 'Replication without repairs',
     files: ofClusters('mechanisms/feeds', 'mechanisms/lookups'),
@@ -51,6 +56,7 @@ export const GROUPS = [
     title: 'Crashes and power cuts without peers',
     files: [...ofStore('recovery', 'saved-index'), ...ofClusters('mechanisms/crashes')],
   },
+  { name: 'rows', title: 'Large rows that are split', files: ofStore('split-rows') },
   {
     name: 'files',
     title: 'The real files of the journal and of LevelDB',

@@ -1,39 +1,16 @@
 /** Calls on one session that overlap at a quorum, through clients and the processes of a region. */
 import { type AnyData, ASK_PEERS, type SessionApi } from '@sojourn/core/internal'
-import { FailoverCluster } from '@sojourn/sim'
+import type { FailoverCluster } from '@sojourn/sim'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { openQuorumApps, ROUND_TRIP_MS } from '#support/simulation/quorum-apps.js'
 
-const ROUND_TRIP_MS = 200
 const READ = { read: 'majority' } as const
-/** The client protocol of 0.8.0. */
-const LAST_UNTIMED_VERSION = 18
 const WRITE = { write: 'majority' } as const
 
-/** Returns the apps in eu: the process that runs its shards, two other processes, and clients of two releases. */
-const open = async (level: 'local' | 'majority', transport: 'socket' | 'fetch' = 'socket') => {
-  const linkMs = ROUND_TRIP_MS / 2
-  const cluster = new FailoverCluster(1, { transport, shards: 2, siblingRuns: 'none', farMs: linkMs, linkMs })
-  onTestFinished(() => {
-    cluster.app.kill(true)
-    return cluster.close()
-  })
-  await cluster.start({ consistency: { read: level, write: level }, servers: ['eu-1'] })
-  const { region: owner, options } = cluster.server('eu-1')
-  const { secret, location, shards, memory } = options
-  const openWorker = async (name: string) => {
-    const workerOptions = { secret, location, shards, memory, processes: { runsShards: false } }
-    return (await cluster.open(name, workerOptions as typeof options)).region
-  }
-  const apps = {
-    owner,
-    worker: await openWorker('eu-2'),
-    'second worker': await openWorker('eu-3'),
-    client: cluster.client,
-    'second client': await cluster.connect('second'),
-    'old client': await cluster.connect('old', LAST_UNTIMED_VERSION),
-    'second old client': await cluster.connect('second old', LAST_UNTIMED_VERSION),
-  } satisfies Record<string, SessionApi>
-  return { cluster, apps, us: cluster.server('us-1').region }
+const open = async (level: 'local' | 'majority', transport?: 'socket' | 'fetch') => {
+  const opened = await openQuorumApps(level, transport)
+  onTestFinished(opened[Symbol.asyncDispose])
+  return opened
 }
 
 const count = (data: AnyData) => void data.n++
