@@ -84,6 +84,8 @@ export {
 export type { CreateServer, TlsOptions } from '@sojourn/net'
 export type { Encryption, EncryptionStatus, KeyProvider, KeyRing, RingKey } from '@sojourn/store'
 export type { EventsStatus, LinkFailure, LinkReason, LinkStatus, ReplicaStatus, SinkStatus } from '@sojourn/wire'
+/** @internal */
+export { rangesOfShard } from './agreement/range-proofs.js'
 export type { HeldState } from './calls/held-states.js'
 export type { Fault, ReplicaEvents, SessionEvent } from './events.js'
 /** @internal */

@@ -2,6 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { type AdminStatus, withRelayedAs } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
+import type { LocationClient } from './location-client.js'
 
 export interface RegionReport {
   /** The name, or the address if the region did not answer. */
@@ -57,7 +58,7 @@ export const fetchRegionReports = async (clients: readonly AdminClient[]): Promi
 }
 
 /** True if the client attaches to a region by `--location`, instead of calling a server. */
-export const isLocationClient = ({ url }: AdminClient): boolean => url.protocol === 'file:'
+export const isLocationClient = (client: AdminClient): client is LocationClient => client.url.protocol === 'file:'
 
 /** Explains why a member was not queried. Its address is unknown, so it may be one of the unreachable addresses. */
 const explainNotQueried = (client: AdminClient, unreachable: readonly RegionReport[]): string => {

@@ -3,10 +3,12 @@
 import { isSojournError, messageOf, SojournError, systemClock, systemPause } from '@sojourn/core/internal'
 import type { AdminRequest, NotifyResult } from '@sojourn/wire'
 import { ADMIN_FLAGS, createAdminClients } from '../admin/admin-client.js'
+import { isLocationClient } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import { countFlag, durationFlag, QUIET_FLAG, switchFlag, textFlag, usageError } from '../flags/flags.js'
 import { showStatus, showTop } from '../status/status.js'
 import { verify } from '../status/verify.js'
+import { verifyPeers } from '../status/verify-peers.js'
 import { formatTable } from '../terminal/table.js'
 import { adminCommand } from './admin-command.js'
 import { command, type Invocation } from './command.js'
@@ -56,13 +58,20 @@ export const verifyCommand = adminCommand({
       about: 'How long to wait for in-flight commits before reporting a difference',
       default: '10s',
     }),
+    withPeers: switchFlag('Compare the region of one --location with its peers, over its links'),
     repair: switchFlag('First make every region compare all keys with its peers and repair the records that differ'),
   },
   example: {
     line: 'sojourn verify --repair',
     does: 'Repair records that differ, and exit with 0 once all regions match',
   },
-  run: ({ flags, out }, clients) => verify(clients, { waitMs: flags.wait, repair: flags.repair, ...REAL_TIME }, out),
+  run: ({ flags, out }, clients) => {
+    const options = { waitMs: flags.wait, repair: flags.repair, ...REAL_TIME }
+    if (!flags.withPeers) return verify(clients, options, out)
+    if (clients.length > 1 || !isLocationClient(clients[0]))
+      throw usageError('with-peers', '--with-peers runs in one region. Give one --location, and no --admin')
+    return verifyPeers(clients[0], options, out)
+  },
 })
 
 const NOTICE_TEXTS: { readonly [notice in NotifyResult]: string } = {

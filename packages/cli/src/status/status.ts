@@ -163,7 +163,7 @@ const exitCodeOfReports = (reports: readonly RegionReport[]): number =>
 export const warnOfSkippedRegions = (reports: readonly RegionReport[], out: Pick<Output, 'notice'>): void => {
   const names = reports.flatMap(({ region, client }) => (client === undefined ? [region] : []))
   const remedy = reports.some(({ client }) => client && isLocationClient(client))
-    ? 'To include a region, repeat --location with its directory or database'
+    ? 'Run `sojourn status` there. To compare their records from here, run `sojourn verify --with-peers`'
     : 'Set admin.peers of the server, or give --admin for each region'
   // Each address that did not answer may be that of one of these regions.
   const skippedCount = names.length - reports.filter(({ isUnidentified }) => isUnidentified).length

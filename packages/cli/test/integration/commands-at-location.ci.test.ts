@@ -127,7 +127,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(await eu.run('verify')).toMatchObject({ code: 5, stderr: expect.stringContaining('not asked: us') })
     // The user has no server, so the advice names no setting of one.
     const { stdout, stderr } = await eu.run('status')
-    expect(stderr).toContain('not asked: us. To include a region, repeat --location')
+    expect(stderr).toMatch(/not asked: us\. .*`sojourn verify --with-peers`/)
     expect(stdout + stderr).not.toContain('admin')
   })
 

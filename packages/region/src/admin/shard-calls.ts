@@ -1,6 +1,6 @@
 /** The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to it. */
 import type { EventKind } from '@sojourn/core/internal'
-import type { EventPage, Replica, ReplicaStatus, ShardReport } from '@sojourn/replica'
+import { type EventPage, type Replica, type ReplicaStatus, rangesOfShard, type ShardReport } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type Probe, type RecentSession, withRelayedAs } from '@sojourn/wire'
 import { shardMovedError } from '../shards/own-shard.js'
 import { needsRekey } from '../status.js'
@@ -78,6 +78,15 @@ const replication = async ({ runtime }: Replica, { shard }: ShardIdentity): Prom
   return { feed: store.actor, head: store.committed, storedThrough }
 }
 
+/** One round of `sojourn verify --with-peers`. @param ranges the unproved key ranges of all shards. Null: all ranges */
+const prove = async (replica: Replica, { shard, shards }: ShardIdentity, peer: string, ranges: number[] | null) => {
+  const asked = new Set(ranges)
+  const unproved = rangesOfShard(shard, shards).filter((range) => ranges === null || asked.has(range))
+  const link = replica.runtime.links.get(peer)
+  const round = link && unproved.length > 0 ? await link.proofs.prove(unproved) : undefined
+  return { state: replica.status().links[peer]?.state ?? 'down', unproved, differs: false, ...round }
+}
+
 /** Arguments and results are sent as JSON. */
 export const SHARD_CALLS = {
   status: async (replica: Replica): Promise<ReplicaStatus> => withRelayedAs('down', replica.status()),
@@ -92,6 +101,7 @@ export const SHARD_CALLS = {
     replica.inspect(handle, pointers),
   latest: latestSessions,
   replication,
+  prove,
   probe: async (replica: Replica, { shard, shards }: ShardIdentity, probe: Probe): Promise<ShardReport> =>
     replica.probeShard(probe, shard, shards),
   events: async (

@@ -19,11 +19,11 @@ import type { ReplicationProgress } from '../peering/sync/replication-progress.j
 import { scanRecords } from '../record-scan.js'
 
 /** Each step splits a differing range into eight. Larger steps would send more digests, and longer lists at the end. */
-const STEP_BITS = 3
+export const STEP_BITS = 3
 /** The length of the key prefix of the smallest ranges, in bits. */
 const MAX_BITS = RANGE_BITS + 3 * STEP_BITS
 /** A range with at most this many records is listed instead of split further. */
-const MAX_LISTED_RECORDS = 8
+export const MAX_LISTED_RECORDS = 8
 /** The maximum number of ranges or records in a message. The next comparison finds the remaining differences. */
 const MAX_ENTRIES_PER_MESSAGE = 2_048
 /** The approximate size of a range with its digests. A key with its version is smaller. */
@@ -278,15 +278,15 @@ export const versionText = ({ high, low }: VersionDigest): string =>
   high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0')
 
 /** Returns the number of a key's range: its first `bits` bits. */
-const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.slice(0, 8), 16) >>> (32 - bits)
+export const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.slice(0, 8), 16) >>> (32 - bits)
 
-const encodeDigests = (sums: Uint32Array): Uint8Array => {
+export const encodeDigests = (sums: Uint32Array): Uint8Array => {
   const bytes = Buffer.allocUnsafe(4 * sums.length)
   for (const [index, sum] of sums.entries()) bytes.writeUInt32LE(sum, 4 * index)
   return bytes
 }
 
-const decodeDigests = (bytes: Uint8Array): Uint32Array => {
+export const decodeDigests = (bytes: Uint8Array): Uint32Array => {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   return Uint32Array.from({ length: bytes.length / 4 }, (_, index) => buffer.readUInt32LE(4 * index))
 }

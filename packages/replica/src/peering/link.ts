@@ -207,6 +207,10 @@ export class Link {
     return this.#lag.isInSync
   }
 
+  get proofs(): SideMessages['proofs'] {
+    return this.#sideMessages.proofs
+  }
+
   /** True if a write that waits for this peer needs about a round trip, and not the time of a catch-up. */
   get confirmsPromptly(): boolean {
     return this.can('lanes') || this.#outbound.isLive

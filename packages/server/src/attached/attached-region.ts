@@ -5,7 +5,7 @@
 import { isSojournError, refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
 import { type Region, visitRegion } from '@sojourn/region'
-import { AppProcess, regionStatus, remoteArchive, WholeRegion } from '@sojourn/region/admin'
+import { AppProcess, regionStatus, remoteArchive, type ShardCaller, WholeRegion } from '@sojourn/region/admin'
 import { ADMIN_ROUTES, type AdminCall, type AdminRoute, type AdminStatus, checkJson } from '@sojourn/wire'
 import { ActivityHistory } from '../activity/history.js'
 import { type AdminHandlers, answerCall } from '../admin/calls.js'
@@ -104,6 +104,10 @@ export class AttachedRegion {
 
   get region(): string {
     return this.#region.region
+  }
+
+  get shards(): ShardCaller {
+    return AppProcess.of(this.#region).wholeRegion
   }
 
   /** The archive, as the region's running processes have configured it. */

@@ -10,6 +10,7 @@
  */
 import { andThen, quoted, SojournError } from '@sojourn/core/internal'
 import type { Heartbeat, Lane, Message, Records, Versions } from '@sojourn/wire'
+import { RangeProofs } from '../../agreement/range-proofs.js'
 import { answerQuestion } from '../../agreement/read-repair.js'
 import { differingOptions, type OptionHashes } from '../connecting/shared-options.js'
 import type { LinkContext, LinkHost } from '../link-host.js'
@@ -48,6 +49,7 @@ export interface SideMessagesOptions {
 }
 
 export class SideMessages {
+  readonly proofs: RangeProofs
   readonly #context: LinkContext
   readonly #options: SideMessagesOptions
   /** The shared options that differ at the peer. Undefined until it has sent its hashes. */
@@ -58,6 +60,15 @@ export class SideMessages {
   constructor(context: LinkContext, options: SideMessagesOptions) {
     this.#context = context
     this.#options = options
+    this.proofs = new RangeProofs(context, (question) => {
+      if (this.#canCompare) options.link.send(question, 'bulk')
+    })
+  }
+
+  /** False if the link is lagging, or if our earlier bulk messages are still waiting to be sent. */
+  get #canCompare(): boolean {
+    const { link, lanes } = this.#options
+    return link.can('digest') && link.isInSync && lanes.isIdle('bulk')
   }
 
   /**
@@ -98,7 +109,7 @@ export class SideMessages {
   /** Handles a message. Returns false if it is of no type that belongs here. */
   handle(message: Message): boolean {
     const { reads, digests } = this.#context
-    const { link, lanes, supply, onError } = this.#options
+    const { link, supply, onError } = this.#options
     switch (message.type) {
       case 'ask':
         this.#answer(message).catch(onError)
@@ -127,11 +138,12 @@ export class SideMessages {
         this.#mergeRecords(message).catch(onError)
         break
       case 'digest':
-        // Ignore the digest if the link is lagging, or if our earlier bulk messages are still waiting to be sent. The
-        // peer will start another comparison later.
-        if (link.isInSync && lanes.isIdle('bulk')) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
+        this.proofs.received(message)
+        // If we ignore the digest, the peer will start another comparison later.
+        if (this.#canCompare) this.#sendIfAny(digests.compareDigest(link.peer, message), 'bulk')
         break
       case 'versions':
+        this.proofs.received(message)
         this.#repairDifferences(message).catch(onError)
         break
       default:

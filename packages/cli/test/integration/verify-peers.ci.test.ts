@@ -1,0 +1,73 @@
+/** `sojourn verify --with-peers` beside apps with real sockets and directories. */
+import { join } from 'node:path'
+import { hostRegion, openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import { AppProcess, SHARD_CALLS, WholeRegion } from '@sojourn/region/admin'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { commandHere } from '#support/processes/command-here.js'
+import { SECRET } from '#support/regions/region.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+
+const opened = new Opened()
+afterEach(() => opened.close().then(closeOpened))
+
+const place = async (region: string, more: Partial<RegionOptions> = {}) => {
+  const location = join(await temporary(), region)
+  const options = { region, location, secret: SECRET, fsync: 'never', ...more } as const
+  return {
+    options,
+    open: async () => opened.add(await openRegion(options)),
+    verify: (...flags: string[]) =>
+      commandHere(['verify', '--with-peers', '--quiet', '--location', location, ...flags]),
+  }
+}
+
+describe('[CLI-16] `sojourn verify --with-peers`', () => {
+  it('compares all shards from either region, and fails if a record differs or a peer is down', async () => {
+    const eu = await place('eu', { shards: 4, listen: { host: '127.0.0.1', port: 0 }, peers: { us: null } })
+    const euApp = await eu.open()
+    const us = await place('us', { shards: 4, peers: { eu: `ws://127.0.0.1:${euApp.address!.port}` } })
+    const usApp = await us.open()
+    const create = () => euApp.create({}, { write: 'all', timeout: '1m' })
+    const handles = (await Promise.all(Array.from({ length: 200 }, create))).map(({ handle }) => handle).sort()
+    const same = { code: 0, stdout: 'PEER  RESULT\nus    holds the same records\n', stderr: '' }
+    expect(await eu.verify('--wait', '1m')).toEqual(same)
+    expect(await us.verify('--wait', '1m', '--repair', '--json')).toMatchObject({
+      code: 0,
+      stdout: '{"region":"us","peers":{"eu":"same"}}\n',
+    })
+
+    // The last shard finds a record unreadable, and refuses its repair.
+    usApp.on('fault', () => {})
+    const { intake, store } = usApp.replicas.get(3)!.runtime
+    vi.spyOn(intake, 'mergeRecords').mockResolvedValue()
+    store.markCorrupt(handles.at(-1)!)
+    expect(await eu.verify('--wait', '1s')).toMatchObject({ code: 1, stdout: expect.stringMatching(/us +differs/) })
+
+    await usApp.close()
+    const down = { code: 5, stdout: expect.stringContaining('not compared: the link is down') }
+    expect(await eu.verify('--wait', '1s')).toMatchObject(down)
+    // Without its app, a region has no links.
+    expect(await us.verify('--wait', '1s')).toMatchObject(down)
+  })
+
+  it('asks for an upgrade if an earlier version runs a shard', async () => {
+    const { options, verify } = await place('eu', { peers: { us: null } })
+    const { prove: _, ...earlierCalls } = SHARD_CALLS
+    const answer = (request: unknown) =>
+      'call' in (request as object)
+        ? new WholeRegion(app, {}, earlierCalls).answer(request)
+        : AppProcess.of(app).answer(request)
+    const app: Region = opened.add(await hostRegion(options, { answer }))
+    expect(await verify()).toMatchObject({ code: 5, stderr: expect.stringMatching(/0\.9 or earlier.*Upgrade it/) })
+  })
+
+  it('takes exactly one --location, and says if that region has no peer', async () => {
+    const { options, open, verify } = await place('eu')
+    await open()
+    expect(await verify()).toMatchObject({ code: 0, stdout: 'eu has no peer to compare with\n' })
+    const refusal = { code: 2, stderr: expect.stringContaining('Give one --location') }
+    expect(await verify('--location', options.location)).toMatchObject(refusal)
+    expect(await commandHere(['verify', '--with-peers', '--admin', '127.0.0.1:25000'])).toMatchObject(refusal)
+  })
+})
