@@ -67,7 +67,7 @@ describe('[CLI-16] `sojourn verify --with-peers`', () => {
     await open()
     expect(await verify()).toMatchObject({ code: 0, stdout: 'eu has no peer to compare with\n' })
     const refusal = { code: 2, stderr: expect.stringContaining('Give one --location') }
-    expect(await verify('--location', options.location)).toMatchObject(refusal)
+    expect(await verify('--location', String(options.location))).toMatchObject(refusal)
     expect(await commandHere(['verify', '--with-peers', '--admin', '127.0.0.1:25000'])).toMatchObject(refusal)
   })
 })

@@ -12,6 +12,8 @@ type Name = (typeof NAMES)[number]
 
 const WAIT_MS = 4_000
 const DISTANT = { latencyMs: 40, jitterMs: 5, bytesPerMs: 10_000, loss: 0, duplication: 0 }
+/** The product's own pace, so that the messages of anti-entropy mix with the answers. */
+const LINKS = { heartbeat: '1s', digestInterval: '1s' } as const
 /** Above this size, a store asks its peers about the top-level ranges. */
 const LARGE = 16_500
 
@@ -31,7 +33,7 @@ const shardsOf = (replica: Replica) =>
 
 /** Runs a test while each region makes 50 writes a second. */
 const underTraffic = (size: number, options: RegionsOptions<Name>, test: (world: World) => Promise<void>) =>
-  withRegions(NAMES, { ...options, seed: 1 }, async (regions, machines) => {
+  withRegions(NAMES, { ...options, links: { ...LINKS, ...options.links }, seed: 1 }, async (regions, machines) => {
     const { time, network } = machines
     const ids: string[] = []
     while (ids.length < size)
