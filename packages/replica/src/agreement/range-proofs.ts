@@ -36,7 +36,10 @@ const sumsOf = ({ ranges, versions }: Versions): DigestsByRange => {
   return new Map(ranges.map((range) => [range, sums[range]]))
 }
 
-/** Returns all ranges of a shard. Both divide the keys by their first bits. */
+/**
+ * @internal Returns all ranges of a shard. Both divide the keys by their first bits.
+ * @example rangesOfShard(1, 2) // 4096 to 8191
+ */
 export const rangesOfShard = (shard: number, shards: number): number[] =>
   Array.from({ length: 2 ** BITS / shards }, (_, offset) => (shard * 2 ** BITS) / shards + offset)
 
