@@ -101,7 +101,7 @@ const TIERS = [
     name: 'full:split',
     include: [
       'packages/store/test/{integration,property,simulation}/*.test.ts',
-      '!**/{bodies,default-format,split-rows}.ci.test.ts',
+      '!**/{bodies,body-scans,default-format,split-rows}.ci.test.ts',
     ],
     setupFiles: ['test/support/stores/split-every-row.ts'],
     env: { SOJOURN_ROWS: 'split' },

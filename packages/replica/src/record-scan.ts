@@ -7,6 +7,7 @@ import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
 const RECORDS_PER_TICK = 64
+const RECORDS_PER_BATCH = 4 * RECORDS_PER_TICK
 
 /**
  * Yields the records that exist when the scan starts, ordered by key. A `slice` limits it to keys with that first byte.
@@ -17,13 +18,12 @@ export const scanRecords = async function* (
   slice?: number,
   isOver = () => false,
 ): AsyncGenerator<readonly [SessionKey, RecordRead]> {
-  let count = 0
-  for (const keys of store.index.keys(slice))
+  for (const keys of store.index.keysInBatches(RECORDS_PER_BATCH, slice))
     for (const [index, key] of keys.entries()) {
-      // Yield before the first record too, because most slices are shorter than one batch.
-      if (count++ % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
+      // Yield before the first record too, because most slices have fewer records than a tick.
+      if (index % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
+      if (!isOver()) await store.loadAhead(keys, index)
       if (isOver()) return
-      store.readAhead(keys, index)
       yield [key, await store.readCommitted(key, 'scan')]
     }
 }
@@ -68,8 +68,8 @@ const recentSubjects = async (
   const subjects = new Set<string>()
   for (const [index, key] of keys.entries()) {
     if (index % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
+    if (!isOver()) await store.loadAhead(keys, index)
     if (isOver()) break
-    store.readAhead(keys, index)
     const reading = await store.readCommitted(key, 'scan')
     const login = reading.state === 'held' && reading.record.kind === 'live' && reading.record.identity?.authentication
     const subject = login && login.timestamp.time > clock.now() - RECENT_LOGIN_MS && logins.decodeLogin(login).subject

@@ -30,7 +30,6 @@ import {
 } from '@sojourn/core/internal'
 import { snapshotRows } from './backup/snapshot.js'
 import type { RecordStoreOptions } from './context.js'
-import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
 import {
@@ -50,7 +49,7 @@ import { closeParts, openParts, type StoreParts } from './opening/parts.js'
 import type { RecoveryResult } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry, RecordBookmark, RecordRead } from './records/entry.js'
-import { type JournaledRead, type ReadPurpose, RecordReader } from './records/reader.js'
+import { type JournaledRead, type ReadPurpose, RecordReader, type ScanSource } from './records/reader.js'
 import { indexChangeOf, type RecordRow, rowOf } from './records/row.js'
 
 /**
@@ -236,8 +235,13 @@ export class RecordStore {
   }
 
   /** See {@link RecordReader.readAhead}. */
-  readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
+  readAhead(source: ScanSource, readCount: number): void {
     this.#reader.readAhead(source, readCount)
+  }
+
+  /** See {@link RecordReader.loadAhead}. */
+  loadAhead(source: ScanSource, readCount: number): Promise<void> | undefined {
+    return this.#reader.loadAhead(source, readCount)
   }
 
   /** Returns a record's journaled state for peers, without waiting for pending commits (ADR 6). @throws STORE_FAILED */

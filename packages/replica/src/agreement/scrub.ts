@@ -42,7 +42,10 @@ export class Scrub {
   async #readSlowly(slice: number): Promise<void> {
     const { store, settings } = this.#context
     const bytesPerMs = BYTES_PER_SECOND[store.isRemote ? 'database' : 'disk'] / settings.shards / 1_000
-    for (const key of [...store.index.keys(slice)].flat()) {
+    const keys = [...store.index.keys(slice)].flat()
+    for (const [index, key] of keys.entries()) {
+      // A database's budget is too small for a batch.
+      if (!store.isRemote && !this.#task.isClosed) await store.loadAhead(keys, index)
       if (this.#task.isClosed) return
       const reading = await store.readCommitted(key, 'scan')
       this.#owedMs += (READ_OVERHEAD_BYTES + (reading.state === 'held' ? reading.size : 0)) / bytesPerMs

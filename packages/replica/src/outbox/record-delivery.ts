@@ -41,7 +41,7 @@ export class RecordDelivery extends Delivery {
     const { store, publisher } = this.options
     const events: CloudEvent[] = []
     for (let bytes = 0; ; ) {
-      store.readAhead(cursor, events.length)
+      await store.loadAhead(cursor, events.length)
       const next = store.index.nextInFeed(cursor)
       if (next === undefined) return { events, sequence: endSequence }
       const entry = await this.committedEntry(next.key)

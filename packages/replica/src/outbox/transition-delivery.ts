@@ -189,7 +189,7 @@ export class TransitionDelivery extends Delivery {
   async #sendStates(keys: readonly SessionKey[], since: JournalPosition): Promise<void> {
     const states = { live: [] as CloudEvent[], ended: [] as CloudEvent[] }
     for (const [index, key] of keys.entries()) {
-      this.options.store.readAhead(keys, index)
+      await this.options.store.loadAhead(keys, index)
       const entry = await this.committedEntry(key)
       if (entry === undefined || !isSession(entry.record)) continue
       const { record, sequence } = entry

@@ -4,6 +4,8 @@
  */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
+import { inDiskOrder } from '../bodies/disk-order.js'
+import type { Sweeper } from '../bodies/sweeper.js'
 import { hasRows } from '../engines/complete.js'
 import type { IndexView } from '../index/index-view.js'
 import { isFlatBackup, migrateRows } from '../migration/flat-rows.js'
@@ -17,8 +19,9 @@ export interface SnapshotSource {
   readonly committed: number
   readonly index: IndexView
   readonly format: Pick<StoreFormat, 'current'>
+  readonly sweeper: Sweeper | undefined
   stateAt(checkpoint: number): StoreState
-  readAhead(keys: readonly SessionKey[], readCount: number): void
+  loadAhead(keys: readonly SessionKey[], readCount: number): Promise<void> | undefined
   journaled(key: SessionKey): MaybePromise<JournaledRead>
 }
 
@@ -42,11 +45,11 @@ export const snapshotRows = async function* (
   try {
     // The format comes first, so that an earlier version refuses the backup before it has written anything.
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
-    for (const keys of store.index.keys())
-      for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
-        yield await readRecordRows(store, keys.slice(start, start + ROWS_PER_CHUNK), corruptKeys)
-        await yieldToLoop(clock)
-      }
+    const batches = store.index.keysInBatches(ROWS_PER_CHUNK)
+    for await (const keys of store.sweeper?.isSplit ? inDiskOrder(store.sweeper.splitRows, batches) : batches) {
+      yield await readRecordRows(store, keys, corruptKeys)
+      await yieldToLoop(clock)
+    }
     for (;;) {
       const changed = store.index.nextKeys(cursor, ROWS_PER_CHUNK)
       if (changed.length > 0) yield await readRecordRows(store, changed, corruptKeys)
@@ -77,15 +80,17 @@ const readRecordRows = async (
 ): Promise<Row[]> => {
   const rows: Row[] = []
   for (const [index, key] of keys.entries()) {
-    store.readAhead(keys, index)
+    await store.loadAhead(keys, index)
     // Skip pending commits, because the journal may still refuse them.
     const journaled = await store.journaled(key)
     if (journaled.state === 'corrupt') corruptKeys.add(key)
     else corruptKeys.delete(key)
     if (journaled.state !== 'held') continue
     const rowKey = recordRowKey(key)
-    const row = rowOf(key, journaled.record, journaled.encoded, journaled.sequence, store.index.originOf(key))
-    rows.push([rowKey, encodeRecordRow(rowKey, row)])
+    const { rowValue, sequence } = journaled
+    const newRow = () => rowOf(key, journaled.record, journaled.encoded, sequence, store.index.originOf(key))
+    // A stored value is copied, because it may be the engine's own memory.
+    rows.push([rowKey, rowValue ? Buffer.from(rowValue) : encodeRecordRow(rowKey, newRow())])
   }
   return rows
 }

@@ -54,10 +54,8 @@ import {
 } from './head.js'
 import { Padding } from './padding.js'
 
-/** One batch of the sweep passes at most this many bytes, and the rest of its last body. */
-const MAX_STEP_BYTES = 2 * 1024 * 1024
-/** A scan yields its rows when they have this size. */
-const SCAN_CHUNK_BYTES = 1024 * 1024
+/** One batch of the sweep or of a scan reads at most this many bytes of bodies, and the rest of its last one. */
+const MAX_BATCH_BYTES = 2 * 1024 * 1024
 
 /**
  * `split` starts to split large rows, `whole` joins them, and `unchanged` does what the directory has done so far.
@@ -189,29 +187,49 @@ export class SplitRows {
 
   async *scan(): AsyncIterable<readonly Row[]> {
     for await (const stored of this.#rows.scan()) {
-      let rows: Row[] = []
-      let bytes = 0
-      for (const [key, value] of stored) {
-        if (isBodyKey(key) || key[0] === BODY_LOG_KEY[0]) continue
-        const row = isHead(value) ? await this.#scannedRow(key, value) : value
-        rows.push([key, row])
-        bytes += row.length
-        if (bytes < SCAN_CHUNK_BYTES) continue
-        yield rows
-        rows = []
-        bytes = 0
+      const rest = stored.filter(([key]) => !isBodyKey(key) && key[0] !== BODY_LOG_KEY[0])
+      while (rest.length > 0) {
+        const rows = await this.#withBodies(rest)
+        const failure = rows.find((row) => row instanceof Error)
+        if (failure) throw failure
+        yield rest.splice(0, rows.length).map(([key], index) => [key, bytesIn(rows[index]) ?? UNREADABLE_ROW])
       }
-      if (rows.length > 0) yield rows
     }
   }
 
-  async #scannedRow(key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
-    try {
-      return (await this.#wholeRow(key, value)) ?? UNREADABLE_ROW
-    } catch (error) {
-      if (isSojournError(error, 'STORE_CORRUPT')) return UNREADABLE_ROW
-      throw error
+  /**
+   * Reads whole rows in the engine's threads, for as many of the keys as fit into a batch. A row is undefined if its
+   * read has failed, or has met the sweep. Only {@link get} tells whether it is damaged.
+   */
+  async getFirst(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    const values = await this.#find(keys)
+    return (await this.#withBodies(keys.map((key, index) => [key, values[index]]))).map(bytesIn)
+  }
+
+  /** Replaces heads by whole rows. The result ends early, once the bodies have {@link MAX_BATCH_BYTES}. */
+  async #withBodies(stored: readonly (readonly [Uint8Array, Found])[]): Promise<Found[]> {
+    const heads: (RowHead | undefined)[] = []
+    let bytes = 0
+    for (const [key, value] of stored) {
+      const head = decodeHead(key, bytesIn(value))
+      heads.push(head)
+      bytes += head?.bodyBytes ?? 0
+      if (bytes >= MAX_BATCH_BYTES) break
     }
+    const bodies = await this.#find(heads.map((head) => head && bodyKey(head.position)))
+    return heads.map((head, index) => {
+      const [key, value] = stored[index]!
+      const body = bodies[index]
+      if (head === undefined) return isRecordRow(key) && isHead(bytesIn(value)) ? undefined : value
+      if (body instanceof Error) return body
+      return isBodyOf(key, body) ? joinRow(head, body) : undefined
+    })
+  }
+
+  /** Returns the position of each row's body. It is undefined for a row that is whole, missing or unreadable. */
+  async positionsOf(keys: readonly Uint8Array[]): Promise<(number | undefined)[]> {
+    const values = await this.#find(keys)
+    return keys.map((key, index) => decodeHead(key, bytesIn(values[index]))?.position)
   }
 
   /** Writes whole rows atomically, in the order of the calls. @throws as the engine */
@@ -361,7 +379,7 @@ export class SplitRows {
    * @returns the bytes of the deleted bodies
    */
   sweep(end: number, minBytes: number, maxStepBytes: number): Promise<number> {
-    const positions = Math.ceil(Math.min(maxStepBytes, MAX_STEP_BYTES) / POSITION_BYTES)
+    const positions = Math.ceil(Math.min(maxStepBytes, MAX_BATCH_BYTES) / POSITION_BYTES)
     return this.#inTurn(async () => {
       let bytes = 0
       while (this.#isSplit && this.#log.oldest < end) {

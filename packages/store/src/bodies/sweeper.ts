@@ -94,14 +94,9 @@ export class Sweeper {
     return this.#rows.isSplit
   }
 
-  /** See {@link SplitRows.hasLog}. */
-  get hasLog(): boolean {
-    return this.#rows.hasLog
-  }
-
-  /** See {@link SplitRows.prepareLog}. A failure only leaves the directory as it is. */
-  prepareLog(isNew: boolean): Promise<void> {
-    return this.#rows.prepareLog(isNew).catch(this.#options.failed)
+  /** The operations of split rows that {@link storage} lacks. */
+  get splitRows(): Pick<SplitRows, 'hasLog' | 'prepareLog' | 'getFirst' | 'positionsOf'> {
+    return this.#rows
   }
 
   get isJoining(): boolean {

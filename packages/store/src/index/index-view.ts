@@ -11,6 +11,7 @@ export type IndexView = Pick<
   | 'isDue'
   | 'originOf'
   | 'keys'
+  | 'keysInBatches'
   | 'keysOfSubject'
   | 'keysWithSubject'
   | 'cutoffKeys'

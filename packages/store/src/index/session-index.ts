@@ -514,6 +514,13 @@ export class SessionIndex {
   keys(slice?: number): Iterable<readonly SessionKey[]> {
     return keysInOrder(this.#columns, this.#firstUnusedSlot, slice)
   }
+
+  /** Like {@link keys}, in batches of `size` keys. Only the last one may be smaller. */
+  *keysInBatches(size: number, slice?: number): Iterable<readonly SessionKey[]> {
+    const batch: SessionKey[] = []
+    for (const keys of this.keys(slice)) for (const key of keys) if (batch.push(key) === size) yield batch.splice(0)
+    if (batch.length > 0) yield batch
+  }
 }
 
 export { type Origin, RANGE_BITS }

@@ -82,7 +82,7 @@ export class StoreCopy {
     const untilBytes = this.#totals.bytes + BYTES_PER_STEP
     for (let count = 0; count < ROWS_PER_STEP && this.#totals.bytes < untilBytes; count++) {
       if (count % ROWS_PER_TICK === ROWS_PER_TICK - 1) await yieldToLoop(clock)
-      store.readAhead(this.#cursor, count)
+      await store.loadAhead(this.#cursor, count)
       const next = store.index.nextInFeed(this.#cursor)
       if (next === undefined) return this.#mirrorExpiries()
       await this.#copyRecord(next.key)
@@ -176,7 +176,8 @@ export class StoreCopy {
         const extraWrites = [...store.parts.extraWrites(successor.journal.head), positionsWrite(positionsIn(successor))]
         extraWrites.push(...store.memos.peers.writes())
         // A successor splits its rows by default, unless it replaces a directory that does not (ADR 59).
-        if (successor.isDirectory && store.sweeper?.hasLog !== false) extraWrites.push(new BodyLog().toWrite())
+        if (successor.isDirectory && store.sweeper?.splitRows.hasLog !== false)
+          extraWrites.push(new BodyLog().toWrite())
         const ownKeys = unverifiedKeys.filter((key) => successor.index.has(key))
         return successor.finish(attempt, state, extraWrites, ownKeys)
       }),

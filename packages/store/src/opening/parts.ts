@@ -108,7 +108,8 @@ const assembleParts = async (
   // Each opening appends to the journal, so an empty one means a new or restored store, or damage.
   const isFirstRun = journal.head === 0 && !unmarked.hadMarker
   const isNew = isFirstRun && state === undefined
-  await sweeper?.prepareLog(isFirstRun && !recovered.isStateLost && !state?.lostTailEntries)
+  const isIntact = !recovered.isStateLost && !state?.lostTailEntries
+  await sweeper?.splitRows.prepareLog(isFirstRun && isIntact).catch(options.failed)
   await writer.beginIncarnation(incarnation, recovered.progress).catch(async (error: unknown) => {
     room.measure()
     if (!room.isFull) throw error

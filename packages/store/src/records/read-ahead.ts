@@ -1,5 +1,8 @@
-/** Prefetches rows for scans and replays, so that a remote database needs one round trip for many rows. */
-import { isThenable, type Rows, type SessionKey } from '@sojourn/core/internal'
+/**
+ * Prefetches rows for scans and replays. A remote database then needs one round trip for many rows, and a directory with
+ * split rows waits for its disk in other threads.
+ */
+import { isThenable, type MaybePromise, type Rows, type SessionKey } from '@sojourn/core/internal'
 import { recordRowKey } from './row.js'
 
 /** The maximum number of prefetched rows. Beyond it, the oldest is dropped, and read again when it is needed. */
@@ -7,7 +10,7 @@ const MAX_ROWS = 1_024
 /** The number of rows that are requested together. */
 export const ROWS_AHEAD = 256
 
-type PendingRow = Promise<Uint8Array | undefined>
+type PendingRow = MaybePromise<Uint8Array | undefined>
 
 interface PrefetchedRow {
   /** The record's sequence at the time of the request. */
@@ -25,14 +28,22 @@ export class ReadAhead {
 
   /** Starts reading a row. Returns false if the engine is synchronous, in which case prefetching is useless. */
   request(key: SessionKey, sequence: number): boolean {
-    if (this.#requested.get(key)?.sequence === sequence) return true
+    if (this.has(key, sequence)) return true
     const value = this.#rows.get(recordRowKey(key))
     if (!isThenable(value)) return false
     // A call that awaits the row receives the error. A later one must ask the database again.
     value.catch(() => this.#requested.get(key)?.value === value && this.#requested.delete(key))
+    this.put(key, sequence, value)
+    return true
+  }
+
+  has(key: SessionKey, sequence: number): boolean {
+    return this.#requested.get(key)?.sequence === sequence
+  }
+
+  put(key: SessionKey, sequence: number, value: PendingRow): void {
     if (this.#requested.size >= MAX_ROWS) this.#requested.delete(this.#requested.keys().next().value!)
     this.#requested.set(key, { sequence, value })
-    return true
   }
 
   /** Removes and returns a prefetched row. Returns undefined if there is none, or if the record has changed since. */

@@ -17,6 +17,7 @@ import {
   type SessionKey,
   type SessionRecord,
 } from '@sojourn/core/internal'
+import type { Sweeper } from '../bodies/sweeper.js'
 import type { FeedCursor } from '../index/feed-order.js'
 import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
@@ -36,10 +37,13 @@ export type JournaledRead = JournaledRecord | MissingRecord
  */
 export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
 
+/** The keys of a scan, or its cursor. */
+export type ScanSource = readonly SessionKey[] | FeedCursor
+
 const ABSENT: MissingRecord = { state: 'absent' }
 const CORRUPT: MissingRecord = { state: 'corrupt' }
 
-type ReaderContext = CheckpointContext & { readonly checkpoint: Checkpoint }
+type ReaderContext = CheckpointContext & { readonly checkpoint: Checkpoint; readonly sweeper: Sweeper | undefined }
 
 export class RecordReader {
   readonly #context: ReaderContext
@@ -103,19 +107,39 @@ export class RecordReader {
 
   /**
    * Prefetches for a scan of a remote engine. Call it before each read, with the number of reads so far: at intervals,
-   * it requests the next rows together. `source` has the keys of the scan, or is its cursor.
+   * it requests the next rows together.
    */
-  readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
-    const { writer, index, checkpoint } = this.#context
-    if (!writer.isRemote || readCount % ROWS_AHEAD > 0) return
+  readAhead(source: ScanSource, readCount: number): void {
+    if (!this.#context.writer.isRemote || readCount % ROWS_AHEAD > 0) return
+    for (const [key, sequence] of this.#rowsToRead(source, readCount)) this.#prefetcher.request(key, sequence)
+  }
+
+  /**
+   * Like {@link readAhead}, for a long scan. A directory with split rows reads the next ones in the engine's threads, and
+   * the scan must await that. Its reads stay synchronous, so that a call for the same record never waits for a scan.
+   */
+  loadAhead(source: ScanSource, readCount: number): Promise<void> | undefined {
+    const { writer, sweeper } = this.#context
+    this.readAhead(source, readCount)
+    if (writer.isRemote || !sweeper?.isSplit || this.#rowsToRead(source, readCount, 1).length === 0) return undefined
+    const wanted = this.#rowsToRead(source, readCount)
+    return sweeper.splitRows.getFirst(wanted.map(([key]) => recordRowKey(key))).then((rows) => {
+      for (const [index, row] of rows.entries()) if (row) this.#prefetcher.put(...wanted[index]!, row)
+    })
+  }
+
+  /** Returns the keys and sequences of those of a scan's next records that only the engine has. */
+  #rowsToRead(source: ScanSource, readCount: number, count = ROWS_AHEAD): [SessionKey, number][] {
+    const { index, checkpoint } = this.#context
     // Copy a cursor, so that it does not move.
-    const keys =
-      'slot' in source ? index.nextKeys({ ...source }, ROWS_AHEAD) : source.slice(readCount, readCount + ROWS_AHEAD)
+    const keys = 'slot' in source ? index.nextKeys({ ...source }, count) : source.slice(readCount, readCount + count)
+    const rows: [SessionKey, number][] = []
     for (const key of keys) {
       const sequence = index.sequenceOf(key)
-      const isOnlyInRows = sequence !== undefined && !index.isCorrupt(key) && !checkpoint.has(key)
-      if (isOnlyInRows && !this.#findInMemory(key)) this.#prefetcher.request(key, sequence)
+      if (sequence === undefined || this.#prefetcher.has(key, sequence)) continue
+      if (!index.isCorrupt(key) && !checkpoint.has(key) && !this.#findInMemory(key)) rows.push([key, sequence])
     }
+    return rows
   }
 
   /**
@@ -233,7 +257,7 @@ export class RecordReader {
       const buildIfIntact = (bytes: Uint8Array | undefined) => {
         const stored = decodeRecordRow(rowKey, bytes)
         if (stored?.sequence !== sequence) return undefined
-        return this.#build(key, isCaching ? rowCache.keep(key, stored) : stored, fromRow)
+        return this.#build(key, isCaching ? rowCache.keep(key, stored) : stored, fromRow, bytes)
       }
       if (!isThenable(value)) return buildIfIntact(value) ?? this.#reportCorrupt(key)
       // If the record changed meanwhile, the row is out of date.
@@ -268,9 +292,14 @@ export class RecordReader {
     return CORRUPT
   }
 
-  #build<Result>(key: SessionKey, row: CachedRow, fromRow: FromRow<Result>): Result | MissingRecord {
+  #build<Result>(
+    key: SessionKey,
+    row: CachedRow,
+    fromRow: FromRow<Result>,
+    value?: Uint8Array,
+  ): Result | MissingRecord {
     try {
-      return fromRow(row, key)
+      return fromRow(row, key, value)
     } catch (error) {
       return this.#handleReadError(key, error)
     }
@@ -305,26 +334,34 @@ export class RecordReader {
   }
 }
 
-/** Builds the result of a read from a row. @throws STORE_CORRUPT */
-type FromRow<Result> = (row: CachedRow, key: SessionKey) => Result
+/** Builds the result of a read from a row, and from its value if the engine was read. @throws STORE_CORRUPT */
+type FromRow<Result> = (row: CachedRow, key: SessionKey, value: Uint8Array | undefined) => Result
 
 /** The row's checksum is right, and its document was validated before it was written. */
 const entryOf = ({ encoded, sequence }: CachedRow): Entry =>
   new Entry(decodeTrustedRecord(encoded), sequence, encoded.length)
 
 /** Wraps a row without decoding it. Its checksum has been verified, so its bytes can go to a peer as they are. */
-const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
-  new JournaledRecord(sequence, undefined, encoded)
+const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }, _, value) =>
+  new JournaledRecord(sequence, undefined, encoded, value)
 
 /** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {
   readonly state = 'held'
   readonly sequence: number
+  /** The verified value of the record's row, if it was read from the engine. */
+  readonly rowValue: Uint8Array | undefined
   #record: SessionRecord | undefined
   #encoded: Uint8Array | undefined
 
-  constructor(sequence: number, record: SessionRecord | undefined, encoded: Uint8Array | undefined) {
+  constructor(
+    sequence: number,
+    record: SessionRecord | undefined,
+    encoded: Uint8Array | undefined,
+    rowValue?: Uint8Array,
+  ) {
     this.sequence = sequence
+    this.rowValue = rowValue
     this.#record = record
     this.#encoded = encoded
   }

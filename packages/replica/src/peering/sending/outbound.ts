@@ -389,8 +389,12 @@ export class Outbound {
     this.#isInScan = true
     for (let start = records.indexAfter(this.#position); start < records.length; start += READS_PER_TICK) {
       const keys = records.keys(start, READS_PER_TICK)
-      store.readAhead(keys, 0)
+      const needed = keys.filter((key) => !this.#mayLeaveOut(store.index.originOf(key)))
+      let readCount = 0
       for (const [offset, key] of keys.entries()) {
+        const loading = key === needed[readCount] ? store.loadAhead(needed, readCount++) : undefined
+        if (loading) await loading
+        if (this.#state !== reading) return
         const sequence = records.sequenceAt(start + offset)
         const journaled = this.#tryLeaveOut(sequence, store.index.originOf(key)) ? undefined : store.journaled(key)
         const stored = isThenable(journaled) ? await journaled : journaled
@@ -420,17 +424,17 @@ export class Outbound {
     if (this.#state === reading) this.#sendSegment(mode, vector)
   }
 
-  /**
-   * Returns true if an entry can be left out, because the peer has it or will get it from its `origin`, the feed from
-   * which we got it. In the second case, the next segment lists that feed in `needs`.
-   */
-  #tryLeaveOut(sequence: number, origin: Origin | undefined): boolean {
+  /** True if the peer has an entry, or will get it from its `origin`, the feed from which we got it. */
+  #mayLeaveOut(origin: Origin | undefined): origin is Origin {
     if (origin === undefined) return false
     const { peer } = this.#options
-    const { progress } = this.#context
-    if (progress.isHeldBy(peer.feed, origin)) return true
-    if (!peer.directFeeds.has(origin.feed)) return false
-    this.#needs.add(sequence, origin)
+    return peer.directFeeds.has(origin.feed) || this.#context.progress.isHeldBy(peer.feed, origin)
+  }
+
+  /** Returns true if an entry is left out. If the peer still lacks it, the next segment lists its origin in `needs`. */
+  #tryLeaveOut(sequence: number, origin: Origin | undefined): boolean {
+    if (!this.#mayLeaveOut(origin)) return false
+    if (!this.#context.progress.isHeldBy(this.#options.peer.feed, origin)) this.#needs.add(sequence, origin)
     return true
   }
 

@@ -77,7 +77,7 @@ export class RecordSupply {
       if (bytes >= frameBytes) break
       const isRequested = this.#waiting.get(key)
       this.#waiting.delete(key)
-      store.readAhead(keys, index)
+      await store.loadAhead(keys, index)
       const stored = await store.journaled(key)
       if (stored.state === 'held') records.push({ key, record: stored.encoded })
       else if (isRequested) absent.push(key)
