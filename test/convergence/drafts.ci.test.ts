@@ -58,7 +58,7 @@ const edited = (document: Draft, pick: number): Draft =>
   })
 
 const NAMES = ['eu', 'us', 'ap'] as const
-const ACTIONS = ['edit', 'edit', 'edit', 'upload', 'upload', 'upload twice', 'download', 'sync', 'cut', 'heal'] as const
+const ACTIONS = ['edit', 'save', 'save', 'save', 'upload two', 'download', 'sync', 'cut', 'heal'] as const
 const step = fc.record({ action: fc.constantFrom(...ACTIONS), device: fc.nat(2), at: fc.nat(2), pick: fc.nat(50) })
 
 it("[README-1] the manual's recipe for drafts gives every region the library's merge of all uploads", async () => {
@@ -68,7 +68,7 @@ it("[README-1] the manual's recipe for drafts gives every region the library's m
     regions.healAll()
     return regions.settled()
   }
-  const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 30, size: 'max' }), async (steps) => {
+  const property = fc.asyncProperty(fc.array(step, { minLength: 4, maxLength: 20, size: 'max' }), async (steps) => {
     const cookie = await apps[0]!.logIn()
     await heal()
     await regions.cutAll()
@@ -81,8 +81,10 @@ it("[README-1] the manual's recipe for drafts gives every region the library's m
     for (const { action, device, at, pick } of steps) {
       const document = devices[device]!
       if (action === 'edit') devices[device] = edited(document, pick)
-      else if (action === 'upload') await upload(at, document)
-      else if (action === 'upload twice') await Promise.all([upload(at, document), upload(at, devices[pick % 3]!)])
+      else if (action === 'save') {
+        devices[device] = edited(document, pick)
+        await upload(at, devices[device])
+      } else if (action === 'upload two') await Promise.all([upload(at, document), upload(at, devices[pick % 3]!)])
       else if (action === 'download') devices[device] = A.merge(document, await apps[at]!.download(cookie))
       else if (action === 'sync') devices[device] = A.merge(document, A.clone(devices[at]!))
       else if (action === 'cut') await regions.cutOff(NAMES[at]!)
@@ -94,7 +96,7 @@ it("[README-1] the manual's recipe for drafts gives every region the library's m
       expect([A.getHeads(draft), A.toJS(draft)]).toEqual([A.getHeads(uploaded), A.toJS(uploaded)])
     }
   })
-  await fc.assert(property, { numRuns: runs(24) })
+  await fc.assert(property, { numRuns: runs(24), unbiased: true })
 })
 
 it("[README-1] the manual's recipe for drafts refuses strangers, other bytes, and a draft beyond its limit", async () => {

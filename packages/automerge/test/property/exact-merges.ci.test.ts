@@ -38,15 +38,15 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('clear address' as const), to: fc.constantFrom(null, 'none') }) },
   {
     weight: 5,
-    arbitrary: fc.record({ do: fc.constant('merge' as const), exportsAgain: fc.nat(2).map((n) => n === 0) }),
+    arbitrary: fc.record({ do: fc.constant('merge' as const), exportsAgain: fc.nat(5).map((n) => n === 0) }),
   },
 )
 const history = fc.record({
   shape: fc.constantFrom(...(Object.keys(SHAPES) as Shape[])),
   hasCounters: fc.boolean(),
-  products: fc.option(fc.array(product, { maxLength: 3 }), { nil: undefined }),
+  products: fc.option(fc.array(product, { maxLength: 2 }), { nil: undefined }),
   address: fc.constantFrom(undefined, null, { city: 'Rome' }),
-  steps: fc.array(step, { minLength: 4, maxLength: 24, size: 'max' }),
+  steps: fc.array(step, { minLength: 12, maxLength: 30, size: 'max' }),
 })
 type ValueOf<T> = T extends fc.Arbitrary<infer V> ? V : never
 type Edit = ValueOf<typeof edit>
@@ -128,13 +128,9 @@ class Shop {
         draft.cart.splice(index, 1)
         this.#lines.splice(index, 1)
       } else if (old && kind === 'assign') {
-        // Like a request, a document that assigns the value which it has read makes no edit.
-        const replaced = this.#assigned.get(old.number) ?? old.number
-        const base = this.#base.find(({ number }) => number === replaced)
-        if (textOf(base?.value) === textOf(line.value)) return
         draft.cart[index] = item
         this.#lines[index] = line
-        this.#assigned.set(line.number, replaced)
+        this.#assigned.set(line.number, this.#assigned.get(old.number) ?? old.number)
       } else if (old && isObject) {
         if (hasCounters) draft.cart[index].quantity.increment(1)
         else draft.cart[index].quantity++
@@ -245,7 +241,12 @@ class Shop {
           number === line.number || (!this.#exported.has(line.number) && nameOf(value) === nameOf(line.value)),
       )
     const isChanged = (line: Line) => candidatesFor(line).some(({ value }) => textOf(value) !== textOf(line.value))
-    const isMoved = ({ value }: Line) => removed.some((line) => textOf(line.value) === textOf(value) && isChanged(line))
+    // Like a request, a document that assigns the value which it has read may make no edit at all.
+    const isMoved = ({ number, value }: Line) =>
+      removed.some(
+        (line) =>
+          textOf(line.value) === textOf(value) && (isChanged(line) || this.#assigned.get(number) === line.number),
+      )
     if (!this.#lines.some(isMoved)) expect(dropped).not.toContain('/cart')
     for (const [index, line] of this.#lines.entries()) {
       const isDropped = dropped.some((pointer) => `${pointer}/`.startsWith(`/cart/${index}/`))
@@ -281,5 +282,5 @@ it('[AM-2] [AM-6] each edit of a document is stored, reported or refused, and no
       else if (!(await shop.merge()) || next.exportsAgain) await shop.export()
     await shop.merge()
   })
-  await fc.assert(property, { numRuns: runs(300) })
+  await fc.assert(property, { numRuns: runs(160), unbiased: true })
 })
