@@ -99,6 +99,13 @@ const write = async (sessions: Replica, id: string, edit: Edit, name: string, wr
   else await sessions.update(id, (draft) => applyEdit(draft, edit, name), { merge: only })
 }
 
+/** A merge may be refused only if the session lacks a line that the document has added at some time. */
+const hasLostAddedLine = (document: A.Doc<AnyData>, session: AnyData): boolean => {
+  const stored = new Set(session.data.cart.map(({ name }: AnyData) => name))
+  const lines = A.getHistory(document).flatMap(({ snapshot }) => snapshot.cart)
+  return lines.some(({ name }) => name.startsWith('item') && !stored.has(name))
+}
+
 it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once, and keeps its own writes', async () => {
   const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40 }), async (steps) => {
     await using regions = await openRegions(['eu', 'us'])
@@ -131,8 +138,16 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
           )
         else {
           const document = states.at(-1 - next.age) ?? latest
-          await mergeDocument(merging, id, document, { only })
-          handedIn = A.merge(handedIn, A.clone(document))
+          const refusal = await mergeDocument(merging, id, document, { only }).then(
+            () => undefined,
+            (error) => error,
+          )
+          if (refusal === undefined) handedIn = A.merge(handedIn, A.clone(document))
+          else
+            expect([refusal.code, hasLostAddedLine(document, await merging.get(id))]).toEqual([
+              'DOCUMENT_OUTDATED',
+              true,
+            ])
         }
       }
     }
