@@ -104,6 +104,35 @@ it('[REGION-2] the real region takes the link from an exact copy that has never 
   expect(await us.region.get(id)).toBeDefined()
 })
 
+it('[REGION-2] the real region takes the link from a dump, also after losing its disk', async () => {
+  const { world, old, us, openEu, liveAt, ids } = await start(1, 'db-old')
+  world.cloneDatabase('db-old', 'db-staging')
+  const restarted = await world.restart(old, old.options)
+  await restarted.region.create({}, { write: 'all' })
+  await world.stop(restarted)
+  await openEu('staging-1', 'db-staging')
+  await world.after(20_000)
+  await world.restart(us, us.options)
+  await world.after(10_000)
+  const real = await openEu('old-1', 'empty')
+  await world.until(() => isHealthy(real), 5_000)
+  expect(await liveAt(real)).toHaveLength(ids.length)
+})
+
+it('[REGION-8] a waiting machine outlasts a short silence of the old one, and replaces it after a long one', async () => {
+  const { world, old, openEu, pointAt } = await start()
+  pointAt('new')
+  const next = await openEu('new-1', 'new', { links: { maxReconnectDelay: 250 } })
+  await world.after(6_000)
+  old.host.pause()
+  await world.after(7_000)
+  old.host.resume()
+  await world.after(10_000)
+  expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
+  old.host.kill(false)
+  await world.until(() => isHealthy(next), 15_000)
+})
+
 it.each<[string, (old: Running) => void]>([
   ['has lost its power', ({ host }) => host.kill(false)],
   ['hangs', ({ host }) => host.pause()],

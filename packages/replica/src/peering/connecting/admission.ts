@@ -47,7 +47,7 @@ interface Evidence {
   /** The store that last answered at the address. Undefined if a probe has failed since. */
   atAddress?: StoreRun | undefined
   probing?: Promise<void> | undefined
-  /** When a link to a running process has last ended (monotonic). */
+  /** When the last link has ended (monotonic). */
   closedAt?: number
 }
 
@@ -122,9 +122,8 @@ export class LinkAdmission {
     this.#known.addLinked(region, hello)
   }
 
-  onLinkLost({ peer, heartbeat }: Link): void {
-    if (heartbeat.silentMs <= this.#maxSilentMs)
-      this.#evidenceOf(peer.region).closedAt = this.#context.clock.monotonic()
+  onLinkLost(region: string): void {
+    this.#evidenceOf(region).closedAt = this.#context.clock.monotonic()
   }
 
   /** How long a process that runs may be silent, or take to answer. */
@@ -167,13 +166,11 @@ export class LinkAdmission {
     const { clock } = this.#context
     const { peer, heartbeat } = link
     const { region } = peer
-    const evidence = this.#evidenceOf(region)
-    const isAtAddress = evidence.atAddress?.feed === run.feed
+    const isAtAddress = this.#evidenceOf(region).atAddress?.feed === run.feed
     const isLinkAtAddress = this.#hasAnswered(region, peer.feed)
-    // The histories cannot tell a store from its exact copy. But staging has never answered at the address.
-    const lead = leadOf(run, peer) ?? -1
-    const isLinkDump = lead > 0 || (lead === 0 && !evidence.answeredAt.has(peer.feed))
-    const isLinkSilent = heartbeat.silentMs > this.#maxSilentMs
+    const isLinkDump = this.#isDump(peer, run)
+    // A new machine that has been waiting can wait for the link's timeout, too.
+    const isLinkSilent = heartbeat.silentMs > this.#maxSilentMs && !this.#known.isClone(region, run)
     if (isAtAddress && !isLinkAtAddress && (isLinkDump || isLinkSilent)) return
 
     const claim = this.#claimOf(link, run)
@@ -196,6 +193,15 @@ export class LinkAdmission {
     if (heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS) && this.#known.hasBranchedOff(region, run, peer))
       this.#recordClone(region, run, peer)
     throw nameTakenError(region)
+  }
+
+  /** True if the linked store is a dump of the region, such as staging, and not the machine that `claimant` replaces. */
+  #isDump(linked: Link['peer'], claimant: StoreRun): boolean {
+    const { region, feed } = linked
+    const lead = leadOf(claimant, linked) ?? -1
+    if (lead > 0) return true
+    // The histories cannot tell a store from its exact copy, or a dump from a restore. But staging is not at the address.
+    return (lead === 0 || this.#known.hasSkippedRun(region, linked)) && !this.#evidenceOf(region).answeredAt.has(feed)
   }
 
   /** Returns a store's claim. A new claim asks the linked process for a sign of life. */

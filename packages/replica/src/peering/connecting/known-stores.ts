@@ -88,6 +88,14 @@ export class KnownStores {
     return run.lineage.some(({ feed, through }) => progress.through(feed) > through)
   }
 
+  /** True if a store lacks a run that has linked since its own history began. It is a dump, or was restored. */
+  hasSkippedRun(region: string, run: StoreRun): boolean {
+    const { linked } = this.#of(region)
+    const feeds = feedsOf(run)
+    const first = linked.findIndex((feed) => feeds.includes(feed))
+    return linked.slice(first).some((feed) => !feeds.includes(feed))
+  }
+
   /** True if `feed` has linked, and did so before `other`. */
   hasLinkedBefore(region: string, feed: FeedId, other: FeedId): boolean {
     const { linked } = this.#of(region)
