@@ -1,125 +1,187 @@
-/** The machines of docs/guide/regions.md as folders of this one, each with its instances and its load balancer. */
-import { spawn } from 'node:child_process'
-import { mkdir, rm, writeFile } from 'node:fs/promises'
+/** The machines of the production guide as folders and loopback addresses of this one, with their load balancers. */
+import { randomBytes } from 'node:crypto'
+import { appendFileSync } from 'node:fs'
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { freePort } from '../free-port.js'
-import { BARE_ENV } from '../processes/bare-env.js'
-import { outputOf, withoutNotice } from '../processes/child-output.js'
 import { output } from '../processes/program.js'
-import { until } from '../until.js'
-import { emptyDirectory } from './snippets.js'
+import { ROOT } from '../sources.js'
+import { ShopInstance } from './shop-instance.js'
+import { applyDiff, emptyDirectory, snippetsOfPage } from './snippets.js'
 
-/** The health checks of the page's HAProxy: `inter 1s fall 3`. */
-const CHECK_EVERY_MS = 1_000
-const CHECKS_TO_FALL = 3
+export const ONE_MACHINE = 'docs/guide/production.md'
+export const SEVERAL_REGIONS = 'docs/guide/regions.md'
+export const REGIONS = ['eu', 'us', 'ap']
 
-export interface Cluster {
-  readonly secret: string
-  /** The port that stands for 7400 in each region. */
-  readonly linkPorts: Readonly<Record<string, number>>
+/** A machine's instances. The balancer has those on standby, and the one at `OWNER` usually runs the shard. */
+export const STANDBYS = [0, 1]
+export const OWNER = 2
+export const SLOTS = [...STANDBYS, OWNER]
+
+const snippetWith = (page: string, text: string): string =>
+  snippetsOfPage(page).find(({ code }) => code.includes(text))!.code
+
+const firstApp = snippetWith(ONE_MACHINE, 'app.listen')
+const regionalApp = applyDiff(firstApp, snippetWith(SEVERAL_REGIONS, 'REGION'))
+const onStandby = (app: string) => applyDiff(app, snippetWith(ONE_MACHINE, 'STANDBY'))
+
+export const APPS = {
+  oneMachine: onStandby(firstApp),
+  regional: onStandby(regionalApp),
+  /** For a private network, and without the options that 0.9.0 refuses. */
+  plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://'),
 }
 
-interface Instance {
-  readonly url: string
-  failedChecks: number
-  /** Resolves with the exit code. */
-  stop(signal: NodeJS.Signals): Promise<number | null>
-}
+/** A handler that never returns. It uses no processor time, unlike an endless loop. */
+const HUNG_HANDLER = "app.post('/hang', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0))\n"
 
-/** Resolves with true if the instance is healthy. Like a load balancer, it connects anew for each check. */
-const check = async (instance: Instance): Promise<boolean> => {
-  const response = await fetch(`${instance.url}/health`, { headers: { connection: 'close' } }).catch(() => undefined)
-  instance.failedChecks = response?.ok ? 0 : instance.failedChecks + 1
-  return instance.failedChecks === 0
+/** The secret, the addresses and the host names that the machines of a shop share. */
+export class Network {
+  readonly secret = randomBytes(32).toString('base64')
+  /** The port that stands for 7400. */
+  readonly linkPort: number
+  readonly hostsFile: string
+  #addressCount = 0
+
+  private constructor(linkPort: number, hostsFile: string) {
+    this.linkPort = linkPort
+    this.hostsFile = hostsFile
+  }
+
+  static async create(): Promise<Network> {
+    const folder = await emptyDirectory()
+    onTestFinished(() => rm(folder, { recursive: true }))
+    const network = new Network(await freePort(), join(folder, 'hosts'))
+    const nowhere = network.newAddress()
+    for (const region of REGIONS) network.point(region, nowhere)
+    return network
+  }
+
+  newAddress(): string {
+    return `127.0.0.${2 + this.#addressCount++}`
+  }
+
+  point(region: string, address: string): void {
+    appendFileSync(this.hostsFile, `${address} ${region}.localhost\n`)
+  }
 }
 
 export class Machine {
   readonly region: string
   readonly folder: string
-  /** The output of the instances that have ended. */
-  printed = ''
-  readonly #cluster: Cluster
-  readonly #instances = new Set<Instance>()
+  readonly address: string
+  /** The latest instance in each slot. */
+  readonly instances: ShopInstance[] = []
+  readonly #everStarted: ShopInstance[] = []
+  readonly #network: Network
+  /** The folder that stands for /var/lib/shop. */
+  readonly #disk: string
   #sentCount = 0
 
-  private constructor(region: string, folder: string, cluster: Cluster) {
+  private constructor(region: string, network: Network, folder: string, disk: string) {
     this.region = region
     this.folder = folder
-    this.#cluster = cluster
+    this.address = network.newAddress()
+    this.#network = network
+    this.#disk = disk
   }
 
-  static async create(region: string, cluster: Cluster): Promise<Machine> {
-    const machine = new Machine(region, await emptyDirectory(), cluster)
-    const checks = setInterval(() => machine.#instances.forEach(check), CHECK_EVERY_MS)
+  static async create(region: string, network: Network, disk?: string): Promise<Machine> {
+    const folder = await emptyDirectory()
+    const machine = new Machine(region, network, folder, disk ?? join(folder, 'lib'))
     onTestFinished(async () => {
-      clearInterval(checks)
       await machine.kill()
-      await rm(machine.folder, { recursive: true })
+      await rm(folder, { recursive: true })
     })
-    await mkdir(join(machine.folder, 'lib'))
+    await mkdir(machine.#disk, { recursive: true })
     return machine
+  }
+
+  /** The output of all its instances so far. */
+  get printed(): string {
+    return this.#everStarted.map(({ printed }) => printed).join('')
   }
 
   /** Replaces the paths, hosts and ports of the pages with those of this machine. */
   localize(text: string): string {
-    const { linkPorts } = this.#cluster
+    const { linkPort } = this.#network
     return text
-      .replaceAll('/var/lib/shop', join(this.folder, 'lib'))
-      .replace("host: '0.0.0.0', port: 7400", `host: '127.0.0.1', port: ${linkPorts[this.region]}`)
-      .replace(/\$\{name\}\.shop\.example:7400/, `localhost:\${${JSON.stringify(linkPorts)}[name]}`)
+      .replaceAll('/var/lib/shop', this.#disk)
+      .replace("host: '0.0.0.0', port: 7400", `host: '${this.address}', port: ${linkPort}`)
+      .replace('.shop.example:7400', `.localhost:${linkPort}`)
   }
 
   shell(script: string): Promise<string> {
-    return output('timeout', ['120', 'sh', '-ec', this.localize(script)], { cwd: this.folder })
+    const env = { NODE_OPTIONS: this.#nodeOptions, TEST_HOSTS: this.#network.hostsFile }
+    return output('timeout', ['120', 'sh', '-ec', this.localize(script)], { cwd: this.folder, env })
   }
 
-  install(app: string): Promise<void> {
-    return writeFile(join(this.folder, 'app.mjs'), this.localize(app))
+  /** Runs the guide's link check. */
+  async checkLinks(): Promise<void> {
+    await this.shell(snippetWith(SEVERAL_REGIONS, 'status --check'))
   }
 
-  async start(): Promise<void> {
-    await Promise.all([this.#startInstance(), this.#startInstance()])
+  /** Installs an app for the next starts. `modules` is the node_modules with the version of Sojourn to use. */
+  async install(app: string, modules = join(ROOT, 'node_modules')): Promise<void> {
+    await rm(join(this.folder, 'node_modules'))
+    await symlink(modules, join(this.folder, 'node_modules'))
+    const code = app.replace('const server =', `${HUNG_HANDLER}$&`)
+    await writeFile(join(this.folder, 'app.mjs'), this.localize(code))
   }
 
-  /** The steps of "Restart" in docs/guide/production.md. */
-  async restart(): Promise<void> {
-    for (const instance of [...this.#instances]) {
-      expect(await instance.stop('SIGTERM'), this.printed).toBe(0)
-      await this.#startInstance()
-    }
-  }
-
-  async kill(): Promise<void> {
-    await Promise.all([...this.#instances].map((instance) => instance.stop('SIGKILL')))
-  }
-
-  /** Sends a request through the load balancer, which never repeats one. */
-  async fetch(path: string, init: RequestInit): Promise<Response> {
-    const healthy = [...this.#instances].filter(({ failedChecks }) => failedChecks < CHECKS_TO_FALL)
-    if (healthy.length === 0) throw new Error(`${this.region} has no healthy instance`)
-    return fetch(healthy[this.#sentCount++ % healthy.length]!.url + path, init)
-  }
-
-  async #startInstance(): Promise<void> {
-    const PORT = String(await freePort())
-    const settings = { NODE_ENV: 'production', REGION: this.region, SOJOURN_SECRET: this.#cluster.secret }
-    const env = { ...BARE_ENV, ...settings, HOST: '127.0.0.1', PORT }
-    const child = spawn(process.execPath, ['app.mjs'], { cwd: this.folder, env })
-    const ended = outputOf(child).ended.then(({ code, stdout, stderr }) => {
-      this.#instances.delete(instance)
-      this.printed += withoutNotice(stdout + stderr)
-      return code
+  /** Starts the instance of a slot, unless it runs. Resolves once it answers or has exited. */
+  async launch(slot: number): Promise<ShopInstance> {
+    if (this.instances[slot]?.isRunning) return this.instances[slot]
+    const instance = new ShopInstance(`instance ${slot} of ${this.region}`, this.folder, await freePort(), {
+      NODE_OPTIONS: this.#nodeOptions,
+      TEST_HOSTS: this.#network.hostsFile,
+      REGION: this.region,
+      SOJOURN_SECRET: this.#network.secret,
+      ...(slot !== OWNER && { STANDBY: 'true' }),
     })
-    const stop = (signal: NodeJS.Signals) => {
-      child.kill(signal)
-      return ended
+    this.instances[slot] = instance
+    this.#everStarted.push(instance)
+    await instance.started()
+    return instance
+  }
+
+  /** Starts the missing instances in the worst order: one on standby is first, and so gets the shard and the link port. */
+  async launchAll(): Promise<void> {
+    await this.launch(SLOTS[0]!)
+    await Promise.all(SLOTS.map((slot) => this.launch(slot)))
+  }
+
+  /** Starts the missing instances, and waits until all are healthy. */
+  async start(): Promise<void> {
+    await this.launchAll()
+    await Promise.all(this.instances.map((instance) => instance.healthy()))
+  }
+
+  /** The steps of "Restart" in the guide. */
+  async restart(slots = SLOTS): Promise<void> {
+    for (const slot of slots) {
+      await this.stop([slot])
+      await (await this.launch(slot)).healthy()
     }
-    const instance = { url: `http://127.0.0.1:${PORT}`, failedChecks: CHECKS_TO_FALL, stop }
-    this.#instances.add(instance)
-    await until(() => {
-      if (!this.#instances.has(instance)) throw new Error(`an instance of ${this.region} has ended:\n${this.printed}`)
-      return check(instance)
-    }, `a healthy instance in ${this.region}`)
+  }
+
+  async stop(slots = SLOTS): Promise<void> {
+    const codes = await Promise.all(slots.map((slot) => this.instances[slot]!.stop()))
+    expect(codes, this.printed).toEqual(slots.map(() => 0))
+  }
+
+  async kill(slots = SLOTS): Promise<void> {
+    await Promise.all(slots.map((slot) => this.instances[slot]?.kill()))
+  }
+
+  /** The load balancer's choice for the next request, which it never repeats. If it has none, any request fails. */
+  balance(): ShopInstance | undefined {
+    const healthy = STANDBYS.map((slot) => this.instances[slot]).filter((instance) => instance?.isInBalancer)
+    return healthy[this.#sentCount++ % healthy.length]
+  }
+
+  get #nodeOptions(): string {
+    return `--import "${join(ROOT, 'test/support/pages/host-names.mjs')}"`
   }
 }

@@ -1,0 +1,60 @@
+/**
+ * The three regions of docs/guide/regions.md through a whole bad week. `pages/regions.ci.test.ts` has a short one.
+ *
+ * The week begins on 0.9.0 in a private network, with `ws://` and without standby. A deploy that changes no setting is
+ * rolled back. The next one brings the guide's app, on which everything else happens.
+ */
+import { fileURLToPath } from 'node:url'
+import { it } from 'vitest'
+import { BadWeek } from '#support/pages/bad-week.js'
+import { APPS, Network, OWNER, SLOTS, STANDBYS } from '#support/pages/regional-shop.js'
+import { BUILDING_MS, buildOf } from '#support/processes/earlier-build.js'
+import { mountSmall, type SmallDisk } from '#support/stores/small-disk.js'
+
+/** The commit of 0.9.0. */
+const RELEASE = '2b5dcebc'
+const TIMEOUT_MS = BUILDING_MS + 2_400_000
+
+const smallDisk = mountSmall(128 * 2 ** 20)
+
+/** The guide's app during the switch to TLS, in which it dials only these regions with `wss://`. */
+const dialingSecurely = (regions: string[]) => ({
+  app: APPS.regional.replace('wss://', `\${${JSON.stringify(regions)}.includes(name) ? 'wss' : 'ws'}://`),
+})
+
+const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
+  const urlOf = await buildOf(RELEASE, ['sojourn'])
+  const release = { app: APPS.plain, modules: fileURLToPath(new URL('../../../node_modules', urlOf('sojourn'))) }
+  const week = new BadWeek(await Network.create())
+  const eu = await week.addMachine('eu', release)
+  const us = await week.addMachine('us', release)
+  const ap = await week.addMachine('ap', { ...release, disk: disk?.directory })
+  await Promise.all([eu, us, ap].map((machine) => machine.start()))
+  await week.route([eu, us, ap])
+  week.startTraffic()
+  await week.check('the start on 0.9.0')
+
+  await week.deploy([[eu], [us, ap]], { app: APPS.plain })
+  await week.deploy([[eu, us], [ap]], release)
+
+  // The steps of "Encrypt the links" in docs/reference/operations.md. These releases also bring standby.
+  await week.deploy([[eu]], dialingSecurely([]))
+  await week.deploy([[us]], dialingSecurely(['eu']))
+  await week.deploy([[ap], [eu, us]])
+
+  for (const slot of STANDBYS) await week.hang(slot, { waitsForLiveness: true })
+  for (const slot of SLOTS) await week.kill([slot])
+  await week.kill([0, OWNER])
+  if (disk) await week.restartOnFullDisk(ap, disk)
+  await week.backUp(eu)
+  await week.replace(eu)
+  await week.lose(us)
+  await week.end()
+}
+
+const TITLE = '[WEEK-1] three embedded regions survive a deploy, its rollback, hangs, kills, a backup and new machines'
+
+it.skipIf(!smallDisk)(`${TITLE}, and a restart on a full disk`, () => liveThroughWeek(smallDisk), TIMEOUT_MS)
+
+// Only some users may mount a small disk.
+if (!smallDisk) it(TITLE, () => liveThroughWeek(), TIMEOUT_MS)

@@ -1,0 +1,135 @@
+/** A process that runs the app of the production guide, and the health checks of the guide's load balancer for it. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { pause } from '../../nemesis/src/pause.js'
+import { BARE_ENV } from '../processes/bare-env.js'
+import { withoutNotice } from '../processes/child-output.js'
+import { until } from '../until.js'
+
+/** The checks of the guide's HAProxy: `timeout check 5s`, and `inter 1s fall 3`. */
+const CHECK_TIMEOUT_MS = 5_000
+const CHECK_EVERY_MS = 1_000
+const CHECKS_TO_FALL = 3
+
+export interface Shopper {
+  readonly user: string
+  readonly cookie: string
+}
+
+/** The app's view of a session, and the cookie for the next request. */
+export interface Shown {
+  readonly user: string | null
+  readonly cart: string[]
+  readonly cookie: string
+}
+
+export class ShopInstance {
+  readonly name: string
+  /** True once the test has killed it, or made it hang. Its requests may fail then. */
+  isHarmed = false
+  readonly #url: string
+  readonly #child: ChildProcess
+  readonly #exit: Promise<number | null>
+  /** Ends the requests that wait for a hung instance. */
+  readonly #abandon = new AbortController()
+  #printed = ''
+  #failedChecks = CHECKS_TO_FALL
+  #answeredAt: number | undefined
+
+  constructor(name: string, cwd: string, port: number, settings: Readonly<Record<string, string>>) {
+    this.name = name
+    this.#url = `http://127.0.0.1:${port}`
+    const env = { ...BARE_ENV, ...settings, NODE_ENV: 'production', HOST: '127.0.0.1', PORT: String(port) }
+    this.#child = spawn(process.execPath, ['app.mjs'], { cwd, env })
+    for (const stream of [this.#child.stdout!, this.#child.stderr!])
+      stream.on('data', (chunk) => {
+        this.#printed += chunk
+      })
+    this.#exit = once(this.#child, 'close').then(([code]) => code)
+    void this.#keepChecking()
+  }
+
+  get printed(): string {
+    return withoutNotice(this.#printed)
+  }
+
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  get isInBalancer(): boolean {
+    return this.isRunning && this.#failedChecks < CHECKS_TO_FALL
+  }
+
+  /** The time since `/health` last answered, with any status. A liveness check reads it. */
+  get silentMs(): number {
+    return performance.now() - (this.#answeredAt ?? 0)
+  }
+
+  /** The status of `/health`, or undefined without an answer. Like a load balancer, it connects anew for each check. */
+  async health(): Promise<number | undefined> {
+    const init = { headers: { connection: 'close' }, signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) }
+    const response = await fetch(`${this.#url}/health`, init).catch(() => undefined)
+    if (response) this.#answeredAt = performance.now()
+    return response?.status
+  }
+
+  /** Waits until it answers or has exited. */
+  async started(): Promise<void> {
+    await until(() => !this.isRunning || this.#answeredAt !== undefined, `the start of ${this.name}`)
+  }
+
+  /** Waits until the load balancer's latest check has passed. */
+  async healthy(): Promise<void> {
+    const isHealthy = () => {
+      if (!this.isRunning) throw new Error(`${this.name} has exited:\n${this.printed}`)
+      return this.#failedChecks === 0
+    }
+    await until(isHealthy, () => `${this.name} to be healthy. It printed:\n${this.printed}`)
+  }
+
+  async metrics(): Promise<string> {
+    return (await fetch(`${this.#url}/metrics`)).text()
+  }
+
+  /** Makes a request of the shop. Only `/` is read with GET. @throws unless it succeeds */
+  async send(path: string, { user, cookie }: Shopper): Promise<Shown> {
+    const response = await fetch(this.#url + path, {
+      method: path === '/' ? 'GET' : 'POST',
+      headers: { cookie, 'content-type': 'application/json', 'sec-fetch-site': 'same-origin' },
+      signal: AbortSignal.any([this.#abandon.signal]),
+      ...(path === '/login' && { body: JSON.stringify({ user }) }),
+    })
+    if (!response.ok) throw new Error(`status ${response.status}: ${await response.text()}`)
+    const shown = (await response.json()) as Omit<Shown, 'cookie'>
+    return { ...shown, cookie: response.headers.getSetCookie()[0]?.split(';')[0] ?? cookie }
+  }
+
+  /** Calls the handler that never returns. Resolves once the load balancer has noticed, and its users have given up. */
+  async hang(): Promise<void> {
+    this.isHarmed = true
+    this.send('/hang', { user: '', cookie: '' }).catch(() => {})
+    await until(() => !this.isInBalancer, `the load balancer to remove ${this.name}`)
+    this.#abandon.abort()
+  }
+
+  /** Sends SIGTERM, and resolves with the exit code. */
+  stop(): Promise<number | null> {
+    this.#child.kill('SIGTERM')
+    return this.#exit
+  }
+
+  async kill(): Promise<void> {
+    this.isHarmed = true
+    this.#child.kill('SIGKILL')
+    await this.#exit
+  }
+
+  async #keepChecking(): Promise<void> {
+    while (this.isRunning) {
+      const status = await this.health()
+      this.#failedChecks = status === 200 ? 0 : this.#failedChecks + 1
+      await pause(CHECK_EVERY_MS)
+    }
+  }
+}
