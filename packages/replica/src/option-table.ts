@@ -244,7 +244,7 @@ export const REPLICA_OPTIONS = {
   maxFormat: option(
     wholeNumberRule(FORMATS.first, FORMATS.split),
     FORMATS.split,
-    'The latest format to switch to. An older directory gets 6 only if you set that. With 5, large sessions cost more disk writes, but version 0.8 can open them. With 4, arrays do not merge either',
+    'The latest format to switch to. An older directory gets 6 only if you set that explicitly. With 5, large sessions cost more disk writes, but version 0.8 can open them. With 4, arrays do not merge either',
   ),
   erasureInterval: option(
     DURATION_RULE,

@@ -536,6 +536,6 @@ export class RecordStore {
   /** Writes pending commits, makes a checkpoint, and closes the storage. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await closeParts(this.#parts)
+    await closeParts(this.#parts).finally(() => this.#reader.close())
   }
 }

@@ -64,7 +64,7 @@ const MAX_BATCH_BYTES = 2 * 1024 * 1024
 export type RowLayout = 'split' | 'whole' | 'unchanged' | 'default'
 
 const WHOLE_ROWS_ADVICE =
-  'this directory has large sessions, and keeps format 5. With maxFormat: 6, a small change would no longer rewrite the whole session, which saves most disk writes. Version 0.8.0 then cannot open the directory. Set maxFormat to 6, or to 5 to keep the format without this warning'
+  'a shard of this directory has sessions above 768 bytes, and keeps format 5. With maxFormat: 6, a small change would no longer rewrite the whole session, which saves most disk writes. Version 0.8.0 then cannot open the directory. Set maxFormat to 6, or to 5 to keep the format without this warning'
 
 export interface SplitRowsOptions {
   /** True if the format row says that the directory has split rows. */

@@ -7,6 +7,8 @@ import { recordRowKey } from './row.js'
 
 /** The maximum number of prefetched rows. Beyond it, the oldest is dropped, and read again when it is needed. */
 const MAX_ROWS = 1_024
+/** The most bytes of loaded rows that are kept beside a new batch. A scan that ends early leaves its last rows behind. */
+export const MAX_KEPT_BYTES = 4 * 1024 * 1024
 /** The number of rows that are requested together. */
 export const ROWS_AHEAD = 256
 
@@ -33,7 +35,7 @@ export class ReadAhead {
     if (!isThenable(value)) return false
     // A call that awaits the row receives the error. A later one must ask the database again.
     value.catch(() => this.#requested.get(key)?.value === value && this.#requested.delete(key))
-    this.put(key, sequence, value)
+    this.#put(key, sequence, value)
     return true
   }
 
@@ -41,7 +43,21 @@ export class ReadAhead {
     return this.#requested.get(key)?.sequence === sequence
   }
 
-  put(key: SessionKey, sequence: number, value: PendingRow): void {
+  /** Adds the rows that a scan has loaded, each with its key and sequence. An unreadable one is undefined. */
+  addBatch(wanted: readonly (readonly [SessionKey, number])[], rows: readonly (Uint8Array | undefined)[]): void {
+    let bytes = 0
+    for (const [key, { value }] of [...this.#requested].reverse()) {
+      if (value instanceof Uint8Array) bytes += value.length
+      if (bytes > MAX_KEPT_BYTES) this.#requested.delete(key)
+    }
+    for (const [index, row] of rows.entries()) if (row) this.#put(...wanted[index]!, row)
+  }
+
+  clear(): void {
+    this.#requested.clear()
+  }
+
+  #put(key: SessionKey, sequence: number, value: PendingRow): void {
     if (this.#requested.size >= MAX_ROWS) this.#requested.delete(this.#requested.keys().next().value!)
     this.#requested.set(key, { sequence, value })
   }

@@ -123,9 +123,13 @@ export class RecordReader {
     this.readAhead(source, readCount)
     if (writer.isRemote || !sweeper?.isSplit || this.#rowsToRead(source, readCount, 1).length === 0) return undefined
     const wanted = this.#rowsToRead(source, readCount)
-    return sweeper.splitRows.getFirst(wanted.map(([key]) => recordRowKey(key))).then((rows) => {
-      for (const [index, row] of rows.entries()) if (row) this.#prefetcher.put(...wanted[index]!, row)
-    })
+    const loading = sweeper.splitRows.getFirst(wanted.map(([key]) => recordRowKey(key)))
+    return loading.then((rows) => this.#prefetcher.addBatch(wanted, rows))
+  }
+
+  /** Drops the prefetched rows, because the store's next owner may change them. */
+  close(): void {
+    this.#prefetcher.clear()
   }
 
   /** Returns the keys and sequences of those of a scan's next records that only the engine has. */

@@ -1,6 +1,6 @@
 /** Scans of a directory with split rows. The tests watch LevelDB, whose `getSync` blocks the main thread. */
 import { randomBytes } from 'node:crypto'
-import type { Row } from '@sojourn/core/internal'
+import { type Row, sessionKey } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { fillStore, levelEngine, loadLevel, recordsIn } from '@sojourn/store'
@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SECRET } from '#support/regions/region.js'
 import { emptyPlace, raw, ringOf, rowsOf } from '#support/stores/encrypted.js'
 import { until } from '#support/until.js'
+import { MAX_KEPT_BYTES, ReadAhead } from '../../src/records/read-ahead.js'
 import { bodyKey, isBodyKey, isIndexRow, positionOfBody } from '../../src/records/row.js'
 
 const KB = 1024
@@ -183,4 +184,19 @@ it('[BODY-6] a read returns the latest state of a session that a scan has read i
     await replica.runtime.store.checkpoint()
   }
   expect(listed.slice(1)).toEqual(Array(COUNT - 1).fill('light'))
+})
+
+it('[BODY-6] the rows that abandoned scans have loaded are dropped, the oldest first', () => {
+  const readAhead = new ReadAhead({ get: () => undefined })
+  const keys = Array.from({ length: 6 }, (_, n) => sessionKey(`session ${n}`))
+  for (const key of keys) readAhead.addBatch([[key, 1]], [new Uint8Array(MAX_KEPT_BYTES / 4)])
+  expect(keys.map((key) => readAhead.has(key, 1))).toEqual([false, true, true, true, true, true])
+})
+
+it('[BODY-6] a list yields no loaded row once its store has closed', async () => {
+  const replica = await open((await filled()).location)
+  const list = replica.sessions()[Symbol.asyncIterator]()
+  await list.next()
+  await replica.close()
+  await expect(list.next()).rejects.toMatchObject({ code: 'STORE_FAILED' })
 })
