@@ -11,6 +11,35 @@ import { withStage } from './stage.js'
 /** Only with a third region can a delta arrive before its base, which the receiver then requests. */
 const deltasOf = ({ names }: Scenario): Traffic[] => (names.length > 2 ? ['deltas', 'records'] : ['deltas'])
 
+/**
+ * A counterexample for `maxUnackedBytes: 1`. After the links of ap have hung, us spaces its frames to ap. At the rate of
+ * such a small window, its last segment would wait for minutes.
+ */
+const SPACED_RELAY: Scenario = {
+  names: ['eu', 'us', 'ap'],
+  seed: 1_224_453_047,
+  merges: true,
+  thirdLink: 'fails again',
+  readMs: 1,
+  targetFrameBytes: 65_536,
+  maxPendingFrames: 1_024,
+  partitioned: [{ at: 'eu', action: 'add items', session: 0, items: ['tea'], ms: 2 }],
+  healing: [
+    { at: 'ap', action: 'add items', session: 0, items: ['pot', 'pot'], ms: 16 },
+    { at: 'us', action: 'add items', session: 3, items: ['tea'], ms: 8 },
+    { at: 'eu', action: 'add items', session: 2, items: ['tea'], ms: 8 },
+    { at: 'eu', action: 'add items', session: 0, items: ['pot'], ms: 4 },
+    { at: 'eu', action: 'add items', session: 0, items: ['pot', 'pot'], ms: 64 },
+    { at: 'eu', action: 'count a view', session: 1, items: ['tea'], ms: 16 },
+    { at: 'eu', action: 'count a view', session: 1, items: ['pot', 'tea'], ms: 1 },
+    { at: 'us', action: 'add items', session: 5, items: ['pot', 'pot'], ms: 64 },
+    { at: 'us', action: 'add items', session: 4, items: ['tea'], ms: 8 },
+    { at: 'ap', action: 'end', session: 0, items: ['pot'], ms: 8 },
+    { at: 'us', action: 'create', session: 2, items: ['tea', 'pot'], ms: 1 },
+    { at: 'us', action: 'pick a theme', session: 2, items: ['tea'], ms: 1 },
+  ],
+}
+
 test('[CONV-6] [CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
   fc.assert(
     // With one segment in flight, the next one combines many commits.
@@ -25,7 +54,7 @@ test('[CONV-6] [CONV-3] [QUO-5] live deltas alone bring every write to every reg
           for (const region of stage.regions.all) assert.equal(region.status().totals.catchUps, 0)
         }),
     ),
-    { numRuns: runs(60) },
+    { numRuns: runs(60), examples: [[SPACED_RELAY, 1]] },
   ))
 
 const JOURNAL_FAULTS = {

@@ -7,6 +7,7 @@ import type { Lane } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { SendWindow, type WindowUser } from '../../src/peering/sending/send-window.js'
+import { MIN_WINDOW_BYTES } from '../../src/peering/sending/window-size.js'
 
 const RECORD_BYTES = 4_700
 const MINUTE_MS = 60_000
@@ -39,13 +40,13 @@ class Way {
   }
 }
 
-const networkOf = (mbit: number, roundTripMs: number) => {
+const networkOf = (mbit: number, roundTripMs: number, limits = DEFAULT_LIMITS) => {
   const time = new WorldTime()
   const out = new Way(time, mbit, roundTripMs)
   const back = new Way(time, mbit, roundTripMs)
   const after = (ms: number, run: () => void) => time.schedule(ms, run) as Timer
   const newWindow = (skewMs = 0) =>
-    new SendWindow({ now: () => time.wall + skewMs, monotonic: () => time.now, after }, DEFAULT_LIMITS)
+    new SendWindow({ now: () => time.wall + skewMs, monotonic: () => time.now, after }, limits)
   /** Starts a link that always has more to send in a lane. A link that hangs gets no answers. */
   const flood = (window: SendWindow, { way = out, lane = 'bulk' as Lane, hangs = false } = {}) => {
     const link: WindowUser & { sentBytes: number } = {
@@ -122,6 +123,19 @@ describe('[CATCH-6] the window of a link', () => {
         await measure(300)
       }
       for (const way of [out, back]) expect((await measure(12_000, way)).use).toBeGreaterThan(mbit < 10 ? 0.8 : 0.7)
+    },
+  )
+
+  it.each([1, 1_000, MIN_WINDOW_BYTES])(
+    'spacing keeps a thin network busy with a maxUnackedBytes of %d',
+    async (maxUnackedBytes) => {
+      const { newWindow, flood, measure } = networkOf(0.5, 80, { ...DEFAULT_LIMITS, maxUnackedBytes })
+      const window = newWindow()
+      window.recordRoundTrip(80)
+      window.spacing.keepFor(MINUTE_MS)
+      flood(window)
+      await measure(3_000)
+      expect((await measure(12_000)).use).toBeGreaterThan(0.7)
     },
   )
 

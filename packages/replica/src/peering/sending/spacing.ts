@@ -6,7 +6,7 @@
  * being idle. TCP knows this as ACK compression.
  */
 import type { Clock } from '@sojourn/core/internal'
-import type { WindowSize } from './window-size.js'
+import { MIN_WINDOW_BYTES, type WindowSize } from './window-size.js'
 
 /** The share of a window that is sent in an average round trip. The rest is room for late confirmations. */
 const WINDOW_SHARE = 0.8
@@ -52,7 +52,10 @@ export class Spacing {
   /** Call it after the window's size has measured a flight of these bytes. */
   arrive(bytes: number): void {
     const average = this.#average
-    const { bytes: windowBytes, latestMs, roundTripMs } = this.#size
+    const { latestMs, roundTripMs } = this.#size
+    // A low `limits.maxUnackedBytes` makes the size smaller than the minimum, which the window allows in any case. At the
+    // rate of that size, one frame could delay the next for minutes.
+    const windowBytes = Math.max(MIN_WINDOW_BYTES, this.#size.bytes)
     if (average.queueMs <= MIN_QUEUE_MS) average.windowBytes = windowBytes
     const weight = Math.min(1, bytes / Math.min(windowBytes, average.windowBytes) / AVERAGED_WINDOWS)
     average.windowBytes += weight * (windowBytes - average.windowBytes)
