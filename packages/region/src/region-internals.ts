@@ -130,7 +130,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
-      openingError: () => this.#shards.keyError ?? this.#shards.failures.lastingError,
+      openingError: () => this.#shards.keyError ?? this.#lastingOpeningError,
       storage: () => ({
         isStorageBroken: this.#shards.all.some(({ store }) => store.isRefusingEssentials),
         pausedPeers: this.#shards.all.map(({ syncTracker }) => syncTracker.pausedPeers),
@@ -144,6 +144,13 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
 
   get #shards(): Shards {
     return this.membership.shards
+  }
+
+  /** A region without peers stays healthy while it serves any shard, because its users have nowhere else to go. */
+  get #lastingOpeningError(): Error | undefined {
+    const { failures, roster } = this.#shards
+    const servesAny = roster.owners.some((owner, shard) => owner !== undefined && failures.countOf(shard) === 0)
+    return servesAny && Object.keys(this.peers).length === 0 ? undefined : failures.lastingError
   }
 
   /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */

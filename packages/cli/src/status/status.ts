@@ -72,9 +72,11 @@ const serverTable = (reports: readonly RegionReport[], paint: Paint): string => 
       formatDuration(server.uptimeSeconds * 1_000),
     ]),
   )
-  const silentRows = reports.flatMap(({ region, status }) =>
-    (status?.silentCallers ?? []).map((address) => [`${region} ${sanitize(address)} caller`, 'no answer']),
-  )
+  const silentRows = reports.flatMap(({ region, status }) => {
+    const { silentProcesses = [], silentCallers = [] } = status ?? {}
+    const names = [...silentProcesses, ...silentCallers.map((address) => `${address} caller`)]
+    return names.map((name) => [`${region} ${sanitize(name)}`, 'no answer'])
+  })
   return tableIfAny(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], [...rows, ...silentRows], paint)
 }
 

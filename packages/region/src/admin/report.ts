@@ -33,17 +33,25 @@ export const reportOf = ({ replicas, membership, member, settings }: Region, sta
   differingOptions: membership.nonOwners.differingOptions,
 })
 
+interface RegionMembers {
+  readonly shardCount: number
+  readonly callers: Region['roster']['members']
+  readonly candidates?: ReadonlyMap<string, string>
+}
+
 /** Extends the status of one process to the whole region. @param reports those of all processes, by their ids */
 export const regionStatus = (
   ownStatus: AdminStatus,
   reports: ReadonlyMap<string, ProcessReport>,
-  { shardCount, callers }: { readonly shardCount: number; readonly callers: Region['roster']['members'] },
+  { shardCount, callers, candidates = new Map() }: RegionMembers,
 ): AdminStatus => {
   const silentCallers = callers.filter(({ id }) => !reports.has(id)).map(({ address }) => address)
+  const silentProcesses = [...candidates].flatMap(([id, name]) => (reports.has(id) ? [] : name))
   const common = {
     ...ownStatus,
     shards: shardCount > 1 ? shardCount : undefined,
     ...(silentCallers.length > 0 && { silentCallers }),
+    ...(silentProcesses.length > 0 && { silentProcesses }),
   }
   if (reports.size === 1) return { ...common, replica: withRelayedAs('down', ownStatus.replica) }
   const replica = joinStatuses(

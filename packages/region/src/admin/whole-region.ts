@@ -23,6 +23,8 @@ import { SHARD_CALLS } from './shard-calls.js'
 
 /** How long a call waits for a shard that is changing its owner. */
 const HANDOVER_WAIT_MS = 10_000
+/** How long the status waits for a process without shards. */
+const REPORT_WAIT_MS = 5_000
 /** How often a backup starts a shard again, if the shard keeps changing its owner. */
 const MAX_BACKUP_ATTEMPTS = 5
 
@@ -92,6 +94,13 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   get callers(): Roster['members'] {
     const { roster, membership } = this.#region
     return roster.members.filter(({ id }) => membership.nonOwners.roleOf(id) === 'caller')
+  }
+
+  /** The names of the apps and servers that may run shards, by their ids. */
+  get candidates(): ReadonlyMap<string, string> {
+    const { roster, membership } = this.#region
+    const apps = roster.members.filter(({ id }) => membership.nonOwners.roleOf(id) === 'app')
+    return new Map(apps.map(({ id }) => [id, membership.nonOwners.nameOf(id)]))
   }
 
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
@@ -164,16 +173,16 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     }
   }
 
-  async #askProcess(id: string, request: Request): Promise<unknown> {
-    for await (const part of this.#send(id, request)) return tryParseJson(Buffer.from(part).toString())
+  async #askProcess(id: string, request: Request, signal?: AbortSignal): Promise<unknown> {
+    for await (const part of this.#send(id, request, signal)) return tryParseJson(Buffer.from(part).toString())
     throw new SojournError('CONNECTION_LOST', 'a process of the region sent an empty answer')
   }
 
-  async *#send(id: string, request: Request): AsyncGenerator<Uint8Array> {
+  async *#send(id: string, request: Request, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const member = this.#region.roster.members.find((candidate) => candidate.id === id)
     if (member === undefined) throw new SojournError('CONNECTION_LOST', 'a process of the region has left')
     try {
-      yield* this.#region.membership.processes.ask(member, request)
+      yield* this.#region.membership.processes.ask(member, request, signal)
     } catch (error) {
       // Only earlier versions refuse a request about a shard with this code. A starting process uses SHARD_MOVED.
       if ('server' in request || !isSojournError(error, 'UNAVAILABLE')) throw error
@@ -188,15 +197,23 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     name: N,
     ...args: Parameters<P[N]>
   ): Promise<ResultOf<P[N]> | undefined> {
-    const isSelf = id === this.#region.member.id
+    const { member, roster, settings } = this.#region
+    const isSelf = id === member.id
+    // The status is complete without a process that runs no shard, so one that hangs must not delay it for long.
+    const isDispensable = name === 'report' && !roster.owners.some((owner) => owner?.id === id)
+    const giveUp = new AbortController()
+    const silence = new SojournError('CONNECTION_LOST', 'a process of the region does not answer')
+    const timer = isDispensable ? settings.clock.after(REPORT_WAIT_MS, () => giveUp.abort(silence)) : undefined
     try {
       const answer = isSelf
         ? this.#processCalls[name]?.(...(args as never))
-        : this.#askProcess(id, { server: name, args })
+        : this.#askProcess(id, { server: name, args }, giveUp.signal)
       return (await answer) as ResultOf<P[N]>
     } catch (error) {
       if (isOwnerGone(error)) return undefined
       throw error
+    } finally {
+      timer?.cancel()
     }
   }
 

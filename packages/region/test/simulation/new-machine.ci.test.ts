@@ -47,7 +47,7 @@ describe('[REGION-8] a new machine', () => {
 
     for (const id of ids) await old.region.end(id)
     await world.stop(old)
-    await world.until(() => next.every(isHealthy), 15_000)
+    await world.until(() => next.every(isHealthy), 20_000)
     expect([await liveAt(us), await liveAt(next[0]!)]).toEqual([[], []])
   })
 
@@ -67,7 +67,7 @@ describe('[REGION-8] a new machine', () => {
     expect(next.region.health()).toEqual(WAITING)
     for (const id of ids) await others[1]!.region.end(id)
     await world.stop(others[1]!)
-    await world.until(() => isHealthy(next), 15_000)
+    await world.until(() => isHealthy(next), 20_000)
     expect([await liveAt(peer), await liveAt(next)]).toEqual([[], []])
   })
 })
@@ -88,7 +88,7 @@ it.each([
   expect(next.region.health()).toEqual(WAITING)
   for (const id of ids) await old.region.end(id)
   await world.stop(old)
-  await world.until(() => isHealthy(next), 15_000)
+  await world.until(() => isHealthy(next), 20_000)
   expect([await liveAt(us), await liveAt(next)]).toEqual([[], []])
 })
 
@@ -125,12 +125,12 @@ it('[REGION-8] a waiting machine outlasts a short silence of the old one, and re
   const next = await openEu('new-1', 'new', { links: { maxReconnectDelay: 250 } })
   await world.after(6_000)
   old.host.pause()
-  await world.after(7_000)
+  await world.after(11_000)
   old.host.resume()
   await world.after(10_000)
   expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
   old.host.kill(false)
-  await world.until(() => isHealthy(next), 15_000)
+  await world.until(() => isHealthy(next), 20_000)
 })
 
 it.each<[string, (old: Running) => void]>([

@@ -1,5 +1,6 @@
 /** Processes with `processes.standby`, which run shards only while no better process can. */
 import { SojournError } from '@sojourn/core/internal'
+import { AppProcess, regionStatus } from '@sojourn/region/admin'
 import { describe, expect, it } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import type { Running } from '#support/simulation/moving-world.js'
@@ -120,9 +121,13 @@ describe.each([
   ['without standby', ORDINARY],
   ['on standby', ON_STANDBY],
 ])('[HEALTH-1] processes %s', (_, options) => {
-  it.each([1, SHARDS])('are unhealthy while none can open one of %i shards', async (shards) => {
-    const { world, open, first, write } = await startSharedRegion({ location: 'directory', shards })
+  it.each([
+    [1, undefined],
+    [SHARDS, { us: null }],
+  ])('are unhealthy while none can open one of %i shards (peers: %j)', async (shards, peers) => {
+    const { world, open, first, write } = await startSharedRegion({ location: 'directory', shards, peers })
     const processes = [first, await open('eu-2', options), await open('eu-3', options), await open('eu-4')]
+    await world.until(() => processes.every(isHealthy))
     await world.after(5_000)
     world.opening = (shard) => {
       if (shard === 0) throw new SojournError('STORE_FAILED', 'no space left')
@@ -138,4 +143,29 @@ describe.each([
     await world.until(() => rest.every(isHealthy), 5_000)
     expect(await write(rest[0]!.region)).toEqual([])
   })
+})
+
+it('[HEALTH-1] a region without peers stays healthy while it serves any shard', async () => {
+  const { world, first, addSecond, write } = await startSharedRegion({ location: 'directory' })
+  const second = await addSecond()
+  world.opening = () => {
+    throw new SojournError('STORE_CORRUPT', 'a damaged table')
+  }
+  world.kill(first.host)
+  await world.after(10_000)
+  expect([second.region.replicas.size, isHealthy(second)]).toEqual([SHARDS / 2, true])
+  expect(await write(second.region)).not.toEqual([])
+})
+
+it('[CLI-1] the status names a hung process without shards, and does not wait long for it', async () => {
+  const { world, open, first } = await startSharedRegion({ location: 'directory' })
+  const hung = await open('eu-2', ON_STANDBY)
+  await world.after(2_000)
+  hung.host.pause()
+  const from = world.time.now
+  const { wholeRegion } = AppProcess.of(first.region)
+  const reports = await wholeRegion.onProcesses('report')
+  const { silentProcesses } = regionStatus(reports.get(first.region.member.id)!.status, reports, wholeRegion)
+  expect(silentProcesses).toEqual([expect.stringContaining(hung.region.member.id)])
+  expect(world.time.now - from).toBeLessThan(6_000)
 })

@@ -395,6 +395,8 @@ export const adminStatus = struct({
   servers: maybe(list(server)),
   /** The addresses of the apps with `runsShards: false` that did not respond. Nobody else needs to reach them. */
   silentCallers: maybe(list(text())),
+  /** The names of the other apps and servers that did not respond. */
+  silentProcesses: maybe(list(text())),
   /** Undefined if there is no client listener, or not yet. */
   clients: maybe(clients),
   /** Undefined if the server has no Redis or Memcached listener, or has not started it yet. */

@@ -28,6 +28,8 @@ const OVERLAP_ON_LINK_MS = 60_000
 const ANSWER_LIFETIME_MS = 60_000
 /** The longest wait of an outdated store for a probe. It is below the time for which its calls wait for a link. */
 const OUTDATED_WAIT_MS = 1_000
+/** How long a new machine waits for the old one to link again, in `links.timeout`. A busy handover can exceed one. */
+const HANDOVER_TIMEOUTS = 2
 /** The maximum number of claims, and of answers, that are remembered for each region. */
 const MAX_CLAIMANTS = 16
 
@@ -132,13 +134,14 @@ export class LinkAdmission {
   }
 
   /**
-   * Keeps a new machine, which has run beside the old one, waiting for `links.timeout` after their link has ended. Either
+   * Keeps a new machine, which has run beside the old one, waiting for a while after that one's link has ended. Either
    * side may only be handing its shard over, and the old machine would then be refused with its last writes.
    */
   #awaitHandover(region: string, closingLink: Link | undefined): void {
     const { clock, settings } = this.#context
     const { closedAt = this.#openedAt } = this.#evidenceOf(region)
-    if (closingLink || clock.monotonic() - closedAt < settings.linkTimeoutMs) throw previousStoreError()
+    if (closingLink || clock.monotonic() - closedAt < HANDOVER_TIMEOUTS * settings.linkTimeoutMs)
+      throw previousStoreError()
   }
 
   /** True if a store does not simply continue its region, and has yet to answer at the region's address. */
