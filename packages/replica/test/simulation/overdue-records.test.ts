@@ -86,7 +86,7 @@ describe('[CONV-5] a late edit reaches the region that has renewed its session',
   )
 })
 
-it('[BOUND-1] a relay remembers a limited number of overdue records, and forgets them when no more arrive', () =>
+it('[BOUND-1] [CONV-5] a relay passes on more overdue records than it can remember, and they all stop circling', () =>
   withRegions(['eu', 'us', 'ap'], options, async (regions, { time }) => {
     const { runtime } = regions.eu
     const { handle } = await regions.eu.create({})
@@ -95,10 +95,15 @@ it('[BOUND-1] a relay remembers a limited number of overdue records, and forgets
     await time.sleep(OVERDUE_MS)
     const overdue = new OverdueRecords(runtime)
     const admit = (n: number) => overdue.admit('us', sessionKey(`session ${n}`), record, runtime.clock.now())
-    const admitted = Array.from({ length: MAX_REMEMBERED_RECORDS + 1 }, (_, n) => admit(n))
-    expect(admitted.indexOf(false)).toBe(MAX_REMEMBERED_RECORDS)
+    // Each record that is admitted comes back for another lap.
+    let circling = Array.from({ length: MAX_REMEMBERED_RECORDS + 10 }, (_, n) => n)
+    const lap = () => {
+      circling = circling.filter(admit)
+      return circling.length
+    }
+    expect([lap(), lap()]).toEqual([MAX_REMEMBERED_RECORDS + 10, 10])
     await time.sleep(FORGET_AFTER_MS - 1_000)
-    expect(admit(0)).toBe(false)
+    expect([admit(0), lap()]).toEqual([false, 10])
     await time.sleep(1_001)
-    expect([admit(0), admit(0)]).toEqual([true, false])
+    expect([lap(), lap()]).toEqual([10, 0])
   }))

@@ -5,20 +5,24 @@
  * A region that stored each of them would pass it on, purge it, and take it again from the next peer, so that it circled
  * for ever. But dropping each would lose a late edit that we must relay to a region that has renewed the session. So an
  * overdue record is dropped unless somebody may need it, and is then stored only once.
+ *
+ * If there are too many to remember, the rest are stored each time that they arrive, and may circle. The memory then
+ * stays as it is until its records have stopped, and takes the next batch. Evicting the oldest record instead would
+ * forget each one just before it returns, so that none ever stopped.
  */
 import { invisibleEverywhereAt, recordVersion, type SessionKey, type SessionRecord } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../../context.js'
 
-/** The most overdue records that are remembered. Further ones are dropped, because forgetting one lets it circle. */
+/** The most overdue records that are remembered. */
 export const MAX_REMEMBERED_RECORDS = 16_384
-/** The records are forgotten once none has been stored for this long. */
+/** The records are forgotten once none has been added for this long. */
 export const FORGET_AFTER_MS = 600_000
 
 export class OverdueRecords {
   readonly #context: ReplicaContext
   /** The key and version of each overdue record that was stored. */
   readonly #stored = new Set<string>()
-  /** When the last of them was stored (monotonic). */
+  /** When the last of them was added (monotonic). */
   #lastStoredAt = 0
 
   constructor(context: ReplicaContext) {
@@ -32,7 +36,7 @@ export class OverdueRecords {
     if (!isOverdue) return true
     // A region with sinks may have to deliver the record's events in the place of its writer.
     const isNeeded = settings.events.sinks.length > 0 || this.#mayBeRenewed(sender, record, now)
-    return isNeeded && this.#tryRemember(key + recordVersion(record))
+    return isNeeded && this.#rememberIfNew(key + recordVersion(record))
   }
 
   /**
@@ -47,11 +51,12 @@ export class OverdueRecords {
     return [...settings.peers.keys()].some((region) => region !== sender && !hasCommitsOf(region))
   }
 
-  /** Remembers a record. Returns false if it was stored before, or if too many were. */
-  #tryRemember(version: string): boolean {
+  /** Returns false if a record is known to have been stored before. Otherwise, remembers it if there is room. */
+  #rememberIfNew(version: string): boolean {
     const now = this.#context.clock.monotonic()
     if (now - this.#lastStoredAt >= FORGET_AFTER_MS) this.#stored.clear()
-    if (this.#stored.has(version) || this.#stored.size >= MAX_REMEMBERED_RECORDS) return false
+    if (this.#stored.has(version)) return false
+    if (this.#stored.size >= MAX_REMEMBERED_RECORDS) return true
     this.#stored.add(version)
     this.#lastStoredAt = now
     return true
