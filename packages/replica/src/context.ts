@@ -15,7 +15,11 @@ export interface ReplicaContext {
   readonly events: Events
   readonly totals: ReturnType<typeof newTotals>
   /** The established links. They are created last, so a part must not use them in its constructor. */
-  readonly links: Iterable<PeerLink> & { readonly size: number; get(region: string): PeerLink | undefined }
+  readonly links: Iterable<PeerLink> & {
+    readonly size: number
+    get(region: string): PeerLink | undefined
+    relayOf(region: string): string | undefined
+  }
   readonly reportFault: (error: unknown) => void
 }
 

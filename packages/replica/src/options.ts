@@ -4,6 +4,7 @@
  */
 import {
   checkOption,
+  DEFAULT_LIMITS,
   type Duration,
   type EventSink,
   type InputOf,
@@ -275,3 +276,10 @@ export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
     },
   }
 }
+
+/**
+ * The size up to which a region merges its peers' writes into a record. Each region can add a frame's worth
+ * concurrently. A peer may have larger frames than ours, so a lowered `maxFrameBytes` does not lower this limit.
+ */
+export const maxMergedBytesOf = ({ members, limits }: Pick<ReplicaSettings, 'members' | 'limits'>): number =>
+  members * Math.max(limits.maxFrameBytes, DEFAULT_LIMITS.maxFrameBytes)

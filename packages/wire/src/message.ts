@@ -53,7 +53,7 @@ export const LINK_DIALECT = {
     vouch: 6,
     /** Sends and accepts `relaying` and `busy`, and vouches on every link. */
     delays: 7,
-    /** Accepts `skipping` and `skipped`. Only version 0.9 sends them, and later ones ignore them. */
+    /** Sends and accepts `skipping` and `skipped`. */
     skipped: 9,
   },
 } as const satisfies Dialect<string>

@@ -63,6 +63,25 @@ describe.each([
   })
 
   it.each(['current', 'earlier'] as const)(
+    '[QUO-3] [QUO-5] keeps version 0.9 out of the quorums of its writes in the %s build, but not out of others',
+    async (build) => {
+      const start = await deploy()
+      const [eu, us] = [await start('eu', build), await start('us', 'earlier')]
+      const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+      const briefly = { ...all, timeout: '1s' } as const
+      const { id } = await eu.create({ role: 'admin' }, all)
+      const other = await eu.create({}, all)
+      await expectUnmet(eu.update(id, large, briefly))
+      await eu.update(other.id, { n: 1 }, all)
+      await expectUnmet(eu.update(id, { role: 'guest' }, briefly))
+      await expectUnmet(eu.rotate(id, briefly))
+      await eu.update(other.id, { n: 2 }, all)
+      expect((await us.get(id))?.data).toEqual({ role: 'admin' })
+      expect((await us.get(other.id))?.data).toEqual({ n: 2 })
+    },
+  )
+
+  it.each(['current', 'earlier'] as const)(
     'is skipped by version 0.9 without stopping its link to the %s build, and arrives after the upgrade',
     async (build) => {
       const start = await deploy()

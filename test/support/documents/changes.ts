@@ -5,11 +5,9 @@ import type { Change, ChangeLimits, Op, OpId, Scalar } from '../../../packages/c
 import { compareOpIds, isInteger } from '../../../packages/core/src/document/automerge/op.js'
 
 export const LIMITS: ChangeLimits = {
-  maxChangeBytes: 1 << 20,
   maxOps: 10_000,
   maxPreds: 50_000,
   maxDeps: 64,
-  maxKeyBytes: 1024,
 }
 
 export const ACTORS = ['05', '02', '09', 'fe', 'a0'].map((last) => `${'00'.repeat(7)}7f${'00'.repeat(7)}${last}`)

@@ -20,11 +20,9 @@ import { applyChange, changeFault, joinFolds, readinessOf } from '../../../packa
 import type { Mutation } from '../../../packages/core/src/document/mutate.js'
 
 export const CHANGE_LIMITS: ChangeLimits = {
-  maxChangeBytes: 1 << 20,
   maxOps: 10_000,
   maxPreds: 10_000,
   maxDeps: 256,
-  maxKeyBytes: 1024,
 }
 export const MAX_DEPTH = 16
 

@@ -5,7 +5,11 @@ import type { Replica } from '@sojourn/replica'
 import { decodeMessage } from '@sojourn/wire'
 import type { WorldTime } from '../../../packages/sim/src/machine/time.js'
 
-/** The heartbeats for which settled regions may still report their progress, or vouch for a new link. */
+/**
+ * The heartbeats after which settled regions are silent. The last message is the single `vouch` of a new link, whose
+ * five steps each wait for a heartbeat (`vouching.ts`): the relay sends one to the third region, gets its echo, notes
+ * that, gets a later one from the third region, and vouches.
+ */
 const SETTLING_HEARTBEATS = 5
 
 export class TrafficWatch {
@@ -30,17 +34,22 @@ export class TrafficWatch {
     }
   }
 
+  /** Returns the types of the messages that arrive while `run` runs. */
+  async typesDuring(run: () => Promise<unknown>): Promise<string[]> {
+    const types = new Set<string>()
+    this.#types = types
+    await run()
+    this.#types = undefined
+    return [...types]
+  }
+
   /** Checks that settled regions make no further commit, and soon send nothing but heartbeats. */
   async expectSilence(regions: readonly Replica[], time: WorldTime, heartbeatMs: number): Promise<void> {
     const heads = () => regions.map(({ region, runtime }) => `${region} ${runtime.store.committed}`)
     const settledHeads = heads()
     await time.sleep(SETTLING_HEARTBEATS * heartbeatMs)
     assert.deepEqual(heads(), settledHeads, 'idle regions still commit')
-    const types = new Set<string>()
-    this.#types = types
-    await time.sleep(heartbeatMs)
-    this.#types = undefined
-    types.delete('heartbeat')
-    assert.deepEqual([...types], [], `idle regions still send ${[...types].join(', ')}`)
+    const types = (await this.typesDuring(() => time.sleep(heartbeatMs))).filter((type) => type !== 'heartbeat')
+    assert.deepEqual(types, [], `idle regions still send ${types.join(', ')}`)
   }
 }

@@ -40,7 +40,7 @@ describe('[CLI-16] `sojourn verify --with-peers`', () => {
     // The last shard finds a record unreadable, and refuses its repair.
     usApp.on('fault', () => {})
     const { intake, store } = usApp.replicas.get(3)!.runtime
-    vi.spyOn(intake, 'mergeRecords').mockResolvedValue()
+    vi.spyOn(intake, 'mergeRecords').mockResolvedValue(0)
     store.markCorrupt(handles.at(-1)!)
     expect(await eu.verify('--wait', '1s')).toMatchObject({ code: 1, stdout: expect.stringMatching(/us +differs/) })
 

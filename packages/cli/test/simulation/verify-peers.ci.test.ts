@@ -68,7 +68,7 @@ const diverge = async ({ eu, us }: Regions<Name>, { id, handle }: World['idle'])
   const applyItems = intake.applyItems.bind(intake)
   intake.applyItems = (received) =>
     applyItems({ ...received, items: received.items.filter((item) => decodeItem(item).key !== handle) })
-  const refusal = vi.spyOn(intake, 'mergeRecords').mockResolvedValue()
+  const refusal = vi.spyOn(intake, 'mergeRecords').mockResolvedValue(0)
   await eu.update(id, { isEdited: true }, { write: 'all' })
   return () => refusal.mockRestore()
 }

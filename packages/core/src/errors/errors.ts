@@ -43,7 +43,7 @@ const ERRORS = {
   SINK_FAILED: [503, 'A sink or the archive cannot be reached, or refused a request. Events wait in the journal; the message has the cause.'],
   CLOCK_UNTRUSTED: [500, 'The wall clock jumped, or most regions disagree with it. Fix NTP.'],
   INVARIANT_BROKEN: [500, "A check of Sojourn's own state has failed. The region goes on, and reports each check only once. Report a bug, with the message."],
-  ITEM_REFUSED: [500, "A peer's write is dated far ahead, or grows a session beyond a frame, and was ignored. Check the peer's clock and limits."],
+  ITEM_REFUSED: [500, "A peer's write is dated far ahead, or grows a session too much, and was skipped. Check the peer's clock and limits."],
   CHANGE_INVALID: [500, 'A peer sent an invalid change. Check that its limits are the same.'],
   RECORD_INVALID: [500, 'A peer sent an invalid session. Check that its limits are the same.'],
   FRAME_INVALID: [400, 'A peer sent an invalid frame. Check that it runs Sojourn.'],

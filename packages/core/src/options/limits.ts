@@ -18,7 +18,7 @@ export const LIMITS = {
   ),
   maxKeyBytes: shared(limit(KB, 'Bytes of an object key')),
   maxDepth: shared(limit(32, 'Nesting of objects and arrays in a session', MAX_MAP_DEPTH)),
-  maxFrameBytes: limit(4 * MB, 'Bytes of one frame on a link, and so of a session from a peer'),
+  maxFrameBytes: limit(4 * MB, 'Bytes of one frame on a link'),
   targetFrameBytes: limit(64 * KB, 'Bytes after which a sender begins the next frame'),
   maxBufferedBytes: limit(MB, "Bytes waiting in a link's socket before the sender pauses"),
   maxUnackedBytes: limit(4 * MB, 'Bytes sent on a link but not acknowledged. Each item counts 2,048 bytes extra'),
@@ -110,7 +110,7 @@ export const LIMITS_OPTION: typeof GROUP = {
 /** The bytes of a frame in addition to its record. */
 const FRAME_OVERHEAD = 1_024
 
-/** The size of the largest record that a link can carry, and so that a region stores for a peer. */
+/** The size of the largest record that a link can carry. */
 export const recordBytesPerFrame = ({ maxFrameBytes }: Pick<Limits, 'maxFrameBytes'>): number =>
   maxFrameBytes - FRAME_OVERHEAD
 

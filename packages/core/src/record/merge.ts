@@ -33,8 +33,8 @@ import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, 
 import type { Timestamp } from './timestamp.js'
 
 export interface MergeContext {
-  /** The limit of the link on which an item came. Default: none, as for the journal. */
-  readonly maxFrameBytes?: number
+  /** The size up to which a peer can grow a record. Default: no limit, as for the journal. */
+  readonly maxMergedBytes?: number
   /** Wall-clock time, milliseconds. */
   readonly now: number
 }
@@ -44,13 +44,7 @@ const UPDATED: Transition = { name: 'updated' }
 const REFUSED: Decision = { ...UNCHANGED, isRefused: true }
 
 /** Limits for one change. A write that exceeds them travels as a whole record. Only the frame limits its bytes. */
-const CHANGE_LIMITS: ChangeLimits = {
-  maxChangeBytes: Number.POSITIVE_INFINITY,
-  maxKeyBytes: Number.POSITIVE_INFINITY,
-  maxOps: 16_384,
-  maxPreds: 16_384,
-  maxDeps: 1_024,
-}
+const CHANGE_LIMITS: ChangeLimits = { maxOps: 16_384, maxPreds: 16_384, maxDeps: 1_024 }
 
 /**
  * Applies an item from a peer or the journal.
@@ -61,7 +55,7 @@ const CHANGE_LIMITS: ChangeLimits = {
 export const applyItem = (
   current: SessionRecord | undefined,
   item: Item,
-  { now, maxFrameBytes = Number.POSITIVE_INFINITY }: MergeContext,
+  { now, maxMergedBytes = Number.POSITIVE_INFINITY }: MergeContext,
   hasView = true,
 ): Decision => {
   if (item.type === 'record') return mergeRecord(current, decodeCompactRecord(item.record), now, item)
@@ -70,7 +64,7 @@ export const applyItem = (
   if (current === undefined) return MISSING
   if (current.kind === 'ended') return UNCHANGED
   const merged: ChangedRecord | 'missing' =
-    item.type === 'changes' ? mergeChanges(current, item.changes, maxFrameBytes, hasView) : { record: current }
+    item.type === 'changes' ? mergeChanges(current, item.changes, maxMergedBytes, hasView) : { record: current }
   if (merged === 'missing') return MISSING
   const { sets, conflicts, change, event } = merged
   const record = withOrderPart(merged.record, item.type === 'changes' ? item.order : undefined)
@@ -152,11 +146,11 @@ type ChangedRecord = { readonly record: LiveRecord } & Partial<
 const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
-  maxFrameBytes: number,
+  maxMergedBytes: number,
   hasView: boolean,
 ): ChangedRecord | 'missing' => {
   const decoded = changes.map(({ bytes }) => decodeChange(bytes, CHANGE_LIMITS))
-  checkExpansion(decoded, maxFrameBytes)
+  checkExpansion(decoded, maxMergedBytes)
   // Fast path: apply a single simple change to the encoded document.
   const [first] = decoded
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
@@ -204,11 +198,11 @@ export const isChangeAccepted = (change: Uint8Array): boolean => {
  * once, so a few kilobytes could otherwise expand to gigabytes.
  * @throws CHANGE_INVALID
  */
-const checkExpansion = (changes: readonly { readonly change: Change }[], maxFrameBytes: number): void => {
+const checkExpansion = (changes: readonly { readonly change: Change }[], maxMergedBytes: number): void => {
   let keyBytes = 0
   for (const { change } of changes) for (const { key } of change.ops) keyBytes += key.length
-  if (keyBytes <= 2 * maxFrameBytes) return
-  const problem = `the keys of a change expand to ${keyBytes} bytes, and limits.maxFrameBytes is ${maxFrameBytes}`
+  if (keyBytes <= 2 * maxMergedBytes) return
+  const problem = `the keys of a change expand to ${keyBytes} bytes, and a merged session has at most ${maxMergedBytes}`
   throw new SojournError('CHANGE_INVALID', problem)
 }
 

@@ -50,11 +50,6 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
     'more than 2 values',
     assemble(nulls(2, { 66: bytesOf(run(2, 1), run(9999, 3), run(9999, 1)) })),
   ],
-  [
-    'a key longer than the limit',
-    'above 1024',
-    assemble({ columns: { 21: bytesOf(0x7f, 0x81, 8, 'k'.repeat(1025)) } }),
-  ],
   ['a key longer than the change', 'are left', assemble({ columns: { 21: bytesOf(0x7f, 0xff, 7, 'k') } })],
   [
     'more dependencies than the limit',
@@ -255,18 +250,10 @@ describe('decoding untrusted changes', () => {
 
   test('[WIRE-1] decodeChange accepts a change at each limit, and refuses one just above it', () => {
     const bytes = assemble({ startOp: bytesOf(9), columns: { 112: run(-1, 2), 113: run(2, 1), 115: run(2, 1) } })
-    const exact: ChangeLimits = { maxChangeBytes: bytes.length, maxOps: 1, maxPreds: 2, maxDeps: 1, maxKeyBytes: 2 }
+    const exact: ChangeLimits = { maxOps: 1, maxPreds: 2, maxDeps: 1 }
     expect(accepts(bytes, exact)).toBe(true)
     for (const limit of Object.keys(exact) as (keyof ChangeLimits)[])
       expect(accepts(bytes, { ...exact, [limit]: exact[limit] - 1 }), limit).toBe(false)
-  })
-
-  test('[WIRE-1] decodeChange refuses an oversized change before it hashes it', () => {
-    const padded = seal(bytesOf(contentOf(assemble()), new Uint8Array(LIMITS.maxChangeBytes)))
-    // The checksum follows the four magic bytes. A decoder that had hashed the change would name it as the fault.
-    padded[4]! ^= 1
-    expect(() => decodeChange(padded, LIMITS)).toThrow('the change is longer than')
-    expect(() => decodeChange(padded, { ...LIMITS, maxChangeBytes: padded.length })).toThrow('the checksum is wrong')
   })
 
   test('[WIRE-1] decodeChange refuses a change with any bit flipped', () => {

@@ -185,14 +185,17 @@ export class QuorumReads {
     try {
       // A peer that answers `corrupt` and still sends a record has not verified it yet.
       const state = reply.type === 'copy' || reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
-      const recordsForPeer =
-        state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)
-      question.responses.set(region, state)
-      updateTally = TALLY_UPDATES[state]
+      const merged = state === 'unreadable' ? undefined : await mergeAnswer(this.#context, peer, question.key, reply)
+      const isQuorumRead = question.kind === 'ask'
+      // A region whose record we have skipped counts as failed, because the read would miss its writes.
+      if (!(isQuorumRead && merged?.isSkipped)) {
+        question.responses.set(region, state)
+        updateTally = TALLY_UPDATES[state]
+      }
       // Only a quorum read repairs the peer. Otherwise, the small deltas that it lacks are already on their way.
-      if (recordsForPeer === undefined || question.kind !== 'ask') return undefined
+      if (merged?.repair === undefined || !isQuorumRead) return undefined
       this.#context.totals.repaired.read++
-      return recordsForPeer
+      return merged.repair
     } finally {
       question.mergesInFlight--
       this.#updateTally(

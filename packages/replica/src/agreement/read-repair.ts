@@ -40,34 +40,47 @@ export const answerQuestion = async (
   return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
 }
 
-/** Merges a record as a part of the peer's feed that has come early, so that our own feed does not carry it back. */
+/**
+ * Merges the record in a peer's answer. Returns false if it was skipped. A `copy` counts as a part of the peer's feed
+ * that has come early, so that our own feed does not carry it back.
+ */
 const mergeRecord = async (
   intake: Intake,
   { region, feed }: Peer,
   key: SessionKey,
-  { record, through }: RecordReply,
-) => {
-  const origin = { feed, sequence: through }
-  const { writes } = await intake.applyItems({ region, items: [recordItem(key, record)], origin, arrival: 'ahead' })
+  reply: VersionReply | RecordReply,
+): Promise<boolean> => {
+  if (reply.type === 'tell') return (await intake.mergeRecords([{ key, record: reply.record! }], region)) === 0
+  const origin = { feed, sequence: reply.through }
+  const items = [recordItem(key, reply.record)]
+  const { writes, refusedKeys } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
   await Promise.all(writes)
+  return refusedKeys.length === 0
 }
 
-/** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's record lacks anything. */
+interface MergedAnswer {
+  /** True if this region has skipped the peer's record. */
+  readonly isSkipped: boolean
+  /** Our record, if the peer's record differs from it. */
+  readonly repair?: Records
+}
+
+/** Merges a peer's answer, and waits for the journal. */
 export const mergeAnswer = async (
   { store, intake, totals }: ReadRepairContext,
   peer: Peer,
   key: SessionKey,
   reply: VersionReply | RecordReply,
-): Promise<Records | undefined> => {
-  if (reply.type === 'tell' && reply.what === 'same') return undefined
+): Promise<MergedAnswer> => {
+  if (reply.type === 'tell' && reply.what === 'same') return { isSkipped: false }
+  let isSkipped = false
   const theirVersion = reply.record && recordVersion(decodeRecord(reply.record))
   if (reply.record) {
     const versionBefore = versionOf(await store.journaled(key))
-    if (reply.type === 'copy') await mergeRecord(intake, peer, key, reply)
-    else await intake.mergeRecords([{ key, record: reply.record }], peer.region)
+    isSkipped = !(await mergeRecord(intake, peer, key, reply))
     if (versionOf(await store.journaled(key)) !== versionBefore) totals.repaired.read++
   }
   const stored = await store.journaled(key)
-  if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
-  return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
+  if (stored.state !== 'held' || versionOf(stored) === theirVersion) return { isSkipped }
+  return { isSkipped, repair: { type: 'records', records: [{ key, record: stored.encoded }], absent: [] } }
 }

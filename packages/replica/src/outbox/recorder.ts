@@ -7,6 +7,7 @@ import type { EndedRecord, EventKind, FeedId, Item, LiveRecord, SessionKey } fro
 import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
+import { maxMergedBytesOf } from '../options.js'
 import type { AnnouncedSessions } from './announced.js'
 import { writeEvent } from './event-codec.js'
 import {
@@ -146,7 +147,7 @@ export class Recorder {
     if (overtaken === undefined) return false
     const { store, settings, clock } = this.#context
     const { tombstone, end, entry: before } = overtaken
-    const decision = applyItem(before?.record, item, { maxFrameBytes: settings.limits.maxFrameBytes, now: clock.now() })
+    const decision = applyItem(before?.record, item, { maxMergedBytes: maxMergedBytesOf(settings), now: clock.now() })
     const after = store.preview(key, before ?? { state: 'absent' }, decision)
     if (after === undefined) return false
     // The end has now arrived in its order, so nothing of this session is left in that feed.

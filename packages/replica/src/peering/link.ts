@@ -337,6 +337,7 @@ export class Link {
       case 'seek':
         this.#setDirectFeeds(message.linked)
         this.#outbound.resume({ scanned: 0, isPaused: false, ...message }, message.epoch)
+        this.#overtaking?.resendWrites()
         this.pump()
         break
       case 'busy':
@@ -354,6 +355,9 @@ export class Link {
         break
       case 'ahead':
         this.#handleAhead(message)
+        break
+      case 'skipped':
+        this.#overtaking!.skipped(message)
         break
       case 'stored':
         this.#overtaking!.stored(message)
@@ -390,7 +394,7 @@ export class Link {
       throw new SojournError('LINK_OVERLOADED', `${limit} frames wait for the disk (limits.maxPendingFrames)`, {
         limit,
       })
-    storeAhead(this.#context, this.peer, message)
+    storeAhead(this.#context, this, message)
       .then((reply) => this.send(reply))
       .catch((error: unknown) => this.#onReceiveError(error))
       .finally(() => this.#storingAhead--)

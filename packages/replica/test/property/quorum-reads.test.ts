@@ -53,6 +53,7 @@ const regionOf = ({ local, peers }: Pick<Case, 'local' | 'peers'>, journalWrite 
     await journalWrite()
     stored.revision = Math.max(stored.revision, (decodeRecord(record) as EndedRecord).end.retainUntil)
     if (stored.state === 'corrupt') stored.state = 'sound'
+    return 0
   }
   const unverified = new Map(local.state === 'unverified' ? [[KEY, 1]] : [])
   const reads = new QuorumReads({

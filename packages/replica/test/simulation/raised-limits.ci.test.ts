@@ -1,6 +1,6 @@
 /** A limit is raised region by region. Size limits apply to a region's own writes, and it stores whatever fits a frame. */
 import { describe, expect, it } from 'vitest'
-import { contents, type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
+import { type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
 
 const LOW = { maxKeyBytes: 100, maxSessionBytes: 4_096, maxRecordBytes: 8_192 }
 const HIGH = { maxKeyBytes: 400, maxSessionBytes: 40_000, maxRecordBytes: 80_000 }
@@ -124,18 +124,44 @@ describe('[DATA-3] concurrent writes of the largest size', () => {
       expect(regions.faults).toEqual([])
     }))
 
-  it('are reported if they would outgrow a frame, stop no link, and merge once the session has shrunk', () =>
+  it('[QUO-5] merge beyond a frame, and so do later writes', () =>
     withMerge(57_000, async (regions, id) => {
-      for (const region of regions.all) expect(Object.keys((await region.get(id))!.data)).toHaveLength(2)
-      expect(new Set(regions.faults.map(({ code }) => code))).toEqual(new Set(['ITEM_REFUSED']))
-      await regions.eu.create({}, all)
-
-      await regions.eu.update(id, (draft) => void delete draft.eu)
-      const haveMerged = async () => {
-        const held = await Promise.all(regions.all.map(contents))
-        return new Set(held.map((each) => JSON.stringify(each))).size === 1
-      }
-      await regions.until(haveMerged, 'anti-entropy')
-      expect((await regions.eu.get(id))?.data).toEqual({ us: VALUE, ap: VALUE })
+      await regions.eu.update(id, (draft) => void Object.assign(draft, { eu: text(18_900) }), all)
+      for (const region of regions.all)
+        expect((await region.get(id, { read: 'all' }))?.data).toEqual({ eu: text(18_900), us: VALUE, ap: VALUE })
+      expect(regions.faults).toEqual([])
     }))
+})
+
+it('[DATA-3] a region with smaller frames stores a session that outgrows them by small writes, up to the limit of merges', () => {
+  const SMALL = { maxSessionBytes: 50_000, maxRecordBytes: 100_000, maxFrameBytes: 600_000 }
+  const LARGE = { maxSessionBytes: 10_000_000, maxRecordBytes: 20_000_000, maxFrameBytes: 21_000_000 }
+  const VALUE = 'x'.repeat(500_000)
+  /** So many values fit into the limit of merges, which is two frames of the default size. */
+  const FITTING_COUNT = 16
+
+  const each = { eu: { limits: LARGE }, us: { limits: SMALL } }
+  return withRegions(['eu', 'us'], { seed: 1, each }, async (regions) => {
+    const { eu, us } = regions
+    const { id } = await eu.create({}, all)
+    const { failures } = us.status().links.eu!
+    for (let n = 0; n < FITTING_COUNT; n++) await eu.update(id, { [n]: VALUE }, all)
+    expect(us.status().totals.refusedItems).toBe(0)
+
+    const sequence = eu.status().head
+    await eu.update(id, { more: VALUE })
+    await eu.create({}, all)
+    expect(us.status().totals.refusedItems).toBe(1)
+    expect(Object.keys((await us.get(id))!.data)).toHaveLength(FITTING_COUNT)
+    expect(us.status().links.eu!.failures).toEqual(failures)
+
+    // An end is stored even if it shares a segment with the skipped write.
+    await regions.cutAll()
+    await eu.end(id)
+    const { store } = eu.runtime
+    const items = Array.from(store.tail.after(sequence), ({ item }) => item)
+    const origin = { feed: store.actor, sequence: store.committed }
+    await us.runtime.intake.applyItems({ region: 'eu', items, origin, arrival: 'feed' })
+    expect(await us.get(id)).toBeUndefined()
+  })
 })

@@ -33,7 +33,7 @@ const crowded = (mode: Segment['mode'] = 'live') => {
   /** Receives a segment with the next sequence. */
   const receive = (fields: Partial<Segment> = {}, result: Partial<AppliedItems> = {}) => {
     const range = { from: inbound.position, through: inbound.position + 1 }
-    applied = { writes: [], lastCommit: 0, missingRecords: [], ...result }
+    applied = { writes: [], lastCommit: 0, missingRecords: [], refusedKeys: [], ...result }
     inbound.received({ type: 'segment', epoch: 0, mode, needs: [], holds: [], items: [], ...range, ...fields })
   }
   const unblock = (through = 1) => {

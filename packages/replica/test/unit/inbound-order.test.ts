@@ -64,7 +64,7 @@ describe('[STORE-1] the queue of received segments', () => {
     expect(inbound.isWriting).toBe(true)
     for (let through = 1; through <= 5; through++) {
       expect(reading.map((each) => each.through)).toEqual([through])
-      reading.pop()!.done({ writes: [], lastCommit: 0, missingRecords: [] })
+      reading.pop()!.done({ writes: [], lastCommit: 0, missingRecords: [], refusedKeys: [] })
       await nextTick()
       expect(received.at(-1)).toBe(through)
     }
@@ -88,7 +88,7 @@ describe('[STORE-1] the queue of received segments', () => {
     const closing = open()
     for (const from of [0, 1]) closing.received(segment(from))
     closing.close()
-    reading.pop()!.done({ writes: [], lastCommit: 0, missingRecords: [] })
+    reading.pop()!.done({ writes: [], lastCommit: 0, missingRecords: [], refusedKeys: [] })
     await nextTick()
     expect(reading).toEqual([])
   })

@@ -45,7 +45,7 @@ class Receiver extends StoreMachine {
     return new Intake({
       ...listeners,
       store: this.store,
-      settings: { limits },
+      settings: { limits, members: 2 },
       clock: { now: () => this.now },
     } as never)
   }

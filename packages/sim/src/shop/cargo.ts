@@ -10,7 +10,7 @@ import { PRODUCTS, type Product } from './clicks.js'
 export type Cargo = Product | 'logout' | 'renewal' | 'confirmation' | 'session'
 
 /** Limits for decoding a change. They are enough for the change of one click. */
-const DECODE_LIMITS = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
+const DECODE_LIMITS = { maxOps: 16, maxPreds: 16, maxDeps: 1_024 }
 
 const cargoOfItem = (item: Item): Cargo => {
   if (item.type === 'lease') return 'renewal'

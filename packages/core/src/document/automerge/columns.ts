@@ -128,6 +128,6 @@ export const readDeltas = (reader: ByteReader, size: number, count: number): num
   return values
 }
 
-/** Reads a column of at most `max` strings of at most `maxBytes` bytes each. */
-export const readTexts = (reader: ByteReader, size: number, max: number, maxBytes: number): string[] =>
-  readRuns(reader, size, max, readText, maxBytes)
+/** Reads a column of at most `max` strings. */
+export const readTexts = (reader: ByteReader, size: number, max: number): string[] =>
+  readRuns(reader, size, max, readText, Number.MAX_SAFE_INTEGER)

@@ -70,14 +70,10 @@ export const compareOpIds = (a: OpId, b: OpId): number =>
   a.counter - b.counter || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0)
 
 export interface ChangeLimits {
-  /** Bytes of one encoded change. */
-  readonly maxChangeBytes: number
   /** Operations in one change. */
   readonly maxOps: number
   /** Predecessors in one change, over all its operations. */
   readonly maxPreds: number
   /** Changes that one change may build on. */
   readonly maxDeps: number
-  /** Bytes of one key. */
-  readonly maxKeyBytes: number
 }

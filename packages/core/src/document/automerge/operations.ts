@@ -317,7 +317,7 @@ export const readOps = (
   const sizes = readColumnSizes(reader)
   const objectActors = readNullableUints(reader, sizes[0]!, limits.maxOps, actors.length - 1)
   const objectCounters = readNullableUints(reader, sizes[1]!, limits.maxOps, MAX_COUNTER)
-  const keys = readTexts(reader, sizes[2]!, limits.maxOps, limits.maxKeyBytes)
+  const keys = readTexts(reader, sizes[2]!, limits.maxOps)
   const count = keys.length
   const hasObjects = objectActors.length > 0
   if (objectActors.length !== (hasObjects ? count : 0) || objectCounters.length !== objectActors.length)

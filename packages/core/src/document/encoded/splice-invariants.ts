@@ -17,7 +17,7 @@ import type { SplicedEdits } from './splice.js'
 const MAX_CHECKED_BYTES = 8_192
 
 const { MAX_SAFE_INTEGER: ANY } = Number
-const NO_LIMITS: ChangeLimits = { maxChangeBytes: ANY, maxOps: ANY, maxPreds: ANY, maxDeps: ANY, maxKeyBytes: ANY }
+const NO_LIMITS: ChangeLimits = { maxOps: ANY, maxPreds: ANY, maxDeps: ANY }
 
 const isEncodingOf = (bytes: Uint8Array, fold: FoldedDocument): boolean =>
   Buffer.compare(bytes, writeDocument(new ByteWriter(), fold).take()) === 0

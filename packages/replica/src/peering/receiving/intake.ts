@@ -10,7 +10,6 @@ import {
   decodeRecord,
   frontierOf,
   isSojournError,
-  recordBytesPerFrame,
   restoreIdleTimeout,
   SojournError,
 } from '@sojourn/core/internal'
@@ -19,6 +18,7 @@ import type { Records } from '@sojourn/wire'
 import type { Actors } from '../../actors.js'
 import type { Conflicts } from '../../conflicts.js'
 import type { ReplicaContext } from '../../context.js'
+import { maxMergedBytesOf } from '../../options.js'
 import type { Outbox } from '../../outbox/outbox.js'
 import { type LateWriteContext, LateWrites } from './late-writes.js'
 import { OverdueRecords } from './overdue-records.js'
@@ -52,6 +52,8 @@ export interface AppliedItems {
   readonly lastCommit: number
   /** The keys of deltas whose base record is missing here. */
   readonly missingRecords: readonly SessionKey[]
+  /** The keys of the items that were skipped. */
+  readonly refusedKeys: readonly SessionKey[]
 }
 
 /** The decision about an item, before it is committed. */
@@ -104,12 +106,13 @@ export class Intake {
 
   get #mergeOptions() {
     const { settings, clock } = this.#context
-    return { maxFrameBytes: settings.limits.maxFrameBytes, now: clock.now() }
+    return { maxMergedBytes: maxMergedBytesOf(settings), now: clock.now() }
   }
 
   /**
    * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
-   * nothing. An item from a clock that is far ahead is ignored, so that it does not block the feed.
+   * nothing. An item that is dated far ahead, or that grows a record beyond the limit of merges, is skipped, so that it
+   * does not block the feed.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
   applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
@@ -136,7 +139,9 @@ export class Intake {
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
     const accepted: DecidedItem[] = []
-    let refusedCount = 0
+    const refusedKeys: SessionKey[] = []
+    /** The stored state of each record that an item would have grown too much. */
+    const outgrown = new Map<SessionKey, RecordRead>()
     let lastCommit = 0
     // First decide on all items, which throws for a malformed one. An item sees the results of the earlier ones.
     for (let index = 0; index < items.length; index++) {
@@ -148,22 +153,23 @@ export class Intake {
       const hasView = stored.state === 'held' && stored.view !== undefined
       const decision = applyItem(before, item, mergeOptions, hasView)
       if (decision.isMissing) missingRecords.add(key)
-      if (decision.isRefused) refusedCount++
+      if (decision.isRefused) refusedKeys.push(key)
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
       if (decision.next) changedRecords.set(key, decision.next)
     }
-    this.#reportRefusedItems(region, refusedCount)
     for (const { key, decision, reading, bytes } of accepted) {
       // The items of an unknown record are judged together, because a later one may renew it.
       if (reading?.state === 'absent' && !this.#overdueRecords.admit(region, key, changedRecords.get(key)!, now))
         changedRecords.delete(key)
       if (!changedRecords.has(key)) continue
-      // An earlier item changed this record. That commit is still pending, so the read is synchronous.
-      const current = reading ?? (store.read(key, 'memory') as RecordRead)
       const { next } = decision
+      // The items after a skipped one build on it, except for an end.
+      if (outgrown.has(key) && next?.kind !== 'ended') continue
+      // An earlier item changed this record. That commit is still pending, so the read is synchronous.
+      const current = reading ?? outgrown.get(key) ?? (store.read(key, 'memory') as RecordRead)
       if (arrival === 'ahead' && next?.kind === 'ended') outbox.rememberOvertaken(key, current, next, origin)
       const isLate = this.lateWrites.mustForward(region, recordOf(current), decision, now)
       const options = { source: region, origin, bytes, isCatchUp, isLate, checkSize: this.#checkSize }
@@ -171,33 +177,37 @@ export class Intake {
       if (committed) {
         lastCommit = committed.sequence
         writes.add(committed.done!)
+        outgrown.delete(key)
       } else {
-        // The record would outgrow a frame. Its later items build on this one, but its latest state may fit again.
-        changedRecords.delete(key)
-        missingRecords.add(key)
+        outgrown.set(key, current)
+        refusedKeys.push(key)
       }
     }
+    this.#reportRefusedItems(region, refusedKeys.length)
     const recorded = arrival === 'ahead' ? undefined : outbox.recordOvertaken(items, origin)
     if (recorded) writes.add(recorded)
     for (const written of this.#restoreChosenTimeouts()) writes.add(written)
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()
     if (writable) writes.add(writable)
-    return { writes: [...writes], lastCommit, missingRecords: [...missingRecords] }
+    return { writes: [...writes], lastCommit, missingRecords: [...missingRecords], refusedKeys }
   }
 
+  /** Tells the operator and all peers, because each may have these items. They must know before we acknowledge them. */
   #reportRefusedItems(region: string, count: number): void {
     if (count === 0) return
-    this.#context.totals.refusedItems += count
-    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or that a merge would grow beyond limits.maxFrameBytes. The replica ignored them`
-    this.#context.reportFault(new SojournError('ITEM_REFUSED', text))
+    const { links, totals, settings, reportFault } = this.#context
+    for (const link of links) if (link.can('skipped')) link.send({ type: 'skipping' })
+    totals.refusedItems += count
+    const text = `${region} sent ${count} sessions that have timestamps more than a day ahead of the local clock, or that a merge would grow beyond ${maxMergedBytesOf(settings)} bytes (limits.maxFrameBytes for each region). The replica ignored them`
+    reportFault(new SojournError('ITEM_REFUSED', text))
   }
 
-  /** Refuses to grow a record beyond a frame, because it would then stop every link that has to carry it. */
+  /** Keeps a peer from growing a record without end. */
   readonly #checkSize: NonNullable<TransactOptions['checkSize']> = (bytes, _next, before) => {
-    const limit = recordBytesPerFrame(this.#context.settings.limits)
+    const limit = maxMergedBytesOf(this.#context.settings)
     // A record from an earlier version, or from before the limit was lowered, can be larger already.
-    if (bytes <= limit || (before.state === 'held' && before.size > limit)) return
+    if (bytes <= limit || (before.state === 'held' && bytes <= before.size)) return
     throw new SojournError('SESSION_TOO_LARGE', `a merge would have ${bytes} bytes`, { limit })
   }
 
@@ -252,10 +262,10 @@ export class Intake {
   }
 
   /**
-   * Merges whole records into the store. Resolves when they are in the journal.
+   * Merges whole records into the store. Resolves when they are in the journal, with the number of skipped ones.
    * @throws RECORD_INVALID, STORE_FAILED
    */
-  async mergeRecords(records: Records['records'], region: string): Promise<void> {
+  async mergeRecords(records: Records['records'], region: string): Promise<number> {
     const { store } = this.#context
     const decoded = records.map(({ key, record }) => ({ key, theirs: decodeRecord(record) }))
     let refusedCount = 0
@@ -278,5 +288,6 @@ export class Intake {
     this.#reportRefusedItems(region, refusedCount)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
+    return refusedCount
   }
 }

@@ -3,7 +3,7 @@
  *
  * - *questions* about one record, from a peer's quorum read or lookup, and the answers to ours;
  * - *anti-entropy*, in which the two sides compare digests and exchange the records that differ;
- * - notices about the catch-up, options, formats, splits and delivered events.
+ * - notices about the catch-up, skipped records, options, formats, splits and delivered events.
  *
  * The parts of the replica that decide about these (`agreement/`, the gates, the outbox) know nothing of pacing. This
  * file passes each message to its part, and sends the reply in the right lane, or drops it if the link is too full.
@@ -76,8 +76,9 @@ export class SideMessages {
    * @param peerHasThrough the sequence through which the peer has our feed
    */
   onLinked(peerHasThrough: number): void {
-    const { settings, outbox } = this.#context
+    const { settings, outbox, totals } = this.#context
     const { link, host } = this.#options
+    if (totals.refusedItems > 0 && link.can('skipped')) link.send({ type: 'skipping' })
     if (link.can('options')) link.send({ type: 'options', hashes: settings.sharedOptions })
     outbox.onLinked(link)
     host.split.sendState(link)
@@ -153,7 +154,7 @@ export class SideMessages {
   }
 
   #handleNotice(message: Message): boolean {
-    const { outbox } = this.#context
+    const { outbox, writes } = this.#context
     const { link, host } = this.#options
     switch (message.type) {
       case 'keys':
@@ -169,8 +170,7 @@ export class SideMessages {
         link.vouching.onRelaying(message.region)
         break
       case 'skipping':
-      case 'skipped':
-        // A peer of version 0.9 skips records that exceed its limits. It reports that to its own operator.
+        writes.skipping.add(link.peer.region)
         break
       case 'options':
         this.#compareOptions(message.hashes)
@@ -195,9 +195,10 @@ export class SideMessages {
    * digests differ anyway, so they are ignored.
    */
   compareRootDigest({ sum }: Heartbeat): void {
-    const { digests } = this.#context
+    const { digests, writes } = this.#context
     const { link } = this.#options
     if (!link.isInSync || !link.can('digest')) return
+    if (sum === digests.rootDigest) writes.recordEqual(link.peer.region)
     this.#sendIfAny(digests.receivedRootDigest(link.peer, sum), 'bulk')
   }
 

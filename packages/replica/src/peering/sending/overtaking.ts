@@ -7,16 +7,18 @@
  * in any order and any number of times. The commits still follow in their order, and only then does the peer count them
  * as a part of the feed that it has.
  *
- * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting.
+ * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting, and the first
+ * awaited write of each record for a peer that is skipping. Its acknowledgements do not show which records it has.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
 import type { FeedSnapshot, RecordStore } from '@sojourn/store'
-import { type AheadItems, type AheadReply, encodeMessage, type Lane } from '@sojourn/wire'
+import { type AheadItems, type AheadReply, encodeMessage, type Lane, type Message } from '@sojourn/wire'
 import { versionText } from '../../agreement/digests.js'
+import type { Proof } from '../../agreement/skipping-peers.js'
 import type { AwaitedWrite } from '../../agreement/write-quorum.js'
 import type { LinkContext } from '../link-host.js'
-import type { Peer } from '../peer.js'
+import type { Peer, PeerLink } from '../peer.js'
 import type { Backlog } from './backlogs.js'
 import type { Lanes } from './lanes.js'
 import { RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
@@ -28,6 +30,8 @@ const CHECK_MS = 50
 const END_BYTES = 64
 /** The share of `limits.maxUnackedBytes` that each lane may have unconfirmed. */
 const UNCONFIRMED_SHARE = 1 / 8
+
+type SkippedItems = Extract<Message, { type: 'skipped' }>
 
 export interface OvertakingOptions {
   readonly peer: Peer
@@ -49,8 +53,10 @@ interface Unconfirmed {
   readonly through: number
   /** The memory that the peer needs for it. */
   readonly bytes: number
+  /** The records in it that the peer could not accept. */
+  skipped?: ReadonlySet<SessionKey>
   /** @param differing the records that the peer does not have in our version */
-  readonly onStored: (differing: ReadonlySet<SessionKey>) => void
+  readonly onStored: (differing: ReadonlySet<SessionKey>, skipped?: ReadonlySet<SessionKey>) => void
 }
 
 /**
@@ -141,10 +147,12 @@ export class Overtaking {
   /** Sends the ends and writes that would otherwise be delayed. Call it after `Outbound.pump`. */
   pump(): void {
     const { store, writes } = this.#context
-    const { backlog, isDelayed, isLate } = this.#options
+    const { peer, backlog, isDelayed, isLate } = this.#options
     const { acked } = backlog
     if (this.#task.isClosed) return
-    this.#confirmThrough(acked)
+    const isSkipping = writes.skipping.has(peer.region)
+    this.#confirmThrough(acked, isSkipping)
+    if (isSkipping) this.#fillWritesLane(/* onlyUnproven */ true)
     if (acked >= store.committed && !this.hasEarlierEnds) return
     const hasLateAcks = isLate()
     if (hasLateAcks || isDelayed()) this.#freshEnds.list(store, acked)
@@ -152,8 +160,13 @@ export class Overtaking {
     if (this.#earlierEnds.waiting) this.#fillLane('bulk', () => this.#sendEnds('bulk', this.#earlierEnds))
     if (writes.pending === 0) return
     // A write goes ahead only once its acknowledgement is late. No event says so, so a timer checks again.
-    if (hasLateAcks && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
-    else if (!hasLateAcks && !this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
+    if (hasLateAcks) this.#fillWritesLane(/* onlyUnproven */ false)
+    else if (!this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
+  }
+
+  #fillWritesLane(onlyUnproven: boolean): void {
+    if (this.#unsentWrites(onlyUnproven).next().done) return
+    this.#fillLane('writes', () => this.#sendWrites(onlyUnproven))
   }
 
   /**
@@ -216,32 +229,35 @@ export class Overtaking {
     return stored.state === 'held' ? recordItem(key, stored.encoded) : undefined
   }
 
-  /** Yields the waiting writes that this link has yet to send, or must send again. */
-  *#unsentWrites(): Generator<AwaitedWrite, undefined> {
-    for (const write of this.#context.writes.awaiting(this.#options.peer.region))
-      if ((this.#sentWrites.get(write) ?? 'needsRecords') === 'needsRecords') yield write
-  }
-
-  get #nextWrite(): AwaitedWrite | undefined {
-    return this.#unsentWrites().next().value
+  /**
+   * Yields the waiting writes that this link has yet to send, or must send again.
+   * @param onlyUnproven leaves out the writes that the peer's acknowledgement will confirm
+   */
+  *#unsentWrites(onlyUnproven: boolean): Generator<AwaitedWrite, undefined> {
+    const { writes } = this.#context
+    const { region } = this.#options.peer
+    for (const write of writes.awaiting(region)) {
+      const isUnsent = (this.#sentWrites.get(write) ?? 'needsRecords') === 'needsRecords'
+      if (isUnsent && (!onlyUnproven || writes.skipping.needsProof(region, write.keys))) yield write
+    }
   }
 
   /**
    * Sends one frame of awaited writes. Each delta comes with the version that its record has here. The peer names the
    * records that end up with another version, and their writes are sent again.
    */
-  async #sendWrites(): Promise<void> {
+  async #sendWrites(onlyUnproven: boolean): Promise<void> {
     const { store, writes } = this.#context
     const { peer, lanes } = this.#options
-    const sent: AwaitedWrite[] = []
+    const sent = new Map<AwaitedWrite, Proof[]>()
     const items: Uint8Array[] = []
     const versions = new Map<SessionKey, string>()
     let bytes = 0
-    for (const write of this.#unsentWrites()) {
+    for (const write of this.#unsentWrites(onlyUnproven)) {
       if (bytes >= lanes.frameBytes || items.length >= this.#maxItemsPerFrame) break
       const isFirstAttempt = !this.#sentWrites.has(write)
       this.#sentWrites.set(write, isFirstAttempt ? 'delta' : 'records')
-      sent.push(write)
+      sent.set(write, writes.skipping.beginProofs(peer.region, write.keys))
       for (const key of write.keys) {
         const delta = isFirstAttempt ? this.#deltaOf(key, write.sequence) : undefined
         const item = delta ?? (await this.#wholeRecord(key))
@@ -251,12 +267,17 @@ export class Overtaking {
       }
     }
     const listed = Array.from(versions, ([key, version]) => ({ key, version }))
-    this.#send('writes', items, listed, (differing) => {
-      for (const write of sent) {
-        const differs = write.keys.some((key) => differing.has(key))
-        if (this.#sentWrites.get(write) !== 'records' && differs) this.#sentWrites.set(write, 'needsRecords')
-        else writes.recordStored(peer.region, write)
+    this.#send('writes', items, listed, (differing, skipped) => {
+      const confirmedProofs: Proof[] = []
+      for (const [write, proofs] of sent) {
+        const isAmong = (keys?: ReadonlySet<SessionKey>) => write.keys.some((key) => keys?.has(key))
+        if (this.#sentWrites.get(write) !== 'records' && isAmong(differing)) this.#sentWrites.set(write, 'needsRecords')
+        else if (!isAmong(skipped)) {
+          writes.recordStored(peer.region, write)
+          confirmedProofs.push(...proofs)
+        }
       }
+      writes.recordProofs(peer.region, confirmedProofs)
     })
   }
 
@@ -296,26 +317,50 @@ export class Overtaking {
     this.#confirm(number, new Set(differing))
   }
 
+  /**
+   * Call it when the peer pauses or resumes our feed. Its storage may have refused the writes that were sent ahead, and
+   * it then never answers them. If it is skipping, no acknowledgement confirms them either, so they are sent again.
+   */
+  resendWrites(): void {
+    const { writes } = this.#context
+    const { region } = this.#options.peer
+    if (!writes.skipping.has(region)) return
+    for (const [number, { lane }] of this.#unconfirmed) if (lane === 'writes') this.#remove(number)
+    for (const write of writes.awaiting(region)) this.#sentWrites.delete(write)
+  }
+
+  /** Notes the records that the peer's next confirmation does not cover. */
+  skipped({ number, keys }: SkippedItems): void {
+    const message = this.#unconfirmed.get(number)
+    if (message) message.skipped = new Set(keys)
+  }
+
   /** Confirms the messages that an acknowledgement covers. Their own confirmations may have been lost. */
-  #confirmThrough(acked: number): void {
-    for (const [number, { through }] of this.#unconfirmed) {
+  #confirmThrough(acked: number, isSkipping: boolean): void {
+    for (const [number, { lane, through }] of this.#unconfirmed) {
       if (through > acked) return
-      this.#confirm(number, new Set())
+      if (!isSkipping || lane !== 'writes') this.#confirm(number, new Set())
     }
   }
 
   #confirm(number: number, differing: ReadonlySet<SessionKey>): void {
+    const message = this.#remove(number)
+    message?.onStored(differing, message.skipped)
+  }
+
+  #remove(number: number): Unconfirmed | undefined {
     const message = this.#unconfirmed.get(number)
-    if (message === undefined) return
+    if (message === undefined) return undefined
     this.#unconfirmed.delete(number)
     this.#unconfirmedBytes.set(message.lane, this.#unconfirmedBytes.get(message.lane)! - message.bytes)
-    message.onStored(differing)
+    return message
   }
 
   /** Stops, and leaves the progress in the backlog, so that the next link does not send the same ends again. */
   close(): void {
     if (this.#task.isClosed) return
     void this.#task.close()
+    this.#context.writes.skipping.onLinkEnded(this.#options.peer.region)
     this.#options.backlog.endsStoredThrough = this.endsStoredThrough
   }
 }
@@ -326,11 +371,13 @@ export class Overtaking {
  */
 export const storeAhead = async (
   { intake, store, settings }: LinkContext,
-  { region, feed }: Peer,
+  link: PeerLink,
   { number, through, items, versions }: AheadItems,
 ): Promise<AheadReply> => {
+  const { region, feed } = link.peer
   const origin = { feed, sequence: through }
-  const { writes } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
+  const { writes, refusedKeys } = await intake.applyItems({ region, items, origin, arrival: 'ahead' })
+  if (refusedKeys.length > 0 && link.can('skipped')) link.send({ type: 'skipped', number, keys: refusedKeys })
   await Promise.all(writes)
   await settings.cachesInvalidated?.()
   const differs = ({ key, version }: AheadItems['versions'][number]) => {
