@@ -111,8 +111,10 @@ export class Candidacy {
     const { id, nonOwners, isDraining, ownShards } = this.#options
     const { contacts } = this
     const isLeaving = (other: string) => this.#isLeaving(other)
+    const isStandby = (other: string) =>
+      (other === id ? this.notice.taint : contacts.get(other)?.ownTaint) === 'standby'
     const hasSplitRows = ownShards().some(({ store }) => store.sweeper?.isSplit)
-    const eligibility = nonOwners.read(storedRoster, isDraining(), isLeaving, hasSplitRows)
+    const eligibility = nonOwners.read(storedRoster, isDraining(), isLeaving, hasSplitRows, isStandby)
     const { roster, eligibleIds, isNonOwner, hasCandidate } = eligibility
     contacts.update(roster)
     this.#recordOwners(roster)

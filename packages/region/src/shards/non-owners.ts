@@ -73,7 +73,7 @@ const votesOf = (
  * Returns the group whose settings apply: the one that runs the most shards or, in a tie, sets the most options. A
  * compatible group with more votes wins, so that the last old process of a rolling restart does not get all shards.
  */
-const leadingGroupIn = (processes: readonly ListedProcess[], { owners }: Roster, needsSecret: boolean) => {
+const leadingGroupIn = (processes: readonly ListedProcess[], owners: Roster['owners'], needsSecret: boolean) => {
   const shardCountOf = ({ ids }: SettingsGroup) => owners.filter((owner) => owner && ids.includes(owner.id)).length
   const optionCountOf = ({ fingerprints }: SettingsGroup) => differingOptions(fingerprints, {}).length
   const [first, ...others] = groupsOf(processes).sort(
@@ -120,6 +120,8 @@ export class NonOwners implements FormatHost {
   /** Those of {@link fingerprints} that decide where shards run. */
   #decisive: Fingerprints = {}
   #processesById = new Map<string, ListedProcess>()
+  /** The owners whose settings apply. */
+  #rulingOwners: Roster['owners'] = []
   /** True for a command that waits for an app's restart before it takes the shards. */
   readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
@@ -152,12 +154,14 @@ export class NonOwners implements FormatHost {
    * @param isDraining true if this process drains
    * @param isLeaving true for a process whose settings give way to those of any process that can replace it (ADR 102)
    * @param hasSplitRows true if a shard of this process has split rows, which earlier versions cannot take over
+   * @param isStandby true for a process with the taint `standby`
    */
   read(
     storedRoster: Roster,
     isDraining: boolean,
     isLeaving: (id: string) => boolean,
     hasSplitRows = false,
+    isStandby = (_id: string) => false,
   ): Eligibility {
     // A process publishes its settings only once, so they are parsed only once.
     const parse = (member: Member) => this.#processesById.get(member.id) ?? parseMember(member)
@@ -173,7 +177,11 @@ export class NonOwners implements FormatHost {
     const isReplaced = ({ member, fingerprints }: ListedProcess) =>
       isLeaving(member.id) && staying.some((other) => canReplace(other, fingerprints, this.#needsSecret))
     const remaining = processes.filter((process) => !isReplaced(process))
-    const leading = leadingGroupIn(remaining, storedRoster, this.#needsSecret)
+    // A process on standby frees all its shards at once. Its settings stay in force until its successor has opened one.
+    const isStandbyHandover =
+      !storedRoster.owners.some(Boolean) && this.#rulingOwners.some((owner) => owner && isStandby(owner.id))
+    if (!isStandbyHandover) this.#rulingOwners = storedRoster.owners
+    const leading = leadingGroupIn(remaining, this.#rulingOwners, this.#needsSecret)
     const hasApp = this.#hasApp()
     const mayRunShards = ({ member, isCommand, fingerprints, format, readsSplitRows }: ListedProcess) =>
       (isCommand ? !hasApp : fingerprints === undefined || leading?.ids.includes(member.id) === true) &&
@@ -182,7 +190,7 @@ export class NonOwners implements FormatHost {
     const { role } = this.fingerprints
     const isApp = role !== 'command'
     // A process that drains keeps its own settings in force until its successor has taken over, which may fail.
-    const inForce = isDraining ? leadingGroupIn(processes, storedRoster, this.#needsSecret) : leading
+    const inForce = isDraining ? leadingGroupIn(processes, this.#rulingOwners, this.#needsSecret) : leading
     const hasOtherSettings =
       isApp && inForce !== undefined && differingOptions(this.#decisive, inForce.fingerprints).length > 0
     this.#recordDifference(hasOtherSettings && !isDraining ? inForce.fingerprints : undefined)

@@ -94,6 +94,14 @@ describe.each(['directory', 'db'])('[RANK-6] processes that are all on standby, 
   })
 })
 
+it('[RANK-6] a script with more options gets no shard while a process on standby hands them all over', async () => {
+  const { world, open, first } = await startSharedRegion({ location: 'directory', shards: 1, ...ON_STANDBY })
+  const script = await open('eu-2', { ...ORDINARY, session: { atomic: ['/other'] } })
+  const owner = await open('eu-3', ORDINARY)
+  await world.after(5_000)
+  expect(shardCounts(first, script, owner)).toEqual([0, 0, 1])
+})
+
 it('[RANK-6] in a database, a short script on standby moves no shard', async () => {
   const { world, open, first } = await startSharedRegion(ON_STANDBY)
   await world.after(7_000)
