@@ -9,12 +9,12 @@ const TWO_DAYS_MS = 2 * 86_400_000
 const all = { write: 'all' } as const
 const expectUnmet = (call: Promise<unknown>) => expect(call).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
 
-type Name = 'eu' | 'us'
+type Name = 'eu' | 'us' | 'ap'
 
 interface Skipped extends Machines<Name> {
-  /** A session that eu created while its clock was far ahead, and that us has skipped. */
+  /** A session that eu created while its clock was far ahead, and that the others have skipped. */
   readonly skippedId: string
-  /** Another session, which us has confirmed since. */
+  /** Another session, which they have confirmed since. */
   readonly id: string
   readonly traffic: TrafficWatch
 }
@@ -25,7 +25,7 @@ const withSkipped = (test: (regions: Regions<Name>, skipped: Skipped) => Promise
   const each = { eu: { ports: { clock: { ...clock, now: () => clock.now() + errorMs } } } }
   const traffic = new TrafficWatch()
   const options = { seed: 1, ports: { clock }, each, wrapTransport: traffic.wrap }
-  return withRegions(['eu', 'us'], options, async (regions, machines) => {
+  return withRegions(['eu', 'us', 'ap'], options, async (regions, machines) => {
     await regions.cutAll()
     // A running region would not trust a jump of its clock.
     const restartWith = async (nextErrorMs: number) => {
@@ -61,14 +61,32 @@ describe('[QUO-3] [QUO-5] a region that has skipped a session', () => {
     }))
 
   it('gets the later writes of another session only once', () =>
-    withSkipped(async ({ eu, us }, { id, traffic }) => {
+    withSkipped(async ({ eu, us }, { id, traffic, time }) => {
+      await time.sleep(1_000)
       await eu.update(id, { n: 0 }, all)
       const types = await traffic.typesDuring(async () => {
-        for (let n = 1; n <= 5; n++) await Promise.all([eu.update(id, { n }, all), us.update(id, { there: n })])
+        for (let n = 1; n <= 5; n++) await eu.update(id, { n }, all)
       })
       expect(eu.runtime.writes.skipping.has('us')).toBe(true)
       expect(types).not.toContain('ahead')
       expect((await us.get(id))?.data.n).toBe(5)
+    }))
+
+  it('must confirm a session again after a third region has changed it', () =>
+    withSkipped(async ({ eu, ap }, { id, time }) => {
+      const { handle } = await eu.update(id, { n: 0 }, all)
+      await ap.update(id, { n: 1 })
+      await time.sleep(1_000)
+      const { skipping } = eu.runtime.writes
+      expect([skipping.needsProof('us', [handle]), skipping.needsProof('ap', [handle])]).toEqual([true, false])
+    }))
+
+  it('confirms the writes of other sessions through a relay', () =>
+    withSkipped(async (regions, { time }) => {
+      await regions.cut('eu', 'us')
+      await time.sleep(3_000)
+      const { id } = await regions.eu.create({ n: 1 }, all)
+      expect((await regions.us.get(id))?.data).toEqual({ n: 1 })
     }))
 
   it('confirms a write once its full storage has room again', () =>
