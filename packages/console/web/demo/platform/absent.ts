@@ -82,6 +82,11 @@ export class Conflicts {
   reportOverwritten(): void {}
 }
 
+/** Nobody runs `sojourn verify` in the demo. */
+export class RangeProofs {
+  received(): void {}
+}
+
 export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
@@ -151,6 +156,7 @@ export {
   absent as inspectSession,
   absent as isImpaired,
   absent as probeShard,
+  absent as rangesOfShard,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
   absent as tlsFaults,
