@@ -150,9 +150,8 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
 
   it.each([
     ['another item', { product: 'tea' }, { product: 'jam' }],
-    ['an equal item', { product: 'tea' }, { product: 'tea' }],
-    ['an item with its id', { sku: 'tea', quantity: 1 }, { sku: 'tea', quantity: 2 }],
-    ['an equal string', 'tea', 'tea'],
+    ['another variant', { productId: 7, size: 42 }, { productId: 7, size: 44 }],
+    ['another string', 'tea', 'jam'],
   ])('keeps %s that the document has inserted where both sides have removed one', async (_, removed, inserted) => {
     const { edit, update, outcome } = await exported({ cart: ['egg', removed] }, ['/cart'])
     edit((draft) => draft.cart.splice(1, 1, inserted))
@@ -160,10 +159,21 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
     expect(await outcome()).toEqual({ data: { cart: ['egg', inserted] }, dropped: [] })
   })
 
-  it('keeps an inserted item where both sides have removed several equal ones', async () => {
-    const { edit, update, merge } = await exported({ cart: ['tea', 'tea'] }, ['/cart'])
-    edit((draft) => draft.cart.splice(0, 2, 'tea'))
-    await update((draft) => draft.cart.splice(0))
+  it.each([
+    ['a string', 'tea', 'tea'],
+    ['an object', { product: 'tea' }, { product: 'tea' }],
+    ['a changed item with an id', { sku: 'tea', quantity: 1 }, { sku: 'tea', quantity: 2 }],
+  ])('does not restore %s that the document has moved, and the session has removed', async (_, item, moved) => {
+    const { edit, update, outcome } = await exported({ cart: ['jam', 'egg', item] }, ['/cart'])
+    edit((draft) => draft.cart.splice(0, 3, moved, 'egg', 'jam'))
+    await update((draft) => draft.cart.pop())
+    expect(await outcome()).toEqual({ data: { cart: ['egg', 'jam'] }, dropped: ['/cart/0'] })
+  })
+
+  it('adds only the items beyond those that the document has moved, if the session has emptied the list', async () => {
+    const { edit, update, merge } = await exported({ cart: ['tea'] }, ['/cart'])
+    edit((draft) => draft.cart.splice(0, 1, 'tea', 'tea'))
+    await update((draft) => Object.assign(draft, { cart: [] }))
     expect(await merge()).toEqual({ cart: ['tea'] })
   })
 
@@ -179,11 +189,44 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
     expect((await regions.us.get(id))?.data).toEqual({ cart: [{ product: 'jam' }] })
   })
 
-  it('keeps the first items of both sides, if the export had no list', async () => {
-    const { edit, update, merge } = await exported({}, ['/cart', '/shop/wishes'])
-    edit((draft) => Object.assign(draft, { cart: ['jam'], shop: { wishes: ['cup'] } }))
-    await update((draft) => Object.assign(draft, { cart: ['milk'], shop: { wishes: ['pot'] } }))
-    expect(await merge()).toEqual({ cart: ['milk', 'jam'], shop: { wishes: ['pot', 'cup'] } })
+  it.each([{}, { cart: null }])(
+    'keeps the first items of both sides in %j, if requests declare the list',
+    async (data) => {
+      const only = ['/cart', '/shop/wishes']
+      const { edit, merge, sessions, id } = await exported(data, only)
+      edit((draft) => Object.assign(draft, { cart: ['jam'], shop: { wishes: ['cup'] } }))
+      const fields = { cart: ['milk'], shop: { wishes: ['pot'] } }
+      await sessions.update(id, (draft) => void Object.assign(draft, fields), { merge: only })
+      expect(await merge()).toEqual({ cart: ['milk', 'jam'], shop: { wishes: ['pot', 'cup'] } })
+    },
+  )
+
+  it('joins the lists inside an object that both sides have created, if both declare that object', async () => {
+    const { edit, sessions, id } = await exported({}, ['/cart'])
+    const document = edit((draft) => Object.assign(draft, { cart: { items: [17] } }))
+    await sessions.update(id, (draft) => void Object.assign(draft, { cart: { items: [19] } }), { merge: ['/cart'] })
+    const { data } = await mergeDocument(sessions, id, document, { only: ['/cart'], merge: ['/cart'] })
+    expect(data.cart.items.toSorted()).toEqual([17, 19])
+  })
+
+  it('writes an undeclared array whole if both sides have created it, even if a request has edited it since', async () => {
+    const { edit, update, merge } = await exported({}, ['/*'])
+    const fields = { position: [48.1, 11.5], route: ['Rome', 'Bern'], topics: ['art'] }
+    edit((draft) => Object.assign(draft, fields))
+    await update((draft) => Object.assign(draft, { position: [52.5, 13.4], route: ['Oslo', 'Riga'], topics: ['art'] }))
+    await update((draft) => draft.topics.push('law'))
+    expect(await merge()).toEqual(fields)
+  })
+
+  it('writes new coordinates whole in a session that stores all new arrays as elements', async () => {
+    const { edit, update, merge } = await exported({}, ['/position'])
+    for (const key of 'abcdefghi') {
+      await update((draft) => Object.assign(draft, { [key]: [1] }))
+      await update((draft) => draft[key].push(2))
+    }
+    edit((draft) => Object.assign(draft, { position: [48.1, 11.5] }))
+    await update((draft) => Object.assign(draft, { position: [52.5, 13.4] }))
+    expect((await merge()).position).toEqual([48.1, 11.5])
   })
 
   it('stores an unsigned integer, and a field whose object was null', async () => {
@@ -316,7 +359,6 @@ describe('[AM-4] repeated and later merges', () => {
 
   it.each<[string, object, object]>([
     ['the same texts', { product: 17, size: 'M' }, { product: 19, size: 'M' }],
-    ['the same texts and another id', { productId: 17, size: 'M' }, { productId: 19, size: 'M' }],
     ['the same id and other texts', { productId: 17, size: 'M' }, { productId: 17, size: 'L' }],
   ])('does not take an item with %s for one that the document has added', async (_, added, other) => {
     const { edit, update, merge, sessions, id } = await exported({ cart: [] }, ['/cart'])
@@ -329,6 +371,30 @@ describe('[AM-4] repeated and later merges', () => {
     edit((draft) => draft.cart.shift())
     await refuses(merge(), 'DOCUMENT_OUTDATED')
     expect((await sessions.get(id))?.data).toEqual({ cart: [other, 'jam'] })
+  })
+
+  it.each([
+    ['its own id', { id: 7, state: 'new' }, { state: 'reserved', price: '4.50' }],
+    ["a product's id", { productId: 7, size: 'M' }, { price: '4.50', offerId: 1 }],
+  ])('finds an added item by %s, after the session has changed it', async (_, added, changes) => {
+    const { edit, update, outcome } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push(added))
+    await outcome()
+    await update((draft) => Object.assign(draft.cart[0], changes))
+    edit((draft) => Object.assign(draft.cart[0], { quantity: 2 }))
+    expect(await outcome()).toEqual({ data: { cart: [{ ...added, ...changes, quantity: 2 }] }, dropped: [] })
+  })
+
+  it('takes an added item for removed if no stored item has its id', async () => {
+    const { edit, update, outcome } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push({ productId: 17, size: 'M' }))
+    await outcome()
+    await update((draft) => draft.cart.splice(0, 1, { productId: 19, size: 'M' }))
+    const data = { cart: [{ productId: 19, size: 'M' }] }
+    edit((draft) => Object.assign(draft.cart[0], { size: 'L' }))
+    expect(await outcome()).toEqual({ data, dropped: ['/cart/0/size'] })
+    edit((draft) => draft.cart.pop())
+    expect(await outcome()).toEqual({ data, dropped: [] })
   })
 
   it('edits one of two equal items that the document has added, until the session changes one of them', async () => {
@@ -426,6 +492,12 @@ describe('[AM-6] the dropped edits of a merge', () => {
     (fields: object): Edit =>
     (draft) =>
       Object.assign(draft, fields)
+  const wrapperOf = (sessions: Replica, replace: (...call: Parameters<Replica['replace']>) => unknown): Replica =>
+    Object.assign(Object.create(sessions), {
+      get: sessions.get.bind(sessions),
+      mergeLog: sessions.mergeLog.bind(sessions),
+      replace,
+    })
   const rename: Edit = (draft) => Object.assign(draft.outline[0], { heading: 'Start' })
   const move = set({ address: { city: 'Oslo', zip: 2, tags: ['home'] } })
 
@@ -453,10 +525,10 @@ describe('[AM-6] the dropped edits of a merge', () => {
       ['/outline'],
     ],
     [
-      'the move of a changed item, which keeps the change',
+      'no move of a changed item, which keeps the change',
       (draft) => draft.outline.unshift({ ...draft.outline.pop() }),
       (draft) => Object.assign(draft.outline[1], { heading: 'Exit' }),
-      ['/outline/0', '/outline'],
+      [],
     ],
     [
       'a field whose object has become a string',
@@ -472,6 +544,32 @@ describe('[AM-6] the dropped edits of a merge', () => {
     edit(onDevice)
     await update(inRequest)
     expect((await outcome()).dropped).toEqual(dropped)
+  })
+
+  it('list no removal of an item whose id a new list lacks', async () => {
+    const { edit, update, outcome } = await exported({ cart: [{ id: 1 }] }, ['/cart'])
+    edit((draft) => draft.cart.pop())
+    await update((draft) => Object.assign(draft, { cart: [{ id: 2 }] }))
+    expect(await outcome()).toEqual({ data: { cart: [{ id: 2 }] }, dropped: [] })
+  })
+
+  it('list an increment whose item is removed just before the write, after other writes have delayed it', async () => {
+    const { edit, update, sessions, id } = await exported({ cart: [{ count: 1 }] }, ['/cart'], ['/cart/*/count'])
+    let attempts = 0
+    const busy = wrapperOf(sessions, async (...call) => {
+      await update((draft) => (++attempts <= 3 ? Object.assign(draft, { attempts }) : draft.cart.pop()))
+      return sessions.replace(...call)
+    })
+    const document = edit((draft) => draft.cart[0].count.increment(1))
+    expect((await mergeDocument(busy, id, document, { only: ['/cart'] })).dropped).toEqual(['/cart/0/count'])
+  })
+
+  it('are listed through a wrapper that inherits from a replica, and freezes its results', async () => {
+    const { edit, sessions, id } = await exported({}, ['/name'])
+    const wrapper = wrapperOf(sessions, async (...call) => Object.freeze(await sessions.replace(...call)))
+    const document = edit(set({ name: 'Ada', role: 'admin' }))
+    const { data, dropped } = await mergeDocument(wrapper, id, document, { only: ['/name'] })
+    expect([data, dropped]).toEqual([{ name: 'Ada' }, ['/role']])
   })
 
   it('list no edit of a nested item that a request has changed in place', async () => {

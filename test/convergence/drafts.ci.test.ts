@@ -26,6 +26,7 @@ const startApp = async (sessions: SessionApi) => {
   const names = Object.keys(scope).filter((name) => name !== 'default')
   new Function(`{ ${names} }`, RECIPE.replace(/^import .*/gm, ''))(scope)
   app.post('/login', (req, res) => res.json(Object.assign(req.session, { user: 'ada' }).id))
+  app.delete('/draft', (req, res) => res.json(delete req.session.draft))
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
   onTestFinished(async () => void (await stop()))
   return {
@@ -34,6 +35,7 @@ const startApp = async (sessions: SessionApi) => {
       await response.text()
       return response.headers.getSetCookie()[0]!.split(';')[0]!
     },
+    reset: async (cookie: string) => (await fetch(`${url}/draft`, { method: 'DELETE', headers: { cookie } })).text(),
     async download(cookie: string, actor?: string): Promise<Draft> {
       const response = await fetch(`${url}/draft`, { headers: { cookie } })
       return A.load(new Uint8Array(await response.arrayBuffer()), actor)
@@ -107,8 +109,11 @@ it("[README-1] the manual's recipe for drafts refuses strangers, other bytes, an
   const withPicture = (name: string) =>
     A.save(A.change(A.clone(blank), (draft) => Object.assign(draft, { [name]: new Uint8Array(randomBytes(40_000)) })))
   expect(await app.upload('', withPicture('first'))).toBe(401)
-  expect(await app.upload(cookie, Buffer.from('no document'))).toBe(500)
+  for (const bytes of [Buffer.from('no document'), Buffer.alloc(0), A.save(A.from({ text: 'unrelated' }))])
+    expect(await app.upload(cookie, bytes)).toBe(400)
   expect(await app.upload(cookie, withPicture('first'))).toBe(204)
   expect(await app.upload(cookie, withPicture('second'))).toBe(413)
   expect(Object.keys(await app.download(cookie)).sort()).toEqual(['first', 'text'])
+  await app.reset(cookie)
+  expect(await app.upload(cookie, withPicture('second'))).toBe(204)
 })

@@ -21,11 +21,11 @@ import {
   objectIdOf,
   originsIn,
 } from './document-data.js'
-import { checkItemsAreKnown, separateInsertions, storedIndexesOf } from './list-items.js'
+import { checkItemsAreKnown, joinsStoredList, separateInsertions, storedIndexesOf } from './list-items.js'
 import type { DataVersions } from './selection.js'
 
 export interface DocumentEdits extends Lineage {
-  /** The outermost lists that were changed in place, or created in an empty field. */
+  /** The outermost lists that were changed in place, or that join a list which the session has created, too. */
   readonly lists: readonly Pointer[]
   readonly counters: readonly Pointer[]
 }
@@ -66,7 +66,7 @@ export const editsBetween = (versions: DataVersions, data?: object, atomic?: Poi
     const storedIndexes = storedIndexesOf(items, storedItems)
     const knownOrigins = originsIn(items, next)
     const isInPlace = haveSameObjectId(base, next)
-    if ((isInPlace || base === undefined) && !isInList) lists.push(pattern)
+    if (!isInList && (isInPlace || joinsStoredList(base, next, stored))) lists.push(pattern)
     if (isInPlace) origins.set(path, knownOrigins)
     if (isInPlace && !(atomic && isAtOrBelow(atomic, path))) {
       checkItemsAreKnown(items, next, path)

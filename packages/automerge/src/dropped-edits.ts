@@ -6,7 +6,6 @@ import {
   childOf,
   elementIdsOf,
   idsOf,
-  isContainer,
   isPlainObject,
   matchElements,
   NEW,
@@ -15,7 +14,7 @@ import {
   tokenFor,
 } from '@sojourn/core/internal'
 import { fieldOf, hasCounterAt, haveSameObjectId, isUnedited, originsIn } from './document-data.js'
-import { holdsItem, isReplaced, storedIndexesOf } from './list-items.js'
+import { holdsItem, isReplaced, mayBeChangedIn, storedIndexesOf } from './list-items.js'
 import { below, type FieldSelection, isSelected } from './selection.js'
 
 /** A value in the document's two states, and in the session before and after the merge. */
@@ -51,7 +50,7 @@ const droppedInValue = (value: States, parent: States, key: string | number, pat
   if (isPlainObject(next) && (isInPlace || isPlainObject(after))) return droppedInFields(value, EVERYTHING, path)
   if (Array.isArray(next) && (isInPlace || Array.isArray(after))) return droppedInItems(value, path)
   const isCounter = typeof next === 'number' && (hasCounterAt(parent.base, key) || hasCounterAt(parent.next, key))
-  if (isCounter && after !== before) return []
+  if (isCounter && typeof after === 'number' && after !== before) return []
   // An increment that has changed nothing is lost, even if another write has led to the same number.
   const isIncrement = isCounter && typeof base === 'number' && haveSameObjectId(parent.base, parent.next)
   return !isIncrement && sameValue(next, after) ? [] : [path]
@@ -75,7 +74,12 @@ const droppedInItems = (lists: States, path: Pointer): Pointer[] => {
   const freeIds = [...elements.keys()].filter((id) => !oldIds.has(id))
   const newItems = next.map((item, index) => (origins[index] === NEW ? item : undefined))
   const freeItems = freeIds.map((id) => elements.get(id))
-  const matches = matchElements(freeItems, newItems, [], /* byIds */ false)
+  const equals = matchElements(freeItems, newItems, [], /* byIds */ false)
+  // A moved item keeps the session's changes, so it is found by the value that the document has read.
+  const stillHeld = removed.filter((from) => holdsItem(elements.get(idOf(from)), base[from]))
+  const readItems = new Map(sameValue(before, after) ? [] : stillHeld.map((from) => [idOf(from), base[from]]))
+  const movedItems = freeIds.map((id) => readItems.get(id) ?? elements.get(id))
+  const matches = matchElements(movedItems, newItems, equals, /* byIds */ false)
   const dropped = origins.flatMap((from, index) => {
     if (from === NEW) return matches[index] === NEW ? [`${path}/${index}`] : []
     const stored = { before: before[storedIndexes[from]!], after: elements.get(idOf(from)) }
@@ -83,12 +87,11 @@ const droppedInItems = (lists: States, path: Pointer): Pointer[] => {
     return isUnedited(item.base, item.next) ? [] : droppedInValue(item, lists, index, `${path}/${index}`)
   })
   for (const match of matches) elements.delete(freeIds[match]!)
-  // If the session has replaced the list, any of its unknown objects may be a changed form of a removed one.
-  const known = new Set(storedIndexes)
-  const mayBeChanged = isReplaced(base, before) && before.some((item, at) => isContainer(item) && !known.has(at))
+  // If the session has replaced the list, it may still have a removed item in another form.
+  const mayBeChanged = mayBeChangedIn(before, base, storedIndexes)
   const remains = (from: number) =>
     storedIndexes[from] === NEW
-      ? mayBeChanged && isContainer(base[from])
+      ? isReplaced(base, before) && mayBeChanged(base[from])
       : holdsItem(elements.get(idOf(from)), base[from])
   return removed.some(remains) ? [...dropped, path] : dropped
 }

@@ -22,8 +22,11 @@ import { type ExportHeader, parseHeader } from './export-header.js'
 
 /** A merge reads the whole history on the event loop. An editor may make a change for each key that is pressed. */
 const MAX_CHANGES = 100_000
-/** Each character of a string is one operation, so a form that assigns its text at each key needs this many for 10,000 characters. */
-const MAX_OPERATIONS = 50_000_000
+/**
+ * Each character of a string is one operation, so a form that assigns its text at each key needs this many for 4,400
+ * characters. Automerge takes about 130 bytes for each while it loads them, and WebAssembly has 4 GB.
+ */
+const MAX_OPERATIONS = 10_000_000
 
 const EPOCH_DIGITS = 12
 /** A lagging region may lack some epochs. A larger lead is forged, and could use up the digits. */

@@ -15,19 +15,52 @@ import {
   tokenFor,
   UNKNOWN_ELEMENT,
 } from '@sojourn/core/internal'
-import { hasCounterAt, isUnedited, originsIn } from './document-data.js'
+import { fieldOf, hasCounterAt, isUnedited, originsIn } from './document-data.js'
 
 type Items = readonly unknown[]
 
 /** Items that an earlier merge has added, and that cannot be told from other items of the session any more. */
 const uncertainItems = new WeakSet<object>()
 
+/** The id fields that name the item itself. Others, such as `productId`, may be shared by its variants. */
+const OWN_ID_FIELDS = ['id', 'sku', 'key', 'uuid']
+
+const pick = (item: object, isKept: (key: string, value: unknown) => boolean) =>
+  Object.fromEntries(Object.entries(item).filter(([key, value]) => isKept(key, value)))
+
+/** Returns a function that reduces an item to its id fields, if it has an id of its own that no list has twice. */
+const byUniqueId = (...lists: Items[]) => {
+  const repeatedIds = new Set<string | undefined>()
+  for (const list of lists) {
+    const ids = list.map(itemIdOf).sort()
+    for (const [index, id] of ids.entries()) if (id === ids[index + 1]) repeatedIds.add(id)
+  }
+  const hasOwnId = (item: unknown) => OWN_ID_FIELDS.some((key) => fieldOf(item, key) !== undefined)
+  return (item: unknown) => (hasOwnId(item) && !repeatedIds.has(itemIdOf(item)) ? { id: itemIdOf(item) } : item)
+}
+
 /** Returns the part of an item that says which one it is: its id fields and texts, or without ids, all but its counters. */
 const nameOf = (item: unknown, counterKeys: ReadonlySet<string>): unknown => {
   if (!isPlainObject(item)) return item
   const id = itemIdOf(item)
-  const fields = Object.entries(item).filter(([key, value]) => (id ? typeof value === 'string' : !counterKeys.has(key)))
-  return [id, Object.fromEntries(fields)]
+  return [id, pick(item, (key, value) => (id ? typeof value === 'string' : !counterKeys.has(key)))]
+}
+
+/** Removes the fields that none of `items` has from each stored item that still has an id without them. */
+const withoutNewFields = (stored: Items, items: Items): Items => {
+  const keys = new Set(items.filter(isPlainObject).flatMap(Object.keys))
+  return stored.map((item) => {
+    const known = isPlainObject(item) && pick(item, (key) => keys.has(key))
+    return itemIdOf(known) ? known : item
+  })
+}
+
+/** Returns a test for whether a stored item without a match may be a changed form of an item. Other ids rule that out. */
+export const mayBeChangedIn = (stored: Items, items: Items, matches: readonly number[]) => {
+  const matched = new Set(matches)
+  const others = withoutNewFields(stored, items).filter((item, index) => isContainer(item) && !matched.has(index))
+  const ids = new Set(others.map(itemIdOf))
+  return (item: unknown) => isContainer(item) && (itemIdOf(item) ? ids.has(itemIdOf(item)) : others.length > 0)
 }
 
 /**
@@ -37,8 +70,10 @@ const nameOf = (item: unknown, counterKeys: ReadonlySet<string>): unknown => {
 export const findAddedItems = (stored: Items, added: Items): number[] => {
   const counterKeysOf = (item: object) => Object.keys(item).filter((key) => hasCounterAt(item, key))
   const counterKeys = new Set(added.filter(isPlainObject).flatMap(counterKeysOf))
-  const storedNames = stored.map((item) => nameOf(item, counterKeys))
-  const names = added.map((item) => nameOf(item, counterKeys))
+  const known = withoutNewFields(stored, added)
+  const reduce = byUniqueId(known, added)
+  const storedNames = known.map((item) => nameOf(reduce(item), counterKeys))
+  const names = added.map((item) => nameOf(reduce(item), counterKeys))
   const byValue = matchElements(stored, added, [], /* byIds */ false)
   const matches = matchElements(storedNames, names, byValue, /* byIds */ false)
   const keys = [...names, ...storedNames].map((name) => lookupKeyOf(name))
@@ -46,10 +81,9 @@ export const findAddedItems = (stored: Items, added: Items): number[] => {
   for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1)
   // The session has changed or removed one of several items with such a name.
   const ambiguousKeys = new Set(keys.filter((key, index) => byValue[index] === NEW && counts.get(key)! > 2))
-  const matched = new Set(matches)
-  const hasUnknownItem = stored.some((item, index) => isContainer(item) && !matched.has(index))
+  const mayBeChanged = mayBeChangedIn(stored, added, matches)
   for (const [index, item] of added.entries())
-    if (isContainer(item) && (ambiguousKeys.has(keys[index]!) || (matches[index] === NEW && hasUnknownItem)))
+    if (isContainer(item) && (ambiguousKeys.has(keys[index]!) || (matches[index] === NEW && mayBeChanged(item))))
       uncertainItems.add(item)
   return matches
 }
@@ -79,6 +113,20 @@ export const storedIndexesOf = (base: Items, stored: Items): number[] => {
 export const holdsItem = (element: unknown, item: unknown): boolean =>
   isContainer(item) ? element !== undefined : sameValue(element, item)
 
+/** The elements of an array that was stored as one value are numbered, with up to this many digits. Other ids are longer. */
+const MAX_INDEX_DIGITS = 3
+
+/**
+ * True if both sides have created a list in an empty field, and the session's is one that merges by item. A merge cannot
+ * see the middleware's `merge`, but an array that it names is stored as elements from the start. So is any array of a
+ * session that has used up its conversions (ADR 46), which is why numbers, such as coordinates, are never joined here.
+ */
+export const joinsStoredList = (base: unknown, next: Items, stored: unknown): boolean =>
+  (base === undefined || base === null) &&
+  Array.isArray(stored) &&
+  elementIdsOf(stored)?.every((id) => id.length > MAX_INDEX_DIGITS) === true &&
+  !next.some((item) => typeof item === 'number')
+
 /** Stands for an item that no session has. */
 const NO_ITEM = `no item ${UNKNOWN_ELEMENT}`
 
@@ -86,9 +134,11 @@ const NO_ITEM = `no item ${UNKNOWN_ELEMENT}`
  * Changes the base of a list with insertions, so that `replace` inserts them. A request cannot say whether it has inserted
  * or assigned an item. So `replace` takes a new item for a removed one that has its value or its id fields, or its index
  * in a list of the same length. The new item would then be lost if another write had removed the old one, too.
+ * Automerge has no moves, so an item that is inserted again, with its value or its unique id, is left to count as moved.
  */
 export const separateInsertions = (base: unknown[], next: Items, stored: Items): void => {
-  const kept = new Set(originsIn(base, next))
+  const reduce = byUniqueId(base, next)
+  const kept = new Set(matchElements(base.map(reduce), next.map(reduce), originsIn(base, next), /* byIds */ false))
   const storedIndexes = storedIndexesOf(base, stored)
   // The items that both sides have removed get a value that resembles nothing.
   for (const [from, item] of base.entries())

@@ -48,8 +48,20 @@ export interface MergedSession<D extends object = AnyData> extends Session<D> {
   readonly dropped?: readonly string[]
 }
 
-const withDropped = (session: Session<AnyData>, dropped: readonly string[]): MergedSession =>
-  Object.defineProperty(session, 'dropped', { value: dropped, configurable: true })
+const withDropped = (session: Session<AnyData>, dropped: readonly string[]): MergedSession => {
+  // A wrapper or mock may have frozen its result.
+  const result = Object.isExtensible(session) ? session : { ...session, written: session.written }
+  return Object.defineProperty(result, 'dropped', { value: dropped, configurable: true })
+}
+
+/** Returns `session.atomic`. A wrapper may lack `lifetimes`, or inherit one that cannot reach its private fields. */
+const atomicOf = (sessions: object): readonly string[] => {
+  try {
+    return (sessions as SessionApi).lifetimes().atomic ?? []
+  } catch {
+    return []
+  }
+}
 
 type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
 
@@ -82,7 +94,7 @@ const replaceOptionsOf = (
 
 /** Makes one attempt. @throws SESSION_CHANGED if another merge has come first, or with `isStrict` any write */
 const merge = async (
-  sessions: Sessions<AnyData> & MergeLogCall & Partial<Pick<SessionApi, 'lifetimes'>>,
+  sessions: Sessions<AnyData> & MergeLogCall,
   id: string,
   document: Doc<unknown>,
   history: DocumentHistory,
@@ -103,7 +115,7 @@ const merge = async (
   const selection = selectionOf(options.only)
   const versions = versionsOf(document, history, changes, data)
   const grafted = graft(data, versions, selection)
-  const atomic = pointerSet([...(options.atomic ?? []), ...(sessions.lifetimes?.().atomic ?? [])])
+  const atomic = pointerSet([...(options.atomic ?? []), ...atomicOf(sessions)])
   const edits = editsBetween(grafted, data, atomic)
   const unlessAfter = isStrict ? session.written : undefined
   const context = { mergedEntries: changes.entries, mergeLogHash: hashMergeLog(log), unlessAfter }

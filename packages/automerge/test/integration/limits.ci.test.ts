@@ -106,15 +106,15 @@ describe('[AM-5] the size of a document', () => {
     await refuses(merge(view(document)), 'DOCUMENT_TOO_LARGE', { limit: 100_000 })
   })
 
-  it('may be 50,000,000 operations', async () => {
+  it('may be 10,000,000 operations', async () => {
     const { exportNow, merge } = await shop()
     const document = view(await exportNow())
-    // The library would need gigabytes for a real one.
-    const stats = { ...A.stats(document), numOps: 50_000_000 }
+    // The library would need a gigabyte for a real one.
+    const stats = { ...A.stats(document), numOps: 10_000_000 }
     A.getBackend(document).stats = () => stats
     expect((await merge(document)).views).toBe(1)
     stats.numOps++
-    await refuses(merge(document), 'DOCUMENT_TOO_LARGE', { limit: 50_000_000 })
+    await refuses(merge(document), 'DOCUMENT_TOO_LARGE', { limit: 10_000_000 })
   })
 
   it('allows a note of 1,500 characters that was assigned at each key', async () => {

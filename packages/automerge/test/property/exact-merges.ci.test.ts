@@ -181,7 +181,9 @@ class Shop {
   async merge(): Promise<boolean> {
     const before = await this.#data()
     const addedEarlier = this.#touched().filter(({ number }) => !this.#exported.has(number))
-    const result = await mergeDocument(this.#sessions, this.#id, this.#document, { only }).catch((error) => error)
+    // New lists of numbers are joined only if the call itself declares them.
+    const options = { only, merge: this.#history.shape === 'numbers' ? ['/cart'] : [] }
+    const result = await mergeDocument(this.#sessions, this.#id, this.#document, options).catch((error) => error)
     const after = await this.#data()
     if (result instanceof Error) {
       // Only an item that an earlier merge has added can be in doubt, and only if a request has changed such an item.
@@ -234,6 +236,8 @@ class Shop {
     const storedLine = (number: number | undefined) => this.#stored.find((line) => line.number === number)
     const removed = this.#base.filter((line) => !this.#lines.some(({ number }) => number === line.number))
     const expected = this.#stored.filter((line) => !removed.some(({ number }) => number === line.number))
+    // Neither an assignment nor a move restores a line that the session has removed.
+    const gone = removed.filter(({ number }) => !storedLine(number))
     // A line that is removed and inserted again has moved, and keeps what a request has made of it meanwhile.
     const candidatesFor = (line: Line) =>
       this.#stored.filter(
@@ -255,7 +259,8 @@ class Shop {
       if (base === line) expect(isDropped).toBe(false)
       else if (!base && isMoved(line)) doubtful.add(nameOf(line.value))
       else if (!base && !isDropped) expected.push(line)
-      else if (!base) expect(this.#assigned.size > 0 && removed.some(({ number }) => !storedLine(number))).toBe(true)
+      else if (!base)
+        expect(gone.some(({ value }) => this.#assigned.size > 0 || textOf(value) === textOf(line.value))).toBe(true)
       else if (isDropped) expect(stored?.writes !== base.writes || !this.#exported.has(line.number)).toBe(true)
       else {
         const by = this.#history.hasCounters ? (stored?.value.quantity ?? 0) - base.value.quantity : 0

@@ -42,14 +42,15 @@ const step = fc.oneof(
 )
 
 /** Edits a draft of Automerge or of Sojourn. `name` is unique, so that the oracle can tell all items apart. */
-const applyEdit = (draft: AnyData, { kind, pick }: Edit, name: string): void => {
+const applyEdit = (draft: AnyData, { kind, pick }: Edit, name: string, hasIds: boolean): void => {
   const isDocument = typeof draft.views === 'object'
   const addOne = (object: AnyData, key: string) => (isDocument ? object[key].increment(1) : object[key]++)
   const { tags, cart, notes } = draft
   const noteKeys = Object.keys(notes).sort()
   if (kind === 'tag') tags.splice(pick % (tags.length + 1), 0, name)
   else if (kind === 'untag' && tags.length > 0) tags.splice(pick % tags.length, 1)
-  else if (kind === 'add line') cart.push({ name, quantity: isDocument ? new A.Counter(1) : 1 })
+  else if (kind === 'add line')
+    cart.push({ ...(hasIds && { id: name }), name, quantity: isDocument ? new A.Counter(1) : 1 })
   else if (kind === 'remove line' && cart.length > 0) cart.splice(pick % cart.length, 1)
   else if (kind === 'add one' && cart.length > 0) addOne(cart[pick % cart.length], 'quantity')
   else if (kind === 'view') addOne(draft, 'views')
@@ -88,18 +89,25 @@ class Writes {
   }
 }
 
-const write = async (sessions: Replica, id: string, edit: Edit, name: string, writes: Writes): Promise<void> => {
+const write = async (
+  sessions: Replica,
+  id: string,
+  edit: Edit,
+  name: string,
+  hasIds: boolean,
+  writes: Writes,
+): Promise<void> => {
   const { data } = (await sessions.get(id))!
   const next = structuredClone(data)
-  applyEdit(next, edit, name)
+  applyEdit(next, edit, name, hasIds)
   writes.record(tallyOf(data), tallyOf(next))
   // Like a handler, this keeps the objects that it has not changed, and edits the others in place.
   if (edit.kind === 'view' || edit.kind === 'add one')
     await sessions.replace(id, next, { base: data, counters, merge: only })
-  else await sessions.update(id, (draft) => applyEdit(draft, edit, name), { merge: only })
+  else await sessions.update(id, (draft) => applyEdit(draft, edit, name, hasIds), { merge: only })
 }
 
-/** A merge may be refused only if the session lacks a line that the document has added at some time. */
+/** A merge may be refused only if lines have no ids, and the session lacks a line that the document has added at some time. */
 const hasLostAddedLine = (document: A.Doc<AnyData>, session: AnyData): boolean => {
   const stored = new Set(session.data.cart.map(({ name }: AnyData) => name))
   const lines = A.getHistory(document).flatMap(({ snapshot }) => snapshot.cart)
@@ -107,7 +115,8 @@ const hasLostAddedLine = (document: A.Doc<AnyData>, session: AnyData): boolean =
 }
 
 it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once, and keeps its own writes', async () => {
-  const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40 }), async (steps) => {
+  const history = fc.array(step, { minLength: 10, maxLength: 40 })
+  const property = fc.asyncProperty(history, fc.boolean(), async (steps, hasIds) => {
     await using regions = await openRegions(['eu', 'us'])
     const { id } = await regions.eu.create(INITIAL, { write: 'all' })
     const exportFrom = async (sessions: Replica): Promise<A.Doc<AnyData>> =>
@@ -121,7 +130,7 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
     let merging = regions.eu
     for (const [index, next] of steps.entries()) {
       const name = `item ${index}`
-      if (next.do === 'write') await write(regions[next.region], id, next.edit, name, writes)
+      if (next.do === 'write') await write(regions[next.region], id, next.edit, name, hasIds, writes)
       else if (next.do === 'move') {
         await regions.settled()
         merging = regions[next.region]
@@ -132,7 +141,7 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
         else if (next.do === 'edit')
           states.push(
             A.change(next.isReloaded ? A.load<AnyData>(A.save(latest)) : latest, (draft) => {
-              applyEdit(draft, next.edit, name)
+              applyEdit(draft, next.edit, name, hasIds)
               draft.role = name
             }),
           )
@@ -144,7 +153,7 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
           )
           if (refusal === undefined) handedIn = A.merge(handedIn, A.clone(document))
           else
-            expect([refusal.code, hasLostAddedLine(document, await merging.get(id))]).toEqual([
+            expect([refusal.code, !hasIds && hasLostAddedLine(document, await merging.get(id))]).toEqual([
               'DOCUMENT_OUTDATED',
               true,
             ])
