@@ -546,11 +546,11 @@ describe('[AM-6] the dropped edits of a merge', () => {
     expect((await outcome()).dropped).toEqual(dropped)
   })
 
-  it('list no removal of an item whose id a new list lacks', async () => {
+  it.each([[[]], [[{ id: 3 }]]])('list no removal of an item whose id a new list lacks, adding %j', async (added) => {
     const { edit, update, outcome } = await exported({ cart: [{ id: 1 }] }, ['/cart'])
-    edit((draft) => draft.cart.pop())
+    edit((draft) => draft.cart.splice(0, 1, ...added))
     await update((draft) => Object.assign(draft, { cart: [{ id: 2 }] }))
-    expect(await outcome()).toEqual({ data: { cart: [{ id: 2 }] }, dropped: [] })
+    expect(await outcome()).toEqual({ data: { cart: [{ id: 2 }, ...added] }, dropped: [] })
   })
 
   it('list an increment whose item is removed just before the write, after other writes have delayed it', async () => {

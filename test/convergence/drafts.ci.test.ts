@@ -26,7 +26,7 @@ const startApp = async (sessions: SessionApi) => {
   const names = Object.keys(scope).filter((name) => name !== 'default')
   new Function(`{ ${names} }`, RECIPE.replace(/^import .*/gm, ''))(scope)
   app.post('/login', (req, res) => res.json(Object.assign(req.session, { user: 'ada' }).id))
-  app.delete('/draft', (req, res) => res.json(delete req.session.draft))
+  app.delete('/draft', (req, res) => res.json(Reflect.deleteProperty(req.session, 'draft')))
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
   onTestFinished(async () => void (await stop()))
   return {

@@ -140,10 +140,12 @@ export const separateInsertions = (base: unknown[], next: Items, stored: Items):
   const reduce = byUniqueId(base, next)
   const kept = new Set(matchElements(base.map(reduce), next.map(reduce), originsIn(base, next), /* byIds */ false))
   const storedIndexes = storedIndexesOf(base, stored)
-  // The items that both sides have removed get a value that resembles nothing.
+  const mayBeChanged = mayBeChangedIn(stored, base, storedIndexes)
+  // The items that both sides have removed get a value that resembles nothing. It is a container if the session may
+  // still have the item in another form, so that `dropped` can list the removal.
   for (const [from, item] of base.entries())
     if (!kept.has(from) && !holdsItem(stored[storedIndexes[from]!], item))
-      base[from] = isContainer(item) ? [NO_ITEM] : NO_ITEM
+      base[from] = mayBeChanged(item) ? [NO_ITEM] : NO_ITEM
   if (base.length !== next.length) return
   if (elementIdsOf(base)) identifyElements(base, [...idsOf(base), UNKNOWN_ELEMENT])
   base.push(NO_ITEM)
