@@ -79,8 +79,7 @@ it.each([
   const { world, us, ids, openEu, pointAt, liveAt, ...first } = await start(1, 'db-old')
   if (isCold) await world.stop(first.old)
   world.cloneDatabase('db-old', 'db-new')
-  // It has no address for `us`, so `us` dials it, and so learns that it answers at the address of `eu`.
-  const old = isCold ? await openEu('old-1', 'db-old', { peers: { us: null } }) : first.old
+  const old = isCold ? await openEu('old-1', 'db-old') : first.old
   await world.after(70_000)
   pointAt('new')
   const next = await openEu('new-1', 'db-new')
@@ -107,9 +106,7 @@ it('[REGION-2] the real region takes the link from an exact copy that has never 
 it('[REGION-2] the real region takes the link from a dump, also after losing its disk', async () => {
   const { world, old, us, openEu, liveAt, ids } = await start(1, 'db-old')
   world.cloneDatabase('db-old', 'db-staging')
-  const restarted = await world.restart(old, old.options)
-  await restarted.region.create({}, { write: 'all' })
-  await world.stop(restarted)
+  await world.stop(old)
   await openEu('staging-1', 'db-staging')
   await world.after(20_000)
   await world.restart(us, us.options)

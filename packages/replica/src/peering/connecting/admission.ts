@@ -15,7 +15,7 @@ import { quoted, SojournError, Task } from '@sojourn/core/internal'
 import type { Link } from '../link.js'
 import type { LinkContext } from '../link-host.js'
 import type { AuthenticatedPeer } from './handshake.js'
-import { feedsOf, type KnownStores, leadOf, type StoreRun } from './known-stores.js'
+import { feedsOf, type KnownStores, type StoreRun } from './known-stores.js'
 import { AWAITS_PREVIOUS_STORE } from './refusals.js'
 
 /** How long a linked process may take to show that it runs, in addition to the heartbeat interval. */
@@ -49,6 +49,8 @@ interface Evidence {
   /** The store that last answered at the address. Undefined if a probe has failed since. */
   atAddress?: StoreRun | undefined
   probing?: Promise<void> | undefined
+  /** The feed of a store that has dialed us while nobody answered at the address, as staging does if its region is down. */
+  strayFeed?: FeedId
   /** When the last link has ended (monotonic). */
   closedAt?: number
 }
@@ -122,6 +124,13 @@ export class LinkAdmission {
         )
     }
     this.#known.addLinked(region, hello)
+    if (!this.#evidenceOf(region).answeredAt.has(hello.feed)) void this.#checkStray(region, hello)
+  }
+
+  /** Checks the address now, because it no longer leads to the linked store once a new machine claims the name. */
+  async #checkStray(region: string, { feed }: StoreRun): Promise<void> {
+    const evidence = this.#evidenceOf(region)
+    if ((await this.#probe(region)) === undefined) evidence.strayFeed = feed
   }
 
   onLinkLost(region: string): void {
@@ -198,13 +207,12 @@ export class LinkAdmission {
     throw nameTakenError(region)
   }
 
-  /** True if the linked store is a dump of the region, such as staging, and not the machine that `claimant` replaces. */
+  /** True if the linked store is staging or the like, and not the machine that `claimant` replaces. */
   #isDump(linked: Link['peer'], claimant: StoreRun): boolean {
     const { region, feed } = linked
-    const lead = leadOf(claimant, linked) ?? -1
-    if (lead > 0) return true
-    // The histories cannot tell a store from its exact copy, or a dump from a restore. But staging is not at the address.
-    return (lead === 0 || this.#known.hasSkippedRun(region, linked)) && !this.#evidenceOf(region).answeredAt.has(feed)
+    if (this.#known.hasBranchedOff(region, linked, claimant)) return true
+    const { strayFeed, answeredAt } = this.#evidenceOf(region)
+    return strayFeed === feed && !answeredAt.has(feed) && !this.#known.isClone(region, claimant)
   }
 
   /** Returns a store's claim. A new claim asks the linked process for a sign of life. */

@@ -19,20 +19,6 @@ export type StoreRun = Pick<Hello, 'feed' | 'lineage'>
 /** Returns the feeds of a store, the oldest first. */
 export const feedsOf = ({ feed, lineage }: StoreRun): FeedId[] => [...lineage.map((run) => run.feed).reverse(), feed]
 
-/**
- * Returns how many more commits of their last common feed one store has than another. A store that is still writing that
- * feed leads by Infinity. Undefined if they have no feed in common.
- */
-export const leadOf = (run: StoreRun, other: StoreRun): number | undefined => {
-  if (run.lineage.some(({ feed }) => feed === other.feed)) return -Infinity
-  for (const { feed, through } of other.lineage) {
-    if (feed === run.feed) return Infinity
-    const common = run.lineage.find((ancestor) => ancestor.feed === feed)
-    if (common) return common.through - through
-  }
-  return undefined
-}
-
 interface RegionFeeds {
   /** The feeds of the stores that have linked, in the order in which we learned of them. */
   readonly linked: readonly FeedId[]
@@ -88,14 +74,6 @@ export class KnownStores {
     return run.lineage.some(({ feed, through }) => progress.through(feed) > through)
   }
 
-  /** True if a store lacks a run that has linked since its own history began. It is a dump, or was restored. */
-  hasSkippedRun(region: string, run: StoreRun): boolean {
-    const { linked } = this.#of(region)
-    const feeds = feedsOf(run)
-    const first = linked.findIndex((feed) => feeds.includes(feed))
-    return linked.slice(first).some((feed) => !feeds.includes(feed))
-  }
-
   /** True if `feed` has linked, and did so before `other`. */
   hasLinkedBefore(region: string, feed: FeedId, other: FeedId): boolean {
     const { linked } = this.#of(region)
@@ -107,8 +85,12 @@ export class KnownStores {
    * their last common feed, or has started empty.
    */
   hasBranchedOff(region: string, run: StoreRun, original: StoreRun): boolean {
-    const lead = leadOf(original, run)
-    return lead === undefined ? this.isStranger(region, run) : lead > 0
+    for (const { feed, through } of run.lineage) {
+      if (feed === original.feed) return true
+      const common = original.lineage.find((ancestor) => ancestor.feed === feed)
+      if (common) return common.through > through
+    }
+    return this.isStranger(region, run)
   }
 
   /** True if our store has begun empty and without its peers, also in an earlier run, and has never linked. */
