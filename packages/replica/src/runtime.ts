@@ -213,7 +213,6 @@ export class Runtime implements ReplicaContext {
   onCommitted(commits: readonly Commit[]): void {
     this.outbox.wake()
     if (commits.length === 0) return
-    this.writes.skipping.onCommitted(commits)
     this.subjects.onCommitted(commits)
     this.foreignLogins.onCommitted(commits)
     for (const { key, entry } of commits) {

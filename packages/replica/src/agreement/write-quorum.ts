@@ -2,7 +2,7 @@
  * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
  * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
- * So does a peer that is skipping records (`skipping-peers.ts`).
+ * So does a peer that is *skipping*: it also acknowledges the commits that it cannot accept, such as those dated far ahead.
  */
 import {
   withAnswer as addAnswer,
@@ -20,7 +20,6 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { tooManyWaiting } from '../options.js'
-import { type Proof, SkippingPeers } from './skipping-peers.js'
 
 /** A write that waits for other regions. */
 export interface AwaitedWrite {
@@ -44,11 +43,11 @@ interface PendingWrite extends AwaitedWrite {
 }
 
 export class WriteQuorum {
-  readonly skipping = new SkippingPeers()
   readonly #context: ReplicaContext
   readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
+  readonly #skipping = new Set<string>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
   readonly #waitingWrites = new Set<PendingWrite>()
   #pendingCount = 0
@@ -121,10 +120,9 @@ export class WriteQuorum {
       'a region counts toward a quorum only when its journal has the write',
       reportFault,
     )
-    const keys = [key, ...otherKeys]
     let tally = startTally(need, settings.members, settings.region)
     for (const [region, through] of this.#ackedThrough)
-      if (through >= sequence && this.#countsAcksOf(region, keys)) tally = addAnswer(tally, region)
+      if (through >= sequence && this.#countsAcksOf(region)) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
@@ -134,7 +132,7 @@ export class WriteQuorum {
       timer.hold()
       const write: PendingWrite = {
         sequence,
-        keys,
+        keys: [key, ...otherKeys],
         commit,
         tally,
         timer,
@@ -172,37 +170,39 @@ export class WriteQuorum {
   /** Forgets the acknowledgements of a region that was removed. */
   forget(region: string): void {
     this.#ackedThrough.delete(region)
-    this.skipping.delete(region)
+    this.#skipping.delete(region)
   }
 
-  /** Completes the proofs that a skipping region has confirmed, and counts the writes that waited for them. */
-  recordProofs(region: string, proofs: readonly Proof[]): void {
-    for (const proof of proofs) proof.isConfirmed = true
-    if (proofs.length > 0) this.#countAck(region)
+  isSkipping(region: string): boolean {
+    return this.#skipping.has(region)
+  }
+
+  /** Notes that a region has skipped a record. */
+  recordSkipping(region: string): void {
+    this.#skipping.add(region)
   }
 
   /** Notes that a region has the same records as this one, so that it lacks none that it has skipped. */
   recordEqual(region: string): void {
-    if (this.skipping.delete(region)) this.#countAck(region)
+    if (this.#skipping.delete(region)) this.#countAck(region)
   }
 
   /** Records a region's acknowledgement of our feed. */
   recordAck(region: string, through: number): void {
     if (through <= this.ackedBy(region)) return
     this.#ackedThrough.set(region, through)
-    this.#countAck(region)
+    if (this.#countsAcksOf(region)) this.#countAck(region)
   }
 
   /** A region behind a relay cannot confirm single writes, so its acknowledgements count even while it is skipping. */
-  #countsAcksOf(region: string, keys: readonly SessionKey[]): boolean {
-    return !this.skipping.needsProof(region, keys) || this.#context.links.relayOf(region) !== undefined
+  #countsAcksOf(region: string): boolean {
+    return !this.isSkipping(region) || this.#context.links.relayOf(region) !== undefined
   }
 
-  /** Counts a region for every waiting write that its acknowledgement confirms. */
+  /** Counts a region for every waiting write that it has acknowledged. */
   #countAck(region: string): void {
     const through = this.ackedBy(region)
-    for (const write of this.#waitingWrites)
-      if (write.sequence <= through && this.#countsAcksOf(region, write.keys)) this.recordStored(region, write)
+    for (const write of this.#waitingWrites) if (write.sequence <= through) this.recordStored(region, write)
   }
 
   /** Counts a region that has the records of a waiting write. */

@@ -170,7 +170,7 @@ export class SideMessages {
         link.vouching.onRelaying(message.region)
         break
       case 'skipping':
-        writes.skipping.add(link.peer.region)
+        writes.recordSkipping(link.peer.region)
         break
       case 'options':
         this.#compareOptions(message.hashes)

@@ -7,15 +7,14 @@
  * in any order and any number of times. The commits still follow in their order, and only then does the peer count them
  * as a part of the feed that it has.
  *
- * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting, and the first
- * awaited write of each record for a peer that is skipping. Its acknowledgements do not show which records it has.
+ * On a link that keeps up, nothing is sent twice, except for the ends that a new link finds waiting, and the awaited
+ * writes for a peer that is skipping records. Its acknowledgements do not show which it has.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { SojournError, Task } from '@sojourn/core/internal'
 import type { FeedSnapshot, RecordStore } from '@sojourn/store'
 import { type AheadItems, type AheadReply, encodeMessage, type Lane, type Message } from '@sojourn/wire'
 import { versionText } from '../../agreement/digests.js'
-import type { Proof } from '../../agreement/skipping-peers.js'
 import type { AwaitedWrite } from '../../agreement/write-quorum.js'
 import type { LinkContext } from '../link-host.js'
 import type { Peer, PeerLink } from '../peer.js'
@@ -150,9 +149,9 @@ export class Overtaking {
     const { peer, backlog, isDelayed, isLate } = this.#options
     const { acked } = backlog
     if (this.#task.isClosed) return
-    const isSkipping = writes.skipping.has(peer.region)
+    const isSkipping = writes.isSkipping(peer.region)
     this.#confirmThrough(acked, isSkipping)
-    if (isSkipping) this.#fillWritesLane(/* onlyUnproven */ true)
+    if (isSkipping && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
     if (acked >= store.committed && !this.hasEarlierEnds) return
     const hasLateAcks = isLate()
     if (hasLateAcks || isDelayed()) this.#freshEnds.list(store, acked)
@@ -160,13 +159,8 @@ export class Overtaking {
     if (this.#earlierEnds.waiting) this.#fillLane('bulk', () => this.#sendEnds('bulk', this.#earlierEnds))
     if (writes.pending === 0) return
     // A write goes ahead only once its acknowledgement is late. No event says so, so a timer checks again.
-    if (hasLateAcks) this.#fillWritesLane(/* onlyUnproven */ false)
-    else if (!this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
-  }
-
-  #fillWritesLane(onlyUnproven: boolean): void {
-    if (this.#unsentWrites(onlyUnproven).next().done) return
-    this.#fillLane('writes', () => this.#sendWrites(onlyUnproven))
+    if (hasLateAcks && this.#nextWrite) this.#fillLane('writes', () => this.#sendWrites())
+    else if (!hasLateAcks && !this.#task.timer) this.#task.after(CHECK_MS, () => this.pump())
   }
 
   /**
@@ -229,35 +223,32 @@ export class Overtaking {
     return stored.state === 'held' ? recordItem(key, stored.encoded) : undefined
   }
 
-  /**
-   * Yields the waiting writes that this link has yet to send, or must send again.
-   * @param onlyUnproven leaves out the writes that the peer's acknowledgement will confirm
-   */
-  *#unsentWrites(onlyUnproven: boolean): Generator<AwaitedWrite, undefined> {
-    const { writes } = this.#context
-    const { region } = this.#options.peer
-    for (const write of writes.awaiting(region)) {
-      const isUnsent = (this.#sentWrites.get(write) ?? 'needsRecords') === 'needsRecords'
-      if (isUnsent && (!onlyUnproven || writes.skipping.needsProof(region, write.keys))) yield write
-    }
+  /** Yields the waiting writes that this link has yet to send, or must send again. */
+  *#unsentWrites(): Generator<AwaitedWrite, undefined> {
+    for (const write of this.#context.writes.awaiting(this.#options.peer.region))
+      if ((this.#sentWrites.get(write) ?? 'needsRecords') === 'needsRecords') yield write
+  }
+
+  get #nextWrite(): AwaitedWrite | undefined {
+    return this.#unsentWrites().next().value
   }
 
   /**
    * Sends one frame of awaited writes. Each delta comes with the version that its record has here. The peer names the
    * records that end up with another version, and their writes are sent again.
    */
-  async #sendWrites(onlyUnproven: boolean): Promise<void> {
+  async #sendWrites(): Promise<void> {
     const { store, writes } = this.#context
     const { peer, lanes } = this.#options
-    const sent = new Map<AwaitedWrite, Proof[]>()
+    const sent: AwaitedWrite[] = []
     const items: Uint8Array[] = []
     const versions = new Map<SessionKey, string>()
     let bytes = 0
-    for (const write of this.#unsentWrites(onlyUnproven)) {
+    for (const write of this.#unsentWrites()) {
       if (bytes >= lanes.frameBytes || items.length >= this.#maxItemsPerFrame) break
       const isFirstAttempt = !this.#sentWrites.has(write)
       this.#sentWrites.set(write, isFirstAttempt ? 'delta' : 'records')
-      sent.set(write, writes.skipping.beginProofs(peer.region, write.keys))
+      sent.push(write)
       for (const key of write.keys) {
         const delta = isFirstAttempt ? this.#deltaOf(key, write.sequence) : undefined
         const item = delta ?? (await this.#wholeRecord(key))
@@ -268,16 +259,11 @@ export class Overtaking {
     }
     const listed = Array.from(versions, ([key, version]) => ({ key, version }))
     this.#send('writes', items, listed, (differing, skipped) => {
-      const confirmedProofs: Proof[] = []
-      for (const [write, proofs] of sent) {
+      for (const write of sent) {
         const isAmong = (keys?: ReadonlySet<SessionKey>) => write.keys.some((key) => keys?.has(key))
         if (this.#sentWrites.get(write) !== 'records' && isAmong(differing)) this.#sentWrites.set(write, 'needsRecords')
-        else if (!isAmong(skipped)) {
-          writes.recordStored(peer.region, write)
-          confirmedProofs.push(...proofs)
-        }
+        else if (!isAmong(skipped)) writes.recordStored(peer.region, write)
       }
-      writes.recordProofs(peer.region, confirmedProofs)
     })
   }
 
@@ -324,7 +310,7 @@ export class Overtaking {
   resendWrites(): void {
     const { writes } = this.#context
     const { region } = this.#options.peer
-    if (!writes.skipping.has(region)) return
+    if (!writes.isSkipping(region)) return
     for (const [number, { lane }] of this.#unconfirmed) if (lane === 'writes') this.#remove(number)
     for (const write of writes.awaiting(region)) this.#sentWrites.delete(write)
   }
@@ -360,7 +346,6 @@ export class Overtaking {
   close(): void {
     if (this.#task.isClosed) return
     void this.#task.close()
-    this.#context.writes.skipping.onLinkEnded(this.#options.peer.region)
     this.#options.backlog.endsStoredThrough = this.endsStoredThrough
   }
 }
