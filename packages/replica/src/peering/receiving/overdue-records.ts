@@ -35,17 +35,16 @@ export class OverdueRecords {
     const isOverdue = invisibleEverywhereAt(record) + settings.purgeGraceMs <= now && clock.mayPurge
     if (!isOverdue) return true
     // A region with sinks may have to deliver the record's events in the place of its writer.
-    const isNeeded = settings.events.sinks.length > 0 || this.#mayBeRenewed(sender, record, now)
+    const isNeeded = settings.events.sinks.length > 0 || this.#mayBeLiveElsewhere(sender)
     return isNeeded && this.#rememberIfNew(key + recordVersion(record))
   }
 
   /**
-   * True if a third region may have kept the session alive. It has not if we have all its commits up to `purgeGrace`
-   * ago, because we would then still have the session, too.
+   * True if a third region may have renewed the session, or created one with the same id. It has not if we have all
+   * its commits up to `purgeGrace` ago, because we would then have that session, too.
    */
-  #mayBeRenewed(sender: string, record: SessionRecord, now: number): boolean {
+  #mayBeLiveElsewhere(sender: string): boolean {
     const { settings, clock, links } = this.#context
-    if (record.kind === 'ended' || record.limit.retainUntil <= now) return false
     const graceBegin = clock.monotonic() - settings.purgeGraceMs
     const hasCommitsOf = (region: string) => links.get(region)?.peerHead.isCompleteAt(graceBegin)
     return [...settings.peers.keys()].some((region) => region !== sender && !hasCommitsOf(region))
