@@ -91,6 +91,24 @@ it.each([
   expect([await liveAt(us), await liveAt(next)]).toEqual([[], []])
 })
 
+it.each([
+  ['has led to nobody for a moment', 20_000, 'old'],
+  ['led to the new one, which had not started, at a handover', 0, 'new'],
+])('[REGION-8] the old machine keeps its link if its address %s', async (_, downMs, machine) => {
+  const { world, old, openEu, pointAt } = await start()
+  pointAt('new')
+  await world.stop(old)
+  await world.after(downMs)
+  const restarted = await openEu('old-1', 'old')
+  await world.after(200)
+  pointAt(machine)
+  await world.after(3_000)
+  pointAt('new')
+  const next = await openEu('new-1', 'new')
+  await world.after(10_000)
+  expect([isHealthy(restarted), next.region.health()]).toEqual([true, WAITING])
+})
+
 it('[REGION-2] the real region takes the link from an exact copy that has never answered at its address', async () => {
   const { world, old, us, openEu } = await start(1, 'db-old')
   await world.stop(old)

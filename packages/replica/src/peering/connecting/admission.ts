@@ -30,6 +30,8 @@ const ANSWER_LIFETIME_MS = 60_000
 const OUTDATED_WAIT_MS = 1_000
 /** How long a new machine waits for the old one to link again, in `links.timeout`. A busy handover can exceed one. */
 const HANDOVER_TIMEOUTS = 2
+/** The pauses between further probes of an address that has not answered when a store linked. */
+const STRAY_RECHECKS_MS = [500, 2_000, 8_000]
 /** The maximum number of claims, and of answers, that are remembered for each region. */
 const MAX_CLAIMANTS = 16
 
@@ -49,8 +51,8 @@ interface Evidence {
   /** The store that last answered at the address. Undefined if a probe has failed since. */
   atAddress?: StoreRun | undefined
   probing?: Promise<void> | undefined
-  /** The feed of a store that has dialed us while nobody answered at the address, as staging does if its region is down. */
-  strayFeed?: FeedId
+  /** A store that has dialed us while nobody answered at the address, as staging does if its region is down. */
+  stray?: { readonly feed: FeedId; readonly isHandover: boolean } | undefined
   /** When the last link has ended (monotonic). */
   closedAt?: number
 }
@@ -123,14 +125,38 @@ export class LinkAdmission {
           `${quoted(region)} has a new store, so it must answer at its address in the \`peers\` of ${quoted(this.#context.settings.region)}`,
         )
     }
+    const isHandover = this.#isHandover(region, hello, current)
     this.#known.addLinked(region, hello)
-    if (!this.#evidenceOf(region).answeredAt.has(hello.feed)) void this.#checkStray(region, hello)
+    if (!this.#evidenceOf(region).answeredAt.has(hello.feed)) void this.#checkStray(region, hello, isHandover)
   }
 
-  /** Checks the address now, because it no longer leads to the linked store once a new machine claims the name. */
-  async #checkStray(region: string, { feed }: StoreRun): Promise<void> {
+  /** True if a store continues one that was linked a moment ago, and that was no stray. */
+  #isHandover(region: string, run: StoreRun, current: Link | undefined): boolean {
+    const { closedAt = -Infinity, stray } = this.#evidenceOf(region)
+    const followsStray = stray?.isHandover === false && feedsOf(run).includes(stray.feed)
+    const wasLinked = current !== undefined || this.#isRecent(closedAt)
+    return wasLinked && !followsStray && !this.#known.isOutdated(region, run)
+  }
+
+  #isRecent(time: number): boolean {
+    const { clock, settings } = this.#context
+    return clock.monotonic() - time < HANDOVER_TIMEOUTS * settings.linkTimeoutMs
+  }
+
+  /**
+   * Checks the address now, because it no longer leads to the linked store once a new machine claims the name. A failure
+   * is checked again: nobody listens there while one instance hands the port to another.
+   */
+  async #checkStray(region: string, { feed }: StoreRun, isHandover: boolean): Promise<void> {
     const evidence = this.#evidenceOf(region)
-    if ((await this.#probe(region)) === undefined) evidence.strayFeed = feed
+    if ((await this.#probe(region)) !== undefined) return
+    const stray = { feed, isHandover }
+    evidence.stray = stray
+    for (const delayMs of STRAY_RECHECKS_MS) {
+      if (evidence.stray !== stray || !this.#context.settings.peers.get(region)) return
+      await this.#task.sleep(delayMs)
+      if ((await this.#probe(region))?.feed === feed && evidence.stray === stray) evidence.stray = undefined
+    }
   }
 
   onLinkLost(region: string): void {
@@ -147,10 +173,8 @@ export class LinkAdmission {
    * side may only be handing its shard over, and the old machine would then be refused with its last writes.
    */
   #awaitHandover(region: string, closingLink: Link | undefined): void {
-    const { clock, settings } = this.#context
     const { closedAt = this.#openedAt } = this.#evidenceOf(region)
-    if (closingLink || clock.monotonic() - closedAt < HANDOVER_TIMEOUTS * settings.linkTimeoutMs)
-      throw previousStoreError()
+    if (closingLink || this.#isRecent(closedAt)) throw previousStoreError()
   }
 
   /** True if a store does not simply continue its region, and has yet to answer at the region's address. */
@@ -211,8 +235,10 @@ export class LinkAdmission {
   #isDump(linked: Link['peer'], claimant: StoreRun): boolean {
     const { region, feed } = linked
     if (this.#known.hasBranchedOff(region, linked, claimant)) return true
-    const { strayFeed, answeredAt } = this.#evidenceOf(region)
-    return strayFeed === feed && !answeredAt.has(feed) && !this.#known.isClone(region, claimant)
+    const { stray, answeredAt } = this.#evidenceOf(region)
+    if (stray?.feed !== feed || answeredAt.has(feed) || this.#known.isClone(region, claimant)) return false
+    // At a handover, the address may have led to the new machine already, before that had started.
+    return !(stray.isHandover && this.#known.isStranger(region, claimant))
   }
 
   /** Returns a store's claim. A new claim asks the linked process for a sign of life. */
