@@ -41,8 +41,8 @@ const APPENDICES = {
   'deploy/observability/alerts.yml': 'alerts.md',
 }
 
-/** Dark screenshots and those of phones are left out, because they would add a megabyte to the package. */
-const INCLUDED = /(\.md|\.svg|-light\.png)$/
+/** Dark screenshots and those of phones are left out, because they would add half a megabyte to the package. */
+const INCLUDED = /(\.md|\.svg|-light\.webp)$/
 const LINK = /\[([^[\]]+)\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)/g
 
 const read = (path) => readFileSync(join(ROOT, path))

@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { brotliCompressSync, gzipSync } from 'node:zlib'
+import { brotliCompressSync } from 'node:zlib'
 import { embeddedLicenses } from './embedded-licenses.mjs'
 import { manualFiles } from './manual-files.mjs'
 
@@ -50,14 +50,12 @@ const browserPlatform = {
   },
 }
 
-/** Writes compressed copies at build time, because Brotli is too slow to run for each request. */
+/** Writes compressed copies at build time, because Brotli is too slow to run in a server. */
 const compressedCopies = {
   name: 'compressed-copies',
   writeBundle({ dir }, bundle) {
-    for (const file of Object.keys(bundle).map((name) => join(dir, name))) {
+    for (const file of Object.keys(bundle).map((name) => join(dir, name)))
       writeFileSync(`${file}.br`, brotliCompressSync(readFileSync(file)))
-      writeFileSync(`${file}.gzip`, gzipSync(readFileSync(file), { level: 9 }))
-    }
   },
 }
 

@@ -1,16 +1,18 @@
 /**
  * Joins the built workspaces into `lib`, the content of the one published package (ADR 112). Each keeps its folder, so
  * packages/core/dist becomes lib/core/dist. An app has no packages `@sojourn/*`, so those names become relative paths.
- * The declarations stay in their files, and the code is bundled.
+ * The declarations that apps can reach stay in their files, and the code is bundled.
  */
 import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundleIntoChunks } from './chunks.mjs'
+import { removeUnreachedDeclarations } from './declarations.mjs'
 import { omitInternalMembers } from './internal-members.mjs'
 import { isStaleOutput } from './stale-output.mjs'
 
 const PACKAGES = fileURLToPath(new URL('../../packages', import.meta.url))
+const TOP_MANIFEST = new URL('../../package.json', import.meta.url)
 const SCOPE = '@sojourn/'
 
 /** A string that is an entry point of a workspace. It may stand in a constant, which hides an import from bundlers. */
@@ -59,7 +61,9 @@ export const writeLibrary = async (lib) => {
     const file = join(lib, path)
     writeFileSync(file, readFileSync(file, 'utf8').replace(SPECIFIER, specifierOf).replace(SOURCE_MAP_LINK, ''))
   }
-  omitInternalMembers(paths.filter((path) => path.endsWith('.d.ts')).map((path) => join(lib, path)))
+  const declarations = paths.filter((path) => /\.d\.c?ts$/.test(path)).map((path) => join(lib, path))
+  omitInternalMembers(declarations)
+  removeUnreachedDeclarations(lib, declarations, JSON.parse(readFileSync(TOP_MANIFEST, 'utf8')))
 
   const { describeHttpApi } = await import('@sojourn/gateway')
   writeFileSync(join(lib, 'openapi.json'), `${JSON.stringify(describeHttpApi(), undefined, 2)}\n`)

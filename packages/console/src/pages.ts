@@ -5,6 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { Readable } from 'node:stream'
+import { gzipSync } from 'node:zlib'
 import type { HttpAnswer } from '@sojourn/net'
 
 const CONTENT_TYPES: { readonly [extension: string]: string } = {
@@ -12,7 +13,7 @@ const CONTENT_TYPES: { readonly [extension: string]: string } = {
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
   '.svg': 'image/svg+xml',
-  '.png': 'image/png',
+  '.webp': 'image/webp',
   '.md': 'text/markdown; charset=utf-8',
   '.txt': 'text/plain; charset=utf-8',
 }
@@ -31,13 +32,13 @@ const POLICIES = new Map([
 /** The address of a page of the manual in earlier versions, which have printed some of them. */
 const FORMER_MANUAL_PAGE = /^\/demo\/manual(?:-([\w-]+))?\.html(?:\?|$)/
 
-/** The build compresses each file of the console and the demo with these encodings, listed in order of preference. */
+/** In order of preference. The build compresses the console and the demo with Brotli. gzip is fast enough to run here. */
 const ENCODINGS = ['br', 'gzip']
 
 /** The files by page and name. A request only selects from this map, so it can never name a path on disk. */
-const filesByPage = new Map<string, ReadonlyMap<string, Buffer>>()
+const filesByPage = new Map<string, Map<string, Buffer>>()
 
-const loadPage = (page: string): ReadonlyMap<string, Buffer> => {
+const loadPage = (page: string): Map<string, Buffer> => {
   const folder = new URL(`../dist/pages/${page}/`, import.meta.url)
   const files = new Map(readdirSync(folder).map((name) => [name, readFileSync(new URL(name, folder))]))
   filesByPage.set(page, files)
@@ -83,10 +84,10 @@ export const pageAnswer = (target: string, acceptEncoding = ''): HttpAnswer | un
     'cache-control': /\.(js|css)$|^icon-/.test(name) ? 'max-age=31536000, immutable' : 'no-cache',
     vary: 'accept-encoding',
   }
-  if (type === 'image/png') return { stream: Readable.from([files.get(name)]), type, headers }
+  if (type === 'image/webp') return { stream: Readable.from([files.get(name)]), type, headers }
   const encoding = chooseEncoding(acceptEncoding)
-  if (encoding === undefined || !files.has(`${name}.${encoding}`))
-    return { text: files.get(name)!.toString(), type, headers }
+  if (encoding === undefined || !files.has(`${name}.br`)) return { text: files.get(name)!.toString(), type, headers }
+  if (encoding === 'gzip' && !files.has(`${name}.gzip`)) files.set(`${name}.gzip`, gzipSync(files.get(name)!))
   const stream = Readable.from([files.get(`${name}.${encoding}`)])
   return { stream, type, headers: { ...headers, 'content-encoding': encoding } }
 }

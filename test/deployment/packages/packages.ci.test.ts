@@ -88,12 +88,23 @@ describe('the tarball', () => {
     const sources = [...shippedWorkspaces().keys()].flatMap((name) => filesBelow(`packages/${name}/src`, 'ts'))
     const others = paths.filter((path) => !/\/dist\/pages\/|\.c?js$/.test(path))
     const documents = ['LICENSE', 'README.md', 'package.json', 'lib/openapi.json']
-    expect(others.sort()).toEqual([...sources.map(typesFileOf), ...documents].sort())
+    const declarations = new Set(sources.map(typesFileOf))
+    expect(others.filter((path) => !declarations.has(path)).sort()).toEqual(documents.sort())
     // Each bundled module begins with a comment that names it. A second instance would have its own classes and state.
     const bundled = codeFiles().flatMap((path) => packed(path).match(/(?<=^\/\/ )\w+\/dist\/.*(?=\.js$)/gm) ?? [])
     const unseen = new Set(sources)
     expect(bundled).toContain('core/dist/errors/errors')
     expect(bundled.filter((name) => !unseen.delete(`packages/${name.replace('/dist/', '/src/')}.ts`))).toEqual([])
+  })
+
+  it('[PACK-1] the tarball has exactly the declarations that its entry points reach', () => {
+    const reached = new Set(JSON.stringify([manifest.exports, manifest.imports]).match(/lib\/[^"]+\.d\.c?ts/g))
+    for (const path of reached) {
+      // The compiler puts the paths of inferred types into double quotes.
+      const targets = importsIn(packed(path).replaceAll('"', "'")).filter((target) => target.startsWith('.'))
+      for (const target of targets) reached.add(posix.join(path, '..', target.replace(/js$/, 'd.ts')))
+    }
+    expect(paths.filter((path) => /\.d\.c?ts$/.test(path)).sort()).toEqual([...reached].sort())
   })
 
   it('[EDGE-10] the tarball has the OpenAPI description that a server serves', () => {

@@ -68,7 +68,7 @@ export const inEachFont = async (page: Page, check: (font: string) => Promise<vo
 
 /**
  * Expects no finding of axe and no sideways scrolling: light, dark, and at the width of a phone.
- * @param screenshot with SCREENSHOTS set to a folder, saves `<screenshot>-light.png`, `-dark.png` and `-phone.png` there
+ * @param screenshot with SCREENSHOTS set to a folder, saves `<screenshot>-light.webp`, `-dark.webp` and `-phone.webp`
  */
 export const expectAccessible = async (page: Page, screenshot?: string): Promise<void> => {
   await page.evaluate(axe.source)
@@ -77,7 +77,8 @@ export const expectAccessible = async (page: Page, screenshot?: string): Promise
     await page.emulateMedia({ colorScheme: look === 'dark' ? 'dark' : 'light', reducedMotion: 'reduce' })
     const violations = await page.evaluate<axe.Result[]>('axe.run().then((results) => results.violations)')
     const folder = process.env.SCREENSHOTS
-    if (folder && screenshot) await page.screenshot({ path: join(folder, `${screenshot}-${look}.png`) })
+    if (folder && screenshot)
+      await page.screenshot({ path: join(folder, `${screenshot}-${look}.webp`), type: 'webp', quality: 85 })
     const findings = violations.flatMap(({ id, nodes }) => nodes.map((n) => `${id}: ${n.html} ${n.failureSummary}`))
     expect(findings, look).toEqual([])
     expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth'), look).toBeLessThanOrEqual(0)

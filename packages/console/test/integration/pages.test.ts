@@ -1,6 +1,7 @@
 /** The static files of the demo, the console and the manual: size, compression, paths and links. */
 import { readdirSync, statSync } from 'node:fs'
 import { buffer } from 'node:stream/consumers'
+import { gunzipSync } from 'node:zlib'
 import { pageAnswer } from '@sojourn/console'
 import { describe, expect, it } from 'vitest'
 import { servePages } from '#support/pages/page-server.js'
@@ -33,6 +34,19 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     },
   )
 
+  it('[DEMO-9] a client that accepts only gzip gets every file, although the build has no such copies', async () => {
+    const built = readdirSync(new URL(`../../dist/pages/${page}/`, import.meta.url))
+    expect(built.filter((name) => name.endsWith('.gzip'))).toEqual([])
+    for (const name of built.filter((name) => !name.endsWith('.br'))) {
+      const { text } = pageAnswer(`/${page}/${name}`) as { text: string }
+      for (const request of ['first', 'second']) {
+        const { stream } = pageAnswer(`/${page}/${name}`, 'gzip') as { stream: AsyncIterable<Buffer> }
+        expect(gunzipSync(await buffer(stream)).toString() === text, `the ${request} request for ${name}`).toBe(true)
+      }
+      expect(pageAnswer(`/${page}/${name}.gzip`)).toBeUndefined()
+    }
+  })
+
   it("[DEMO-9] a request path cannot reach any file other than the page's own", () => {
     for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
@@ -58,4 +72,14 @@ it('[DEMO-5] each page is served, and listed once: by the index and the sidebar,
   // A page that has moved leaves a link of the same name behind.
   expect(listed.sort()).toEqual([...new Set(pages), 'architecture', 'specification', 'changelog'].sort())
   for (const name of listed) expect(read(name)).toMatch(/^# /)
+})
+
+it.each(['console', 'demo'])('[DEMO-5] the manual serves the screenshots of the %s as WebP', async (page) => {
+  const { text } = pageAnswer(`/manual/${page}.md`) as { text: string }
+  const pictures = text.match(/(?<=<img src=")[^"]+/g) ?? []
+  expect(pictures).not.toEqual([])
+  for (const name of pictures) {
+    const { type, stream } = pageAnswer(`/manual/${name}`, 'br') as { type: string; stream: AsyncIterable<Buffer> }
+    expect([type, (await buffer(stream)).toString('latin1', 8, 12)]).toEqual(['image/webp', 'WEBP'])
+  }
 })
