@@ -20,6 +20,15 @@ describe('[RELEASE-1] version numbers at a release', () => {
     expect(withVersion(before, '0.2.0')).toBe(after)
   })
 
+  it.each([
+    ['0.9.0', '0.10.0'],
+    ['0.10.0', '0.10.1'],
+    ['0.10.12', '1.0.0'],
+  ])('a release updates %s to %s, whatever their numbers of digits', (before, after) => {
+    const mentions = (version: string) => `sojourn-${version}.tgz, image: sojourn:${version}, newTag: ${version}`
+    expect(withVersion(mentions(before), after)).toBe(mentions(after))
+  })
+
   it('a release updates the image tags of both Kubernetes set-ups', () => {
     const changed = filesWithVersion(ROOT).filter((file) => withVersion(read(file), '99.0.0') !== read(file))
     expect(changed.map((file) => relative(ROOT, file).replaceAll(sep, '/'))).toEqual(
