@@ -1,24 +1,19 @@
 /**
  * The HTTP routes `POST /calls` and `POST /calls/<name>`, for clients that keep no connection open, such as edge
- * functions and curl, and their description. This file authenticates and validates a request, and then hands it to a
- * `CallExchange`.
+ * functions and curl, and their description. This file authenticates a request, and then hands it to its
+ * route.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, SojournError } from '@sojourn/core/internal'
-import {
-  BEARER_CHALLENGE,
-  decodeBody,
-  parseJsonBatch,
-  type RequestHandler,
-  readBodyBytes,
-  sendHttpResponse,
-} from '@sojourn/net'
-import { CALLS_BODY, CALLS_PATH, checkJson, errorToJson } from '@sojourn/wire'
+import { BEARER_CHALLENGE, type RequestHandler, readBodyBytes, sendHttpResponse } from '@sojourn/net'
+import { CALLS_PATH, errorToJson } from '@sojourn/wire'
 import { toClientError } from './answers.js'
-import { CallExchange, type ParsedBatch } from './call-exchange.js'
+import { BatchCalls, parseBatch } from './batch.js'
+import { CallExchange } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
-import { overloadedError } from './limits.js'
 import { describeHttpApi, OPENAPI_PATH } from './openapi.js'
+import { serveSingleCall } from './single-call.js'
 
 const SINGLE_CALL_PREFIX = `${CALLS_PATH}/`
 
@@ -26,43 +21,6 @@ const UNAUTHORIZED = 401
 const METHOD_NOT_ALLOWED = 405
 /** 421 Misdirected Request (RFC 9110): the request is a retry that was meant for another server. */
 const MISDIRECTED = 421
-
-/** Every version of our `fetch` client begins a body like this. The released ones have no other sign. */
-const CLIENT_BODY_START = /^\{"name":"[\da-f]{32}",/
-
-/** Rejects the whole body if it has too many calls, because each rejection would cost an answer. @throws OVERLOADED */
-const checkCallCount = (body: unknown, limit: number): void => {
-  const { calls } = (body ?? {}) as { readonly calls?: unknown }
-  if (!Array.isArray(calls) || calls.length <= limit) return
-  throw overloadedError(
-    limit,
-    `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`,
-  )
-}
-
-/** Rejects the whole body if a call needs a later version, so that the client can adapt it. @throws LINK_VERSION */
-const checkVersion = (body: unknown, limit: number): void => {
-  const { version } = (body ?? {}) as { readonly version?: unknown }
-  if (typeof version !== 'number' || version <= limit) return
-  const message = `the request needs version ${version} of the client protocol, and the server speaks ${limit}`
-  throw new SojournError('LINK_VERSION', message, { limit })
-}
-
-/** @throws FRAME_INVALID, INVALID_DATA, OVERLOADED, LINK_VERSION */
-const parseBatch = ({ limits, version }: ConnectionHost, body: Buffer, key: string | undefined): ParsedBatch => {
-  const text = decodeBody(body)
-  const { json, faultOf } = parseJsonBatch(text)
-  checkCallCount(json, limits.maxInFlight)
-  checkVersion(json, version)
-  const fields = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
-  return {
-    ...fields,
-    key,
-    bytes: body.length,
-    faultOf,
-    isFromClient: CLIENT_BODY_START.test(text),
-  }
-}
 
 /** Returns the methods of a route, or undefined if there is no such route. */
 const methodsAt = (url: string): readonly string[] | undefined => {
@@ -110,9 +68,9 @@ const serve = async (
   exchange.setReceivedBytes(0)
   totals.bytesIn += body.length
   const key = headers['idempotency-key']?.toString() || undefined
-  if (url !== CALLS_PATH) return exchange.serveSingle(url.slice(SINGLE_CALL_PREFIX.length), body, key)
+  if (url !== CALLS_PATH) return serveSingleCall(exchange, url.slice(SINGLE_CALL_PREFIX.length), body, key)
   const batch = parseBatch(host, body, key)
-  if (batch.server === undefined || batch.server === host.serverId) exchange.serve(batch)
+  if (batch.server === undefined || batch.server === host.serverId) new BatchCalls(exchange).serve(batch)
   else
     refuse(host, response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)
 }

@@ -37,7 +37,7 @@ import type { ConnectionHost } from './connection-host.js'
 import { ConnectionQuota, type RequestReservation } from './connection-quota.js'
 import type { TrackedConnection } from './connections.js'
 import { FrameReader } from './incoming.js'
-import type { ClientReplies, ReplyTarget } from './reply-cache.js'
+import type { ClientReplies, Reply, ReplyTarget } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
 import type { Bearer } from './tokens.js'
 
@@ -261,7 +261,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       this.#quota.releaseRequest(reservation)
       if (replies === undefined) return this.#send(answer)
       writeFromServer(replyEncoder, answer)
-      replies.finishWrite(number, this, replyEncoder.finish())
+      replies.finishWrite(number, this, { body: replyEncoder.finish() })
     }
     // A client retries other calls from the start, so their wait for other regions can end with this connection.
     const caller = reservation.isQuorum ? (replies ?? this) : undefined
@@ -292,10 +292,10 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   /** Sends an answer that the reply cache has already encoded. */
-  answer(encoded: Uint8Array): void {
+  answer({ body }: Reply): void {
     if (this.#isEnded) return
     this.#sendInvalidations()
-    this.#batch.out.raw(encoded)
+    this.#batch.out.raw(body)
     this.#batch.scheduleFlush()
   }
 

@@ -10,7 +10,7 @@ import { hash } from 'node:crypto'
 import { type CallDeclaration, isPlainObject, SojournError } from '@sojourn/core/internal'
 import { declarationIn, type JsonCall } from '@sojourn/wire'
 import type { ConnectionHost } from './connection-host.js'
-import type { ClientReplies, ReplyTarget } from './reply-cache.js'
+import type { ClientReplies, Reply, ReplyTarget } from './reply-cache.js'
 
 /** True for the calls whose answers go into the reply cache: the writes, except for `touch`. */
 export const keepsAnswer = (call: CallDeclaration | undefined): call is CallDeclaration =>
@@ -62,10 +62,12 @@ export class NamedRequest implements ReplyTarget {
   /** A request lives as long as the reply cache keeps its entry. */
   static readonly #byReplies = new WeakMap<ClientReplies, NamedRequest>()
   readonly replies: ClientReplies
+  readonly #host: ConnectionHost
   readonly #fingerprint: string
   readonly #waiting = new Set<ReplyTarget>()
 
-  private constructor(replies: ClientReplies, fingerprint: string) {
+  private constructor(host: ConnectionHost, replies: ClientReplies, fingerprint: string) {
+    this.#host = host
     this.replies = replies
     this.#fingerprint = fingerprint
   }
@@ -80,9 +82,9 @@ export class NamedRequest implements ReplyTarget {
     // The hash bounds the memory for a long key.
     const { replies } = host.requestReplies.connect(hash('sha256', name, 'base64'), token)
     const earlier = NamedRequest.#byReplies.get(replies)
-    const request = earlier ?? new NamedRequest(replies, fingerprint)
+    const request = earlier ?? new NamedRequest(host, replies, fingerprint)
     if (request.#fingerprint !== fingerprint) {
-      request.leave(host, arrival)
+      request.leave(arrival)
       throw new SojournError(
         'REQUEST_DIFFERS',
         'an earlier request had this name or Idempotency-Key, and other writes, which it may have made. This request was refused as a whole. Give each request a new random name or key',
@@ -93,14 +95,16 @@ export class NamedRequest implements ReplyTarget {
     return { request, isRepeat: earlier !== undefined }
   }
 
-  /** Answers a repeated write, now or when it finishes. Returns false if its answer is no longer in the cache. */
-  answerRepeat(writeNumber: number, arrival: ReplyTarget): boolean {
-    return this.replies.isRunning(writeNumber) || this.replies.answerRetry(writeNumber, arrival)
+  /** Sends the answer that a write got in an earlier arrival, now or when it is ready. @throws CONNECTION_LOST */
+  answerRepeat(call: CallDeclaration, writeNumber: number, arrival: ReplyTarget): void {
+    if (!this.replies.isRunning(writeNumber) && !this.replies.answerRetry(writeNumber, arrival))
+      throw connectionLostError(call, 'and the server no longer has its answer')
+    this.#host.totals.answeredFromMemory++
   }
 
   /** Sends the answer of a write that has just finished to all arrivals. */
-  answer(encoded: Uint8Array): void {
-    for (const arrival of this.#waiting) arrival.answer(encoded)
+  answer(reply: Reply): void {
+    for (const arrival of this.#waiting) arrival.answer(reply)
   }
 
   /** Frees the name of a single call that has written nothing, so that a repeat makes the call again. */
@@ -109,8 +113,13 @@ export class NamedRequest implements ReplyTarget {
     NamedRequest.#byReplies.delete(this.replies)
   }
 
-  leave({ requestReplies, clock }: ConnectionHost, arrival: ReplyTarget): void {
+  leave(arrival: ReplyTarget): void {
     this.#waiting.delete(arrival)
-    requestReplies.disconnect(this.replies, clock.monotonic(), false)
+    this.#host.requestReplies.disconnect(this.replies, this.#host.clock.monotonic(), false)
   }
 }
+
+export const connectionLostError = ({ name }: CallDeclaration, reason: string): SojournError =>
+  new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${reason}`, {
+    mayHaveApplied: true,
+  })

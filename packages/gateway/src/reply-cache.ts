@@ -6,9 +6,16 @@
 import type { Budget, Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
+/** The encoded answer to a write. */
+export interface Reply {
+  /** The HTTP status, if the call has a request to itself. */
+  readonly status?: number
+  readonly body: Uint8Array
+}
+
 /** The connection that receives the answer to a write, which is the latest one that sent the write. */
 export interface ReplyTarget {
-  answer(encoded: Uint8Array): void
+  answer(reply: Reply): void
 }
 
 /** A client's write, and its answer once it has finished. */
@@ -16,7 +23,7 @@ interface CachedWrite {
   readonly number: number
   /** The client's cache that contains this write. */
   readonly memory: ClientReplies
-  answer: Uint8Array | undefined
+  answer: Reply | undefined
   target: ReplyTarget
   /** The neighbors in the linked list of the token's answers. */
   older: CachedWrite | undefined
@@ -89,7 +96,7 @@ export class ClientReplies {
   }
 
   /** Stores the answer of a finished write, and sends it to the latest connection that sent the write. */
-  finishWrite(number: number, target: ReplyTarget, answer: Uint8Array): void {
+  finishWrite(number: number, target: ReplyTarget, answer: Reply): void {
     const entry = this.#writes.get(number)
     // The entry was evicted while the write ran, so the connection that started it gets the answer.
     if (entry === undefined) {
@@ -169,7 +176,7 @@ export class ClientReplies {
   }
 }
 
-const memoryBytesOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
+const memoryBytesOf = ({ body }: Reply): number => WEIGHTS.reply + body.length
 
 /** Keeps each client's answers while it is connected, and for `maxAwayMs` afterwards. */
 export class ReplyCache {
