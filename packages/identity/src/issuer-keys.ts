@@ -1,5 +1,6 @@
 /** Parses an OpenID provider's JSON Web Key Set (RFC 7517), and selects the key that verifies a logout token. */
 import { createPublicKey, type KeyObject } from 'node:crypto'
+import { tryOrUndefined } from '@sojourn/core/internal'
 import type { JsonWebKey } from './key-half.js'
 import { isSameAlgorithm, KEY_REQUIREMENTS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
 
@@ -63,10 +64,7 @@ const readKey = (input: unknown, option: string): IssuerKey[] => {
   const jwk = input as JsonWebKey
   if (jwk.d !== undefined || jwk.k !== undefined) refuse(option, 'is a private or secret key; give its public half')
   if (jwk.use !== undefined && jwk.use !== 'sig') return []
-  try {
-    return [{ kid: jwk.kid, alg: jwk.alg, key: createPublicKey({ key: jwk, format: 'jwk' }) }]
-  } catch {
-    // Skip a key type that this version of Node.js does not support, because it cannot verify anything.
-    return []
-  }
+  const key = tryOrUndefined(() => createPublicKey({ key: jwk, format: 'jwk' }))
+  // Skip a key type that this version of Node.js does not support, because it cannot verify anything.
+  return key ? [{ kid: jwk.kid, alg: jwk.alg, key }] : []
 }

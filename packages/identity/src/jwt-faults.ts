@@ -1,4 +1,5 @@
 /** Turns failures of the `jose` library into errors that reveal nothing of a token, for access and logout tokens. */
+import { tryOrUndefined } from '@sojourn/core/internal'
 import { decodeProtectedHeader, errors } from 'jose'
 
 type JwtFault = 'malformed' | 'expired' | 'signature'
@@ -9,12 +10,9 @@ export const parseJwtHeader = (
   pattern: RegExp,
   toError: (fault: JwtFault) => Error,
 ): { readonly [name: string]: unknown } => {
-  if (!pattern.test(jwt)) throw toError('malformed')
-  try {
-    return decodeProtectedHeader(jwt)
-  } catch {
-    throw toError('malformed')
-  }
+  const header = pattern.test(jwt) && tryOrUndefined(() => decodeProtectedHeader(jwt))
+  if (!header) throw toError('malformed')
+  return header
 }
 
 /** Replaces an error from `jose`, because it contains the token's claims. Returns any other error unchanged. */

@@ -4,6 +4,7 @@
  */
 import { createPrivateKey, createPublicKey, KeyObject, type webcrypto } from 'node:crypto'
 import { types } from 'node:util'
+import { tryOrUndefined } from '@sojourn/core/internal'
 import { isSameAlgorithm, refuseKey } from './token-algorithms.js'
 
 type KeyField = 'crv' | 'd' | 'dp' | 'dq' | 'e' | 'k' | 'kty' | 'n' | 'p' | 'q' | 'qi' | 'x' | 'y'
@@ -88,11 +89,6 @@ const fromJwk = (input: JsonWebKey, expected: ExpectedKey): KeyObject => {
   return importKey(() => (isPrivate ? createPrivateKey(key) : createPublicKey(key)), expected)
 }
 
-const importKey = (create: () => KeyObject, expected: ExpectedKey): KeyObject => {
-  try {
-    return create()
-  } catch {
-    // The original error could reveal the key.
-    return refuseKey(expected.path, `cannot be read; ${adviceFor(expected)}`)
-  }
-}
+/** Drops the error of `create`, because it could reveal the key. */
+const importKey = (create: () => KeyObject, expected: ExpectedKey): KeyObject =>
+  tryOrUndefined(create) ?? refuseKey(expected.path, `cannot be read; ${adviceFor(expected)}`)

@@ -24,6 +24,7 @@ import {
   systemClock,
   systemRandom,
   textRule,
+  tryOrUndefined,
   typedOption,
   wholeNumberRule,
 } from '@sojourn/core/internal'
@@ -240,13 +241,8 @@ export const checkOptions = (options: InputOf<typeof MIDDLEWARE_OPTIONS>) => {
 
 export type MiddlewareSettings = ReturnType<typeof checkOptions>
 
-const isSupportedLanguage = (tag: string): boolean => {
-  try {
-    return Intl.RelativeTimeFormat.supportedLocalesOf(tag).length > 0
-  } catch {
-    return false
-  }
-}
+const isSupportedLanguage = (tag: string): boolean =>
+  tryOrUndefined(() => Intl.RelativeTimeFormat.supportedLocalesOf(tag).length > 0) ?? false
 
 export const DEVICES_OPTIONS = {
   sessions: required(

@@ -6,7 +6,7 @@ import type { IncomingMessage, RequestOptions, ServerResponse } from 'node:http'
 import { request as requestSecure } from 'node:https'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
 import { loadHttp } from './http-module.js'
 import { sharedLookup, withLookupDelay } from './name-lookup.js'
 import { dialedMismatchOf } from './secret-keys.js'
@@ -137,13 +137,7 @@ export const readLines = async function* (
  * Parses JSON, and returns undefined if it is invalid. The parser's error is dropped, because it quotes the text.
  * @example tryParseJson('{"a":1') // undefined
  */
-export const tryParseJson = (text: string): unknown => {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
+export const tryParseJson = (text: string): unknown => tryOrUndefined(() => JSON.parse(text))
 
 /**
  * Parses JSON, with an error that does not quote the text.

@@ -5,7 +5,7 @@
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { GenerationFile, GenerationFiles } from '@sojourn/core/internal'
-import { tryOrUndefined } from '@sojourn/store'
+import { tryOrUndefined } from '@sojourn/core/internal'
 import { GENERATION_FILE_LENGTH } from '@sojourn/wire'
 
 const GENERATION_BYTES = Uint32Array.BYTES_PER_ELEMENT

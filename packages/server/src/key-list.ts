@@ -1,6 +1,5 @@
 /** Parses the text form of an encryption key ring, as `sojourn keygen` writes it and a file or variable holds it. */
-import { maskedValue, mayBeSecret } from '@sojourn/core/internal'
-import { tryOrUndefined } from '@sojourn/store'
+import { maskedValue, mayBeSecret, tryOrUndefined } from '@sojourn/core/internal'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
 import { optionError } from './errors.js'
 

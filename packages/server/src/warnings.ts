@@ -1,10 +1,9 @@
 /** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
 
-import { isUnencryptedRemote, memoryShortage } from '@sojourn/core/internal'
+import { isUnencryptedRemote, memoryShortage, tryOrUndefined } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { RESTORED_WITHOUT_PEERS } from '@sojourn/region'
 import { listensWithTls } from '@sojourn/replica'
-import { tryOrUndefined } from '@sojourn/store'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'

@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { systemRandom } from '@sojourn/core/internal'
+import { systemRandom, tryOrUndefined } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
-import { lockDirectory, makePrivateDirectory, tryOrUndefined, writeWhole } from '@sojourn/store'
+import { lockDirectory, makePrivateDirectory, writeWhole } from '@sojourn/store'
 import { HOST, type RegionPlan } from './plan.js'
 
 const SECRET_BYTES = 24

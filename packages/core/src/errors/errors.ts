@@ -234,3 +234,15 @@ export const isUnreadableRecord = (error: unknown): error is SojournError =>
 /** True if the record of one session is corrupt, and will stay so. */
 export const isLostRecord = (error: unknown): boolean =>
   isUnreadableRecord(error) && error.message.includes(LOST_RECORD_TEXT)
+
+/**
+ * Runs a step, and returns undefined if it throws. It is for callers that have a fallback, whatever the cause.
+ * @example tryOrUndefined(() => readFileSync('/proc/self/stat', 'utf8')) ?? ''
+ */
+export const tryOrUndefined = <T>(step: () => T): T | undefined => {
+  try {
+    return step()
+  } catch {
+    return undefined
+  }
+}

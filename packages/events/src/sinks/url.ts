@@ -6,15 +6,12 @@ import {
   refuseOption,
   type SettingsOf,
   settingsReader,
+  tryOrUndefined,
 } from '@sojourn/core/internal'
 
-const percentDecode = (text: string): string => {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return refuseOption('url', 'has a "%" that begins no encoded character; write "%" as "%25"')
-  }
-}
+const percentDecode = (text: string): string =>
+  tryOrUndefined(() => decodeURIComponent(text)) ??
+  refuseOption('url', 'has a "%" that begins no encoded character; write "%" as "%25"')
 
 export const splitAtFirst = (text: string, separator: string): [before: string, after?: string] => {
   const index = text.indexOf(separator)

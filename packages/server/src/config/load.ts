@@ -15,11 +15,12 @@ import {
   PROFILES,
   parseDuration,
   readOptions,
+  tryOrUndefined,
 } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { linkTlsFaults, optionFaults, tlsFaults, withinLifetime } from '@sojourn/replica/options'
-import { regionIn, tryOrUndefined } from '@sojourn/store'
+import { regionIn } from '@sojourn/store'
 import type { KeyRing } from '@sojourn/store/keys'
 import { dataPathsIn } from '../data-paths.js'
 import { optionError } from '../errors.js'

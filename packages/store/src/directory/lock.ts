@@ -27,10 +27,10 @@ import {
 } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
 import { isLocked, loadLevel, unwrapOpenError } from '../engines/level-module.js'
 import { makeFilesPrivate, makePrivateDirectory } from './private-directory.js'
-import { fileError, tryOrUndefined } from './small-files.js'
+import { fileError } from './small-files.js'
 
 const OWNER_FILE = /^owner\.(\d{1,15})$/
 const OWNER_FILE_PREFIX = 'owner.'

@@ -4,8 +4,8 @@
  */
 import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { RowLoss } from '@sojourn/core/internal'
-import { readIfExists, tryOrUndefined, writeWhole } from './small-files.js'
+import { type RowLoss, tryOrUndefined } from '@sojourn/core/internal'
+import { readIfExists, writeWhole } from './small-files.js'
 
 const LOSS_FILE = 'incomplete'
 

@@ -1,8 +1,8 @@
 /** Creates a store's directory and restricts it to its owner, because it contains sessions. */
 import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { printWarning, refuseOption } from '@sojourn/core/internal'
-import { fileError, tryOrUndefined } from './small-files.js'
+import { printWarning, refuseOption, tryOrUndefined } from '@sojourn/core/internal'
+import { fileError } from './small-files.js'
 
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600

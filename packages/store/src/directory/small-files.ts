@@ -1,7 +1,7 @@
 /** Helpers for the small files in a data directory: atomic writes, tolerant reads, and errors that name the remedy. */
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
 
 /** Matches the system's message as well as its code, because LevelDB's errors carry only the message. */
 const PERMISSION_DENIED = /\bEACCES\b|Permission denied/
@@ -21,18 +21,6 @@ export const fileError = (description: string, cause: unknown): SojournError => 
   const text = cause instanceof Error ? cause.message : String(cause)
   const hint = PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''
   return new SojournError('STORE_FAILED', `${description} (${text})${hint}`, { cause })
-}
-
-/**
- * Runs a step, and returns undefined if it throws. It is for callers that have a fallback, whatever the cause.
- * @example tryOrUndefined(() => readFileSync('/proc/self/stat', 'utf8')) ?? ''
- */
-export const tryOrUndefined = <T>(step: () => T): T | undefined => {
-  try {
-    return step()
-  } catch {
-    return undefined
-  }
 }
 
 /** Uses an open file, and closes it afterwards. */

@@ -7,8 +7,7 @@
  */
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { printWarning } from '@sojourn/core/internal'
-import { tryOrUndefined } from '../directory/small-files.js'
+import { printWarning, tryOrUndefined } from '@sojourn/core/internal'
 
 const MB = 1024 * 1024
 

@@ -4,11 +4,11 @@
  */
 import { copyFileSync, existsSync, linkSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { type RowLoss, SojournError } from '@sojourn/core/internal'
+import { type RowLoss, SojournError, tryOrUndefined } from '@sojourn/core/internal'
 import type { Level } from 'level'
 import { markLoss } from '../directory/loss-marker.js'
 import { makePrivateDirectory } from '../directory/private-directory.js'
-import { fileError, tryOrUndefined, writeWhole } from '../directory/small-files.js'
+import { fileError, writeWhole } from '../directory/small-files.js'
 import {
   blameTable,
   checkRepairable,

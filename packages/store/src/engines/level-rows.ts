@@ -7,9 +7,15 @@
 import { closeSync, fdatasync, openSync, readdirSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type LocalRows, type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
+import {
+  type LocalRows,
+  type Row,
+  type Rows,
+  type RowWrite,
+  SojournError,
+  tryOrUndefined,
+} from '@sojourn/core/internal'
 import { makeFilesPrivate } from '../directory/private-directory.js'
-import { tryOrUndefined } from '../directory/small-files.js'
 import { bodyKey, END_OF_BODIES, positionOfBody } from '../records/row.js'
 import { queueCompaction } from './compaction-queue.js'
 import { blameTable, sizeOfFiles, type TruncatedTable } from './level-damage.js'

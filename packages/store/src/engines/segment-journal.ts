@@ -19,8 +19,8 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
-import { fileError, tryOrUndefined, withDescriptor } from '../directory/small-files.js'
+import { type Journal, type JournalEntry, SojournError, tryOrUndefined } from '@sojourn/core/internal'
+import { fileError, withDescriptor } from '../directory/small-files.js'
 import { FRAME_HEADER_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'
