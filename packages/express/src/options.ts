@@ -6,11 +6,11 @@ import {
   type InputOf,
   option,
   optional,
+  optionError,
   portRule,
   refuseOption,
   required,
   type SessionApi,
-  SojournError,
   settingsReader,
   systemClock,
   systemRandom,
@@ -114,18 +114,14 @@ const readStoreOptions = settingsReader(STORE_OPTIONS, 'SojournStore', {
 const defaultTimeoutMs = (sessions: SessionApi | undefined): number =>
   sessions ? Math.max(MIN_TIMEOUT_MS, (sessions.answersWithinMs ?? 0) + MARGIN_MS) : OPENING_TIMEOUT_MS
 
-const rejectSessionsOption = (message: string): never => {
-  throw new SojournError('INVALID_OPTION', message, { option: 'sessions' })
-}
-
 /** Validates the options of `SojournStore`. @throws INVALID_OPTION; INVALID_DATA for an invalid counter pointer */
 export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   if (typeof options !== 'object' || options === null || Array.isArray(options))
-    return rejectSessionsOption(`SojournStore needs the option sessions: ${USAGE}`)
+    throw optionError('sessions', `SojournStore needs the option sessions: ${USAGE}`)
   // A common mistake is `new SojournStore(region)`: the argument would be a valid value of the option `sessions`.
   const isValueOfSessions = SESSIONS_RULE.takes(options, 'options', 'SojournStore')
   if (isValueOfSessions)
-    return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
+    throw optionError('sessions', `SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
   const { sessions, syncWith, timeout, clock = systemClock, ...settings } = readStoreOptions(options)
   checkLogins(settings)
   if (syncWith && settings.adoptFrom)

@@ -9,8 +9,8 @@ import {
   isThenable,
   type Options,
   optionTable,
+  refuseOption,
   type SettingsOf,
-  SojournError,
   sessionNotFound,
   settingsReader,
   systemClock,
@@ -177,9 +177,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     const session = await this.#settings.sessions.get(id)
     if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now())) throw sessionNotFound()
     if (session.subject === undefined)
-      throw new SojournError('INVALID_OPTION', 'id: the session has no subject. Log the user in with elevate first', {
-        option: 'id',
-      })
+      refuseOption('id', 'the session has no subject. Log the user in with elevate first')
     return session
   }
 

@@ -1,7 +1,6 @@
 /** Parses the text form of an encryption key ring, as `sojourn keygen` writes it and a file or variable holds it. */
-import { maskedValue, mayBeSecret, tryOrUndefined } from '@sojourn/core/internal'
+import { maskedValue, mayBeSecret, optionError, tryOrUndefined } from '@sojourn/core/internal'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
-import { optionError } from './errors.js'
 
 export const KEY_LIST_FORMAT = 'id=key, where key is 32 bytes in base64url or hex, as `sojourn keygen` writes it'
 

@@ -2,9 +2,8 @@
  * Reloads a server's certificates, tokens and keys when their files change, so that they can be rotated without a
  * restart. It checks every `reloadInterval`, and on SIGHUP.
  */
-import { isSojournError, Task } from '@sojourn/core/internal'
+import { isSojournError, optionError, Task } from '@sojourn/core/internal'
 import type { ServerContext } from './context.js'
-import { optionError } from './errors.js'
 import type { IdentityKeys } from './identity/keys.js'
 import type { Part } from './part.js'
 

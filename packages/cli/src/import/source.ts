@@ -25,13 +25,10 @@ export interface ImportSource {
 }
 
 /** Loads the driver of a database, which only this command needs. @throws INVALID_OPTION if it is not installed */
-export const loadDriver = async <T>(name: string, load: Promise<T>): Promise<T> => {
-  try {
-    return await load
-  } catch (cause) {
+export const loadDriver = <T>(name: string, load: Promise<T>): Promise<T> =>
+  load.catch((cause) => {
     throw new SojournError('INVALID_OPTION', `this source needs the package ${name}: npm install ${name}`, { cause })
-  }
-}
+  })
 
 /** Returns the host of an address, without user and password, for error messages. */
 export const hostOf = (address: string): string => (URL.canParse(address) && new URL(address).host) || 'its address'

@@ -205,9 +205,13 @@ export const parseError = (text: string, details?: ErrorDetails): SojournError |
   return Object.hasOwn(ERRORS, code) ? new SojournError(code as ErrorCode, message, details) : undefined
 }
 
+/** The error for an option. Unlike `invalidOption` and `refuseOption`, it leaves the message as it is. */
+export const optionError = (option: string, message: string): SojournError =>
+  new SojournError('INVALID_OPTION', message, { option })
+
 /** @param problem continues the sentence that begins with the option's path */
 export const invalidOption = (option: string, problem: string): SojournError =>
-  new SojournError('INVALID_OPTION', `${option} ${problem}`, { option })
+  optionError(option, `${option} ${problem}`)
 
 export const sessionNotFound = (): SojournError =>
   new SojournError(

@@ -1,6 +1,5 @@
 /** Keeps renamed settings working. A former name is mapped to the current one, with a deprecation warning. */
-import { type SojournError, warnDeprecated } from '@sojourn/core/internal'
-import { optionError } from '../errors.js'
+import { optionError, type SojournError, warnDeprecated } from '@sojourn/core/internal'
 import { envNameOf } from './catalogue.js'
 
 /** The current path of each renamed setting, by its former path. */

@@ -12,6 +12,7 @@ import {
   mayBeSecret,
   messageOf,
   nearestName,
+  optionError,
   PROFILES,
   parseDuration,
   readOptions,
@@ -23,7 +24,6 @@ import { linkTlsFaults, optionFaults, tlsFaults, withinLifetime } from '@sojourn
 import { regionIn } from '@sojourn/store'
 import type { KeyRing } from '@sojourn/store/keys'
 import { dataPathsIn } from '../data-paths.js'
-import { optionError } from '../errors.js'
 import { pathExists } from '../files.js'
 import { childNamesOf, SETTINGS, type Setting } from './catalogue.js'
 import { SERVER_OPTIONS, type ServerSettings } from './schema.js'

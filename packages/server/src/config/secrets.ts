@@ -2,11 +2,10 @@
  * Resolves the secret settings: the link secret, the key ring and database addresses. Each can be given directly in the
  * environment, or in a file that a second setting with the suffix `File` names.
  */
-import { refuseOption } from '@sojourn/core/internal'
+import { optionError, refuseOption } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
-import { optionError } from '../errors.js'
 import { ACCESS_MASK, exposureOf } from '../files.js'
 import { parseKeys } from '../key-list.js'
 import { isDatabase, type ServerSettings, splitDatabases } from './schema.js'

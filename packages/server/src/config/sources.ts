@@ -2,9 +2,8 @@
  * Reads raw setting values from the three sources: a YAML file, the environment and flags. It converts text to each
  * setting's type and records where the value came from. load.ts merges and validates the results.
  */
-import { SojournError, warnOnce } from '@sojourn/core/internal'
+import { optionError, SojournError, warnOnce } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
-import { optionError } from '../errors.js'
 import { pathExists } from '../files.js'
 import { SETTINGS, type Setting } from './catalogue.js'
 import { currentPathOf, duplicateSettingError, FORMER_VARIABLES, withCurrentNames } from './former-names.js'

@@ -1,8 +1,7 @@
 /** Reads JSON Web Key Sets (JWKS) from the files that the identity settings name, and checks their permissions. */
-import { quoted } from '@sojourn/core/internal'
+import { optionError, quoted } from '@sojourn/core/internal'
 import { type Jwks, readIssuerKeys, type TokenKey, type TokenKeys } from '@sojourn/identity'
 import { readText, tryParseJson } from '@sojourn/net'
-import { optionError } from '../errors.js'
 import { ACCESS_MASK, exposureOf } from '../files.js'
 
 /** The private members of a JWK (RFC 7518). */

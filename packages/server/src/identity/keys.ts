@@ -2,7 +2,7 @@
  * Creates the identity listener's two verifiers and keeps their keys up to date. One checks the JWTs of our own
  * sessions, with keys from a file. The other checks an OpenID provider's logout tokens, with keys from a file or URL.
  */
-import { type Clock, isSojournError, messageOf, SojournError, systemClock } from '@sojourn/core/internal'
+import { type Clock, isSojournError, messageOf, optionError, SojournError, systemClock } from '@sojourn/core/internal'
 import {
   type Jwks,
   type LogoutTokens,
@@ -12,7 +12,6 @@ import {
   type TokenSessions,
 } from '@sojourn/identity'
 import type { ServerSettings } from '../config/schema.js'
-import { optionError } from '../errors.js'
 import { checkedIssuerKeys, readKeyFile, verifyingKeys } from './key-files.js'
 import { RemoteKeys } from './remote-keys.js'
 

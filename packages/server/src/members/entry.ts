@@ -2,7 +2,7 @@
  * Validates and merges entries of the member list. An entry records that a region was added or removed at run time,
  * with a version that grows with each change. The newest entry per region wins, so all regions converge.
  */
-import { SojournError } from '@sojourn/core/internal'
+import { optionError, SojournError } from '@sojourn/core/internal'
 import {
   isAdminUrl,
   isPeerUrl,
@@ -13,7 +13,6 @@ import {
   memberEntries,
   REGION_NAMES,
 } from '@sojourn/wire'
-import { optionError } from '../errors.js'
 
 /** True if `a` replaces `b`. All regions choose alike: the higher version wins, then a removal, then the address. */
 const supersedes = (a: MemberEntry, b: MemberEntry): boolean => {

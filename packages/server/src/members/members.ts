@@ -2,12 +2,11 @@
  * The member list of a server: the regions from its settings, plus those added or removed at run time. Changes are
  * saved to members.json and applied to the running replica. gossip.ts carries them to the other regions.
  */
-import { SojournError } from '@sojourn/core/internal'
+import { optionError, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import type { Region } from '@sojourn/region'
 import { readIfExists, writeWhole } from '@sojourn/store'
 import type { MemberEntry, MemberStatus } from '@sojourn/wire'
-import { optionError } from '../errors.js'
 import { checkMember, mergeEntries, parseEntries } from './entry.js'
 
 /** The replica's functions for adding and removing regions. */

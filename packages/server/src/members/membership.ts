@@ -3,14 +3,13 @@
  * servers of this region and, by gossip, to the other regions.
  */
 import type { RequestListener } from 'node:http'
-import { SojournError, sleep } from '@sojourn/core/internal'
+import { optionError, SojournError, sleep } from '@sojourn/core/internal'
 import { readBody, sendHttpRequest, tlsFault } from '@sojourn/net'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
 import type { MemberEntry, NotifyResult } from '@sojourn/wire'
 import { regionHostResolver } from '../certificates.js'
 import type { ServerContext } from '../context.js'
 import { dataPathsIn } from '../data-paths.js'
-import { optionError } from '../errors.js'
 import type { Part } from '../part.js'
 import { Gossip } from './gossip.js'
 import { Members } from './members.js'

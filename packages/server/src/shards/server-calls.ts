@@ -1,5 +1,5 @@
 /** The calls between the servers of one region, in addition to the calls that every process of a region answers. */
-import { isSojournError } from '@sojourn/core/internal'
+import { isSojournError, optionError } from '@sojourn/core/internal'
 import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { Region } from '@sojourn/region'
 import { type ProcessCalls, SHARD_CALLS, type WholeRegion } from '@sojourn/region/admin'
@@ -7,7 +7,6 @@ import type { Replica } from '@sojourn/replica'
 import type { MemberEntry } from '@sojourn/wire'
 import type { HistoryEntry } from '../activity/history.js'
 import type { Config } from '../config/load.js'
-import { optionError } from '../errors.js'
 import type { Logger } from '../log.js'
 
 /** The calls to a whole server, rather than to one shard. Arguments and results are sent as JSON. */
