@@ -3,7 +3,6 @@
  * outcome decides the HTTP status, and a session has the fields of the session API, without those that a batch adds for
  * the `fetch` client.
  */
-
 import type { CallDeclaration, Session } from '@sojourn/core/internal'
 import {
   CALLS,
