@@ -87,3 +87,46 @@ inEach(
     expect(printed).toBe('{"n":3}')
   },
 )
+
+/** Each evaluation prints what it sees, and then saves its own file again, until the third. */
+const RELOADING = `
+import { appendFileSync } from 'node:fs'
+import { isSojournError, openRegion } from 'sojourn'
+import { sessionHandler } from 'sojourn/fetch'
+const options = { sessions: () => openRegion({ region: 'eu', location: 'data', expectEmpty: true }), merge: ['/cart'] }
+const app = sessionHandler(options, async (request, session) => Response.json(await handlers[request.url.at(-1)](session)))
+const handlers = {
+  1: (session) => Object.assign(session, { cart: [{ n: 1 }, { n: 1 }] }),
+  // Its first save meets another request's edit, so the middleware itself must track the items that the app holds.
+  async 2(session) {
+    await visit(3, cookie)
+    session.cart.push({ n: 3 })
+    await session.save()
+    await visit(4, cookie)
+    session.cart[1].n = 2
+    return session
+  },
+  3: (session) => session.cart.push({ n: 4 }),
+  4: (session) => Object.assign(session, { cart: session.cart.slice(1) }),
+  5: (session) => session,
+}
+const visit = (step, cookie = '') => app(new Request('https://shop.test/' + step, { headers: { cookie } }))
+const [cookie] = (await visit(1)).headers.get('set-cookie').split(';')
+await visit(2, cookie)
+const region = await app.sessions()
+const data = await (await visit(5, cookie)).json()
+const isRecognized = await region.update('unknown', {}).catch(isSojournError)
+await region.refresh()
+console.log(JSON.stringify({ members: region.status().processes.length, isRecognized, data }))
+globalThis.evaluations = (globalThis.evaluations ?? 0) + 1
+if (globalThis.evaluations === 3) process.exit()
+appendFileSync(import.meta.path, '\\n')
+`
+
+it.skipIf(!installed)('[OPEN-2] under `bun --hot`, a save keeps the region, and changes merge as before', async () => {
+  const cwd = await linkedProject()
+  await writeFile(join(cwd, 'app.mjs'), RELOADING)
+  const printed = await output(join(installed!, 'node_modules/.bin/bun'), ['--hot', 'app.mjs'], { cwd, env: QUIET })
+  const seen = { members: 1, isRecognized: true, data: { cart: [{ n: 2 }, { n: 4 }, { n: 3 }] } }
+  expect(printed.match(/\{.*/g)!.map((line) => JSON.parse(line))).toEqual([seen, seen, seen])
+})

@@ -1,5 +1,6 @@
 /** The session object that callers receive from a replica or a client. It decodes data and login on first access. */
 
+import { recognizeAcrossReloads } from '../ports/hot-reload.js'
 import type { Authenticated, Session } from './session.js'
 import { type SessionKey, sessionKey } from './session-id.js'
 
@@ -63,6 +64,10 @@ export class LazySession<T extends object> implements Session<T> {
   /** Undefined until the first access. */
   #data: unknown
   #cachedLogin: LoginInfo | undefined
+
+  static {
+    recognizeAcrossReloads('LazySession', LazySession)
+  }
 
   constructor(source: SessionSource) {
     this.#source = source

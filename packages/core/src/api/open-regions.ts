@@ -7,6 +7,7 @@ import { isPlainObject } from '../document/value.js'
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
 import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
+import { keptAcrossReloads } from '../ports/hot-reload.js'
 import { isBytes, node } from '../ports/platform.js'
 import { allSettled } from '../promises.js'
 
@@ -14,6 +15,11 @@ interface Closable {
   /** A replica has no shards to give away. */
   drain?(): void
   close(): Promise<void>
+}
+
+interface Registration {
+  readonly settings: string
+  readonly opening: Promise<Closable>
 }
 
 interface PlaceOptions {
@@ -30,8 +36,8 @@ const adapterCall = isLongLived ? new asyncHooks!.AsyncLocalStorage<{ isRunning:
 let runningCalls = 0
 
 /** By kind, name and location. An entry leaves when its region closes, or fails to open. */
-const registered = new Map<string, { readonly settings: string; readonly opening: Promise<Closable> }>()
-const sharedRegions = new WeakSet<object>()
+const registered = keptAcrossReloads('registered', new Map<string, Registration>())
+const sharedRegions = keptAcrossReloads('sharedRegions', new WeakSet<object>())
 let isStopped = false
 
 /** Calls the app's `sessions` function. Meanwhile, {@link openShared} returns the regions that are open already. */

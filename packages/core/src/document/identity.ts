@@ -5,6 +5,7 @@
  * Within a process, each object is linked to the ids of the operations that created its maps. Another process
  * receives tokens instead, which are short hashes of those ids. token-lists.ts sends and receives them.
  */
+import { keptAcrossReloads } from '../ports/hot-reload.js'
 import { sha256Of } from '../ports/platform.js'
 import { ReturnedObject } from '../returned-object.js'
 import type { OpId } from './automerge/op.js'
@@ -41,21 +42,22 @@ class DecodedObject extends ReturnedObject {
   }
 }
 
-const { sourceOpsOf, setSourceOps } = DecodedObject
+const KeptDecodedObject = keptAcrossReloads('DecodedObject', DecodedObject)
+const { sourceOpsOf, setSourceOps } = KeptDecodedObject
 
 /** Callers may ask for the identity of any value, and the operator `in` throws for a primitive. */
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
 
 /** Freezes a new object or array, and records the operation that it was read from. */
 export const freezeWithIdentity = (object: object, sourceOp: OpId): void =>
-  void Object.freeze(new DecodedObject(object, sourceOp))
+  void Object.freeze(new KeptDecodedObject(object, sourceOp))
 
 /** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
   setSourceOps(object, sourceOps.map(idOf))
 
 /** The tokens of objects that were received from another process. */
-const receivedTokens = new WeakMap<object, string>()
+const receivedTokens = keptAcrossReloads('receivedTokens', new WeakMap<object, string>())
 
 export const setReceivedToken = (object: object, token: string): void => void receivedTokens.set(object, token)
 
@@ -99,7 +101,7 @@ export const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
 export const tokenOf = (map: OpId): string => sha256Of(formatOpId(map)).slice(0, TOKEN_DIGITS)
 
 /** The element ids of each array that was read from a list. */
-const elementIds = new WeakMap<object, readonly string[]>()
+const elementIds = keptAcrossReloads('elementIds', new WeakMap<object, readonly string[]>())
 
 export const identifyElements = (array: object, ids: readonly string[]): void => void elementIds.set(array, ids)
 

@@ -1,4 +1,5 @@
 /** The errors of all Sojourn packages: one table of codes, and one class. */
+import { recognizeAcrossReloads } from '../ports/hot-reload.js'
 
 /**
  * Every failure that leaves a Sojourn package is a {@link SojournError} with one of these codes. A row has the HTTP
@@ -139,7 +140,8 @@ export class SojournError extends Error {
   /**
    * The HTTP status that an error handler should send. The middleware sets it on the errors with which it fails a
    * request, on those of `session.save()`, on the SESSION_NOT_FOUND of `session.reload()`, and on outages in the
-   * session's other methods. Errors of the session API have none, because Express would send it to the browser.
+   * session's other methods. CSRF_REFUSED always has it. Errors of the session API have none, because Express would
+   * send it to the browser.
    */
   declare status?: number
   readonly #code: ErrorCode
@@ -166,6 +168,7 @@ export class SojournError extends Error {
     // `for … in` still find the code.
     Object.defineProperty(SojournError.prototype, 'name', { value: 'SojournError', configurable: true, writable: true })
     Object.defineProperty(SojournError.prototype, 'code', { enumerable: true })
+    recognizeAcrossReloads('SojournError', SojournError)
   }
 }
 
@@ -187,6 +190,12 @@ export const isSojournError = (error: unknown, code?: ErrorCode): error is Sojou
  */
 export const messageOf = ({ code, message }: SojournError): string =>
   message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message
+
+/** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
+export const withHttpStatus = (error: SojournError, httpStatus: number): SojournError => {
+  const status = { value: httpStatus, configurable: true, writable: true }
+  return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
+}
 
 /** Returns the same error with `mayHaveApplied` set, for a write that may have been applied in whole or in part. */
 export const asUncertain = (error: SojournError): SojournError =>
