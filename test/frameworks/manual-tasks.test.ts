@@ -11,7 +11,7 @@ import { SignJWT } from 'jose'
 import type { MiddlewareOptions } from 'sojourn'
 import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
-import { logoutTokens } from 'sojourn/identity'
+import { checkCsrf, csrfToken, logoutTokens } from 'sojourn/identity'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
@@ -27,7 +27,7 @@ const provider = generateKeyPairSync('ed25519')
 /** The names that an example may import, by module. */
 const MODULES: { readonly [name: string]: object } = {
   'sojourn/devices': { devicesRouter },
-  'sojourn/identity': { logoutTokens },
+  'sojourn/identity': { checkCsrf, csrfToken, logoutTokens },
 }
 
 /** Runs an example with these names in its scope. */
@@ -47,7 +47,8 @@ const overlapping = (): RequestHandler => {
 
 /** Starts an app with an example. Its own route `/data` shows the session, and stores the fields that are posted. */
 const startApp = async (code: string) => {
-  const { sessions } = await regionOfTest()
+  // A replica stands in for the region, which also has `cookieKeys`.
+  const sessions = Object.assign((await regionOfTest()).sessions, { cookieKeys: ['k'.repeat(32)] })
   const options: MiddlewareOptions = { sessions, subject: (data) => data.user }
   const app = express().use(express.json())
   // An example that has no middleware gets the default one.
@@ -189,6 +190,13 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await pay(lagging)).toBe(409)
   },
 
+  'docs/reference/logins.md, CSRF': async ({ send }) => {
+    const { csrf } = (await (await send('GET /form')).json()) as { csrf: string }
+    const statusOf = async (body: object, from?: Browser) => (await send('POST /form', body, {}, from)).status
+    expect(await statusOf({ csrf })).toBe(200)
+    expect([await statusOf({}), await statusOf({ csrf: 'wrong' })]).toEqual([403, 403])
+    expect(await statusOf({ csrf }, new Browser())).toBe(403)
+  },
   'docs/reference/logins.md, Devices': async ({ send, store }) => {
     await send('POST /data', { user: 'ada' }, { 'user-agent': 'A phone' }, new Browser())
     await store({ user: 'ada' })

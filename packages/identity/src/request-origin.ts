@@ -1,5 +1,6 @@
 /** CSRF protection without tokens, based on the `Sec-Fetch-Site` and `Origin` headers that browsers send. */
-import { checkOptions, headerOf, optionTable, type RequestHeaders, SojournError } from '@sojourn/core/internal'
+import { checkOptions, headerOf, optionTable, type RequestHeaders } from '@sojourn/core/internal'
+import { csrfError } from './csrf-error.js'
 import type { CheckOriginOptions } from './options.generated.js'
 import { ORIGIN_OPTIONS } from './options.js'
 
@@ -77,6 +78,3 @@ const isOwnHost = (origin: string, { headers, url }: WrittenRequest): boolean =>
   const host = headerOf(headers, 'host') ?? hostOf(url) ?? headerOf(headers, ':authority')
   return host !== undefined && host === hostOf(origin)
 }
-
-const csrfError = (reason: OriginReason, message: string): SojournError =>
-  new SojournError('CSRF_REFUSED', message, { reason })

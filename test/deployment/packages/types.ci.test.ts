@@ -174,6 +174,9 @@ it("[PACK-4] a region's options, handles and an error's session and status need 
 const EXPRESS_APPS = {
   "has the members of Sojourn's middleware": `import { promisify } from 'node:util'
 import 'sojourn/express'
+import { checkCsrf, csrfToken } from 'sojourn/identity'
+declare const keys: import('sojourn').Region['cookieKeys']
+checkCsrf(csrfToken(session, { keys }), session, { keys })
 const calls: Promise<void>[] = [session.save(), session.destroy(), session.reload(), session.regenerate(['cart'])]
 calls.push(session.save({ write: 'majority' }), session.destroy({ write: 'all' }), session.reload({ read: 'majority' }))
 session.remember('30 days')

@@ -16,7 +16,7 @@ const refusalOf = (call: () => unknown): unknown => {
     return error
   }
 }
-const refused = (reason: string) => ({ code: 'CSRF_REFUSED', reason })
+const refused = (reason: string) => ({ code: 'CSRF_REFUSED', reason, status: 403, statusCode: 403 })
 
 describe('[CSRF-1] checkCsrf', () => {
   it("checkCsrf accepts a session's token that was signed with any key of the list", () => {
@@ -30,6 +30,14 @@ describe('[CSRF-1] checkCsrf', () => {
     const token = csrfToken(session, { keys })
     expect(refusalOf(() => checkCsrf(token, another, { keys }))).toMatchObject(refused('mismatch'))
     expect(refusalOf(() => checkCsrf(token, session, { keys: [OLD] }))).toMatchObject(refused('mismatch'))
+  })
+
+  it('a session that is not stored gets no token, and checkCsrf refuses every token for it', () => {
+    const unstored = { handle: undefined }
+    expect(() => csrfToken(unstored, { keys })).toThrow(/INVALID_OPTION.*await session\.save\(\)/)
+    const token = csrfToken(session, { keys })
+    expect(refusalOf(() => checkCsrf(token, unstored, { keys }))).toMatchObject(refused('mismatch'))
+    expect(refusalOf(() => checkCsrf(undefined, unstored, { keys }))).toMatchObject(refused('missing'))
   })
 
   it('checkCsrf rejects a token with any one bit flipped', () => {

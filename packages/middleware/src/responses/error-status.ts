@@ -1,5 +1,5 @@
 /** Gives the errors of a request the HTTP status with which frameworks answer. */
-import { httpStatusOf, SojournError } from '@sojourn/core/internal'
+import { httpStatusOf, SojournError, withHttpStatus } from '@sojourn/core/internal'
 
 /** True if the server has refused the app's own token, or its scope. */
 const isTokenRefusal = (error: unknown): boolean =>
@@ -14,12 +14,9 @@ export const statusOf = (error: SojournError): number => {
   return isUnanswered || isTokenRefusal(error) ? 503 : httpStatusOf(error.code)
 }
 
-/** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
-export const withStatus = (error: unknown, httpStatus?: number): unknown => {
-  if (!(error instanceof SojournError) || 'status' in error) return error
-  const status = { value: httpStatus ?? statusOf(error), configurable: true, writable: true }
-  return Object.defineProperties(error, { status, statusCode: status, expose: { ...status, value: false } })
-}
+/** Adds the HTTP status to an error of ours that has none yet. */
+export const withStatus = (error: unknown, httpStatus?: number): unknown =>
+  error instanceof SojournError && !('status' in error) ? withHttpStatus(error, httpStatus ?? statusOf(error)) : error
 
 /**
  * Adds the status only for an outage (a status above 500). Any other error that the app does not catch is its fault,

@@ -198,7 +198,9 @@ export const refusal = (error: unknown): Response => {
   return Response.json({ error: error.code, message: refusalText(error) }, { status: statusOf(error) })
 }
 
-const refusalText = ({ code, mayHaveApplied }: SojournError): string => {
+const refusalText = ({ code, reason = '', mayHaveApplied }: SojournError): string => {
+  if (code === 'CSRF_REFUSED' && ['missing', 'malformed', 'mismatch'].includes(reason))
+    return 'The request has no valid CSRF token. Reload the page'
   if (code === 'CSRF_REFUSED')
     return 'The request comes from another site. The options origins and checkOrigin can allow it'
   if (code === 'QUORUM_UNMET' && mayHaveApplied) return 'The write is stored, but too few regions have confirmed it'
