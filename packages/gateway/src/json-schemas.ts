@@ -12,8 +12,11 @@ export const objectSchema = (required: Properties, optional: Properties = {}): S
   ...(Object.keys(required).length > 0 && { required: Object.keys(required) }),
 })
 
+/** Without the format, generated clients take 32 bits. */
+export const INT64: Schema = { type: 'integer', format: 'int64' }
+
 export const text = (description: string): Schema => ({ type: 'string', description })
-export const integer = (description: string): Schema => ({ type: 'integer', format: 'int64', description })
+export const integer = (description: string): Schema => ({ ...INT64, description })
 export const flag = (description: string): Schema => ({ type: 'boolean', description })
 export const texts = (description: string): Schema => ({ type: 'array', items: { type: 'string' }, description })
 const time = (event: string): Schema => integer(`${event}, in milliseconds since the epoch`)
@@ -22,10 +25,12 @@ const data = (description: string): Schema => ({ ...schemaRef('Data'), descripti
 const ID = text("The secret that opens the session. It is a part of the app's cookie, not the whole value")
 const HANDLE = { ...text("The session's public name"), pattern: '^[0-9a-f]{32}$' }
 
+const TEXT_OR_INTEGER = [{ type: 'string' }, INT64]
+
 export const PARAMETER_SCHEMAS: { readonly [name in Parameter]: Schema } = {
   id: ID,
   handle: HANDLE,
-  subject: { type: ['string', 'integer'], description: 'The id of a user' },
+  subject: { anyOf: TEXT_OR_INTEGER, description: 'The id of a user' },
   data: data('The data of the new session'),
   patch: data('A JSON merge patch (RFC 7396): `null` deletes a field'),
   next: data('The new data'),
@@ -33,17 +38,20 @@ export const PARAMETER_SCHEMAS: { readonly [name in Parameter]: Schema } = {
   by: integer('The amount to add. Default: 1'),
 }
 
-/** Returns the schema of the values that a rule takes, and of `null`, which means that the option is not given. */
+/**
+ * Returns the schema of the values that a rule takes, and of `null`, which means that the option is not given. The
+ * server takes `null` for an object, too, but a generated Python client cannot send a nullable object.
+ */
 const ruleSchema = ({ inside, kind, words, type }: OptionRule): Schema => {
   if (inside) return optionsSchema(inside)
-  if (kind === 'level') return { anyOf: [{ type: 'string', enum: words }, { type: 'integer' }, { type: 'null' }] }
+  if (kind === 'level') return { anyOf: [{ type: 'string', enum: words }, INT64, { type: 'null' }] }
   if (kind === 'list') return { type: ['array', 'null'], items: { type: 'string' } }
   if (kind === 'duration') return { type: ['string', 'number', 'null'] }
   if (kind === 'integer') return { type: ['integer', 'null'], format: 'int64' }
   if (kind === 'boolean') return { type: ['boolean', 'null'] }
   if (words) return { type: ['string', 'null'], enum: [...words, null] }
-  if (type === 'object') return { type: ['object', 'null'], additionalProperties: true }
-  return { type: type === 'string | number' ? ['string', 'integer', 'null'] : ['string', 'null'] }
+  if (type === 'object') return { type: 'object', additionalProperties: true }
+  return type === 'string | number' ? { anyOf: [...TEXT_OR_INTEGER, { type: 'null' }] } : { type: ['string', 'null'] }
 }
 
 const optionSchema = (option: Option): Schema => {
@@ -54,7 +62,7 @@ const optionSchema = (option: Option): Schema => {
 }
 
 export const optionsSchema = ({ rules, required }: OptionTable): Schema => ({
-  type: required.length > 0 ? 'object' : ['object', 'null'],
+  type: 'object',
   properties: Object.fromEntries([...rules].map(([name, rule]) => [name, optionSchema(rule as Option)])),
   ...(required.length > 0 && { required }),
   additionalProperties: false,
@@ -63,7 +71,7 @@ export const optionsSchema = ({ rules, required }: OptionTable): Schema => ({
 /** Returns the schema of a call's result on the route of that call. */
 export const resultSchema = ({ returns, parameters }: CallDeclaration): Schema => {
   if (returns === 'boolean') return { type: 'boolean' }
-  if (returns === 'number') return { type: 'integer', format: 'int64' }
+  if (returns === 'number') return INT64
   if (returns === 'receipt') return schemaRef('Receipt')
   if (returns !== 'list') return schemaRef('Session')
   return { type: 'array', items: schemaRef(parameters.includes('subject') ? 'SubjectSession' : 'StoredSession') }

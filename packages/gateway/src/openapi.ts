@@ -6,6 +6,7 @@ import { CALLS, type CallDeclaration, VERSION } from '@sojourn/core/internal'
 import { CALLS_PATH, PUBLIC_CALLS } from '@sojourn/wire'
 import {
   flag,
+  INT64,
   integer,
   objectSchema,
   optionsSchema,
@@ -96,7 +97,7 @@ const batchSchemas = (calls: readonly CallDeclaration[]) => ({
     {
       result: {
         description: 'The result. It is `null` if there is no session, and at the end of a list',
-        anyOf: [schemaRef('BatchSession'), schemaRef('Receipt'), { type: ['boolean', 'integer', 'null'] }],
+        anyOf: [schemaRef('BatchSession'), schemaRef('Receipt'), INT64, { type: ['boolean', 'null'] }],
       },
       error: schemaRef('BatchError'),
       item: { description: 'One entry of a list', anyOf: [schemaRef('SubjectSession'), schemaRef('StoredSession')] },
@@ -111,8 +112,10 @@ const batchOperation = () => ({
   requestBody: { required: true, content: content(schemaRef('Batch')) },
   responses: {
     200: {
-      description: 'Lines of JSON, each of this schema. The status is 200 even if calls fail, so check each line',
-      content: content({ oneOf: [schemaRef('ServerLine'), schemaRef('AnswerLine')] }, 'application/x-ndjson'),
+      description:
+        'Lines of JSON: a `ServerLine`, and then `AnswerLine`s. The status is 200 even if calls fail, so check each line',
+      // Generated clients parse a body as one value, so they get a text. Some skip a media type that they do not know.
+      content: { ...content({ type: 'string' }, 'application/x-ndjson'), ...content({ type: 'string' }, 'text/plain') },
     },
     default: FAILURE,
   },

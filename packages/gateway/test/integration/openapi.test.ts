@@ -33,8 +33,10 @@ const serve = async () => {
     expect(faultsOf(request, JSON.parse(body)), body).toEqual([])
     const response = status === 200 ? [...operation, 'responses', '200'] : ['components', 'responses', 'Failure']
     const schema = [...response, 'content', headers['content-type']!, 'schema']
-    const values = route === '/calls' ? linesOf(text) : [JSON.parse(text)]
-    for (const value of values) expect(faultsOf(schema, value), `${name}: ${text}`).toEqual([])
+    const hasLines = route === '/calls' && status === 200
+    expect(faultsOf(schema, hasLines ? text : JSON.parse(text)), `${name}: ${text}`).toEqual([])
+    for (const [index, line] of (hasLines ? linesOf(text) : []).entries())
+      expect(faultsOf(['components', 'schemas', index === 0 ? 'ServerLine' : 'AnswerLine'], line), text).toEqual([])
     return text
   }
   return { ...served, description, faultsOf, exchange }
@@ -52,6 +54,26 @@ describe('[EDGE-10] GET /openapi.json', () => {
     expect(description.openapi).toBe('3.1.0')
     const paths = [...PUBLIC_CALLS.map((name) => `/calls/${name}`), '/calls', '/openapi.json']
     expect(Object.keys(description.paths)).toEqual(paths)
+  })
+
+  it('it has no nullable object and no integer of 32 bits, on which generated clients fail', async () => {
+    const { send } = await serve()
+    const faulty: unknown[] = []
+    JSON.parse((await send(GET)).text, (_key, schema) => {
+      const types = [schema?.type].flat()
+      const isNullableObject = types.includes('object') && types.includes('null')
+      if (isNullableObject || (types.includes('integer') && schema.format !== 'int64')) faulty.push(schema)
+      return schema
+    })
+    expect(faulty).toEqual([])
+  })
+
+  it('the server still takes `null` for an object of options', async () => {
+    const { send } = await serve()
+    for (const options of [null, { auth: null }])
+      expect(await send({ path: '/calls/create' }, JSON.stringify({ data: {}, options }))).toMatchObject({
+        status: 200,
+      })
   })
 
   it.each(ROUTES)('it describes the request and the result of every call at %s', async (route) => {
