@@ -160,11 +160,13 @@ tests:
             exp_annotations: { summary: us lags eu by 30s although it is linked }
 
   - interval: 15s
-    name: Callers' mistakes are no outage; a full queue is
+    name: Callers' mistakes and repeated updates are no outage; a full queue is
     input_series:
       - series: 'sojourn_request_seconds_count{region="eu", operation="get", level="local", outcome="ok"}'
         values: '0+150x80'
       - series: 'sojourn_errors_total{region="eu", operation="update", code="SESSION_NOT_FOUND"}'
+        values: '0+15x80'
+      - series: 'sojourn_errors_total{region="eu", operation="update", code="SESSION_CHANGED"}'
         values: '0+15x80'
       - series: 'sojourn_request_seconds_count{region="us", operation="get", level="local", outcome="ok"}'
         values: '0+150x80'
