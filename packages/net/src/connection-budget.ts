@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { isIPv6, type Server, type Socket } from 'node:net'
+import { maxOpenFiles, SojournError } from '@sojourn/core/internal'
 
 export interface ConnectionBudgetOptions {
   /** The maximum number of unauthenticated connections. */
@@ -24,8 +25,16 @@ interface TrackedConnection {
   /** The socket to destroy: the TLS socket, if there is one. */
   socket: Socket
   /** Closes the connection with a reason, if its protocol can send one. */
-  refuse: (() => void) | undefined
+  refuse: Refuse | undefined
 }
+
+/** @param error the reason, unless that is one of the listener's own limits */
+type Refuse = (error?: SojournError) => void
+
+/** The share of the process's open files that the connections of all listeners may take. The store needs the rest. */
+const SHARE_OF_FILES = 0.75
+/** A listener may keep this many unauthenticated connections even beyond that share, so that clients can still get in. */
+const MIN_UNAUTHENTICATED = 64
 
 /**
  * Returns the address that a connection counts against. `::ffff:10.0.0.1` becomes 10.0.0.1. IPv6 addresses count by
@@ -53,6 +62,10 @@ const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteA
  * server.on('request', (request) => isKnown(request) && budget.authenticated(request.socket))
  */
 export class ConnectionBudget {
+  /** The budgets of this process's open listeners. */
+  static readonly #all = new Set<ConnectionBudget>()
+  /** The connections of those listeners, including the authenticated ones. */
+  static #openCount = 0
   readonly #options: ConnectionBudgetOptions
   /** Keyed by the plain socket, least recently active first. */
   readonly #connections = new Map<Socket, TrackedConnection>()
@@ -73,6 +86,8 @@ export class ConnectionBudget {
    * @param upgrades true if the server handles upgrades; otherwise Node.js answers them as requests
    */
   watch(server: Server, { upgrades = false } = {}): void {
+    server.on('listening', () => ConnectionBudget.#all.add(this))
+    server.on('close', () => ConnectionBudget.#all.delete(this))
     server.on('connection', (socket: Socket) => this.#track(socket))
     server.on('secureConnection', (socket: Socket) => this.#attachTlsSocket(socket))
     const markActive = ({ socket }: IncomingMessage) => this.#markActive(socket)
@@ -86,7 +101,7 @@ export class ConnectionBudget {
   }
 
   /** Sets how a connection is closed if it is evicted. By default, its socket is destroyed. */
-  refuseWith(socket: Socket, refuse: () => void): void {
+  refuseWith(socket: Socket, refuse: Refuse): void {
     const connection = this.#connections.get(this.#plainSockets.get(socket) ?? socket)
     if (connection) connection.refuse = refuse
   }
@@ -94,10 +109,27 @@ export class ConnectionBudget {
   #track(socket: Socket): void {
     const address = addressOf(socket)
     this.#connections.set(socket, { address, socket, refuse: undefined })
-    socket.once('close', () => this.#connections.delete(socket))
+    ConnectionBudget.#openCount++
+    socket.once('close', () => {
+      ConnectionBudget.#openCount--
+      this.#connections.delete(socket)
+    })
     const { max, maxPerAddress } = this.#options
     if (this.#countOf(address) > maxPerAddress) this.#evictOldestOf(address)
     else if (this.#connections.size > max) this.#evictOldestOf(this.#busiestAddress())
+    else this.#keepFilesFree()
+  }
+
+  /** If the process is short of files, evicts a connection of the listener that has the most unauthenticated ones. */
+  #keepFilesFree(): void {
+    let fullest: ConnectionBudget = this
+    for (const budget of ConnectionBudget.#all)
+      if (budget.#connections.size > fullest.#connections.size) fullest = budget
+    if (fullest.#connections.size <= MIN_UNAUTHENTICATED) return
+    const limit = maxOpenFiles()
+    if (ConnectionBudget.#openCount <= limit * SHARE_OF_FILES) return
+    const message = `too many connections for a process that may open ${limit} files (ulimit -n)`
+    fullest.#evictOldestOf(fullest.#busiestAddress(), new SojournError('OVERLOADED', message, { limit }))
   }
 
   #countOf(address: string): number {
@@ -117,12 +149,12 @@ export class ConnectionBudget {
     return busiest
   }
 
-  #evictOldestOf(address: string): void {
+  #evictOldestOf(address: string, error?: SojournError): void {
     for (const [plainSocket, connection] of this.#connections) {
       if (connection.address !== address) continue
       this.#connections.delete(plainSocket)
       this.#evictedCount++
-      if (connection.refuse) connection.refuse()
+      if (connection.refuse) connection.refuse(error)
       else connection.socket.destroy()
       return
     }

@@ -80,7 +80,9 @@ export const listenForWebSockets = async (
     const connection = new WebSocketConnection(socket, options.clock, undefined, url)
     connection.setRawSocket(rawSocket)
     connection.guard(() => budget.authenticated(rawSocket))
-    budget.refuseWith(rawSocket, () => connection.refuse(new SojournError('OVERLOADED', EVICTION_MESSAGE)))
+    budget.refuseWith(rawSocket, (error) =>
+      connection.refuse(error ?? new SojournError('OVERLOADED', EVICTION_MESSAGE)),
+    )
     connection.attach(accept(connection))
   })
   const address = await listenOn(http, options)

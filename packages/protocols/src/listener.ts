@@ -82,8 +82,8 @@ export class ProtocolListener {
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
       // During a TLS handshake, the reason cannot be sent to the client, so it is only logged.
-      this.#handshakeBudget.refuseWith(socket, () => {
-        this.#host.failed(this.#handshakeLimitError())
+      this.#handshakeBudget.refuseWith(socket, (error = this.#handshakeLimitError()) => {
+        this.#host.failed(error)
         socket.destroy()
       })
     })
@@ -135,7 +135,7 @@ export class ProtocolListener {
   #accept(socket: Socket): void {
     const connection = new ProtocolConnection(++this.#acceptedCount, socket, this.#host)
     this.#connections.add(connection)
-    this.#handshakeBudget.refuseWith(socket, () => connection.abort(this.#handshakeLimitError()))
+    this.#handshakeBudget.refuseWith(socket, (error = this.#handshakeLimitError()) => connection.abort(error))
     // Resets are normal when a client process exits, and `close` follows anyway.
     socket.on('error', () => {}).once('close', () => this.#connections.delete(connection))
     try {

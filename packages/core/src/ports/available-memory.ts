@@ -38,7 +38,7 @@ export const controlGroupLimit = (read: ReadFile): number => {
 }
 
 /** Reads nothing on Deno, which would ask its user for a permission. */
-const readSystemFile: ReadFile = (path) =>
+export const readSystemFile: ReadFile = (path) =>
   node?.platform === 'linux' && node.versions.deno === undefined
     ? unlessRefused(() => node!.getBuiltinModule('node:fs').readFileSync(path, 'utf8'))
     : undefined
