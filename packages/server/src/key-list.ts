@@ -26,6 +26,8 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
     const id = entry.slice(0, Math.max(0, separator))
     const bytes = ringKeyBytes(entry.slice(separator + 1))
     if (separator < 0 || !isKeyId(id)) fail(`entry ${index + 1} is not ${KEY_LIST_FORMAT}. Ids are ${KEY_IDS}`)
+    if (bytes === undefined && /=.{43,}=.{43}/.test(entry))
+      fail(`entry ${index + 1} is two entries without a line break between them. Add the line break`)
     if (bytes === undefined) fail(`entry ${index + 1}, of key ${id}, is not 32 bytes in base64url or hex`)
     if (keys.has(id)) fail(`entry ${index + 1} has the id of another entry, ${id}`)
     keys.set(id, bytes!)

@@ -84,22 +84,33 @@ const describeTally = ({ need, answered, failed, members }: QuorumTally, isWrite
   return `${summary}. Out of reach, or unable to read the session: ${quotedList(failed)}`
 }
 
+const CHECK_LINKS = 'Check the links with `sojourn status`, with --location for an embedded region'
+
+const detailsOf = ({ need, answered }: QuorumTally) => ({ need, got: answered.length, regions: answered })
+
 /**
  * Builds the QUORUM_UNMET error.
  * @param isWrite true for a write, which is durable in this region despite the error
  * @param result the result of the write; if it is a session, it is attached to the error
- * @param limit the timeout in milliseconds, for a read with `after` that a linked region has not answered
  */
-export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown, limit?: number): SojournError =>
-  new SojournError(
+export const quorumUnmet = (tally: QuorumTally, isWrite: boolean, result?: unknown): SojournError =>
+  new SojournError('QUORUM_UNMET', `${describeTally(tally, isWrite)}. ${CHECK_LINKS}`, {
+    ...detailsOf(tally),
+    mayHaveApplied: isWrite,
+    session: typeof result === 'object' ? result : undefined,
+  })
+
+/**
+ * Builds the QUORUM_UNMET error of a read with `after`, whose caller has asked for no quorum.
+ * @param writer the region of the missing write, if it is known
+ * @param timeoutMs becomes the error's `limit` if a linked region has not answered
+ */
+export const writeNotArrived = (tally: QuorumTally, writer: string | undefined, timeoutMs: number): SojournError => {
+  const hasSilentPeer = tally.answered.length + tally.failed.length < tally.members
+  const source = writer === undefined ? 'a region that may have it' : `its region "${writer}"`
+  return new SojournError(
     'QUORUM_UNMET',
-    `${describeTally(tally, isWrite)}. Check the links with \`sojourn status\`, with --location for an embedded region`,
-    {
-      need: tally.need,
-      got: tally.answered.length,
-      regions: tally.answered,
-      mayHaveApplied: isWrite,
-      ...(limit !== undefined && { limit }),
-      session: typeof result === 'object' ? result : undefined,
-    },
+    `the last write that the caller has seen (\`follow\` or \`after\`) has not arrived here, and ${source} did not answer. ${CHECK_LINKS}`,
+    { ...detailsOf(tally), need: tally.members, mayHaveApplied: false, ...(hasSilentPeer && { limit: timeoutMs }) },
   )
+}

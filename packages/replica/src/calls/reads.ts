@@ -20,6 +20,7 @@ import {
   type SessionKey,
   UNKNOWN_WRITE,
   verdictOf,
+  writeNotArrived,
 } from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
@@ -134,8 +135,7 @@ export class Reads {
     })
     if (tally.answered.length === settings.members) this.#rememberIfEnded(feed)
     if (isFetched || hasWrite()) return
-    const hasSilentPeer = tally.answered.length + tally.failed.length < settings.members
-    throw quorumUnmet({ ...tally, need: settings.members }, false, undefined, hasSilentPeer ? allowedMs : undefined)
+    throw writeNotArrived({ ...tally, members: settings.members }, progress.regionOf(feed), allowedMs)
   }
 
   /**

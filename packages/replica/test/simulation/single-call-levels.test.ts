@@ -632,3 +632,16 @@ it.each([
     `${summary}. Out of reach, or unable to read the session: "ap". Check`,
   )
 })
+
+it.each(['cut', 'stall'] as const)(
+  '[CATCH-25] a failed read with `after` names the region of the write, and no quorum (%s)',
+  async (fault) => {
+    await using regions = await open()
+    const { id } = await regions.ap.create({}, { write: 'all' })
+    for (const peer of ['eu', 'us'] as const) await regions[fault](peer, 'ap')
+    const { written } = await regions.ap.update(id, { n: 1 })
+    await expect(regions.eu.get(id, { after: written!, timeout: '100ms' })).rejects.toThrow(
+      /^QUORUM_UNMET: the last write .* has not arrived here, and its region "ap" did not answer\. Check/,
+    )
+  },
+)

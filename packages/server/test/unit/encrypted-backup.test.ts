@@ -132,6 +132,7 @@ describe('[CRYPT-7] key lists', () => {
       [`a=${good}\nb c=${good}`, 'entry 2 is not id=key'],
       [`a=${good.slice(1)}`, 'entry 1, of key a, is not 32 bytes'],
       [`a=${good}x`, 'entry 1, of key a, is not 32 bytes'],
+      [`a=${good}b=${good}`, 'entry 1 is two entries without a line break'],
       [`a=${good}\na=${good}`, 'entry 2 has the id of another entry, a'],
       [`a=${good}`, 'encryptionActive is b, and encryptionKeys has no such key', 'b'],
     ] as const) {
