@@ -79,10 +79,10 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["node", "/app/de
 ENTRYPOINT ["sojourn"]
 CMD ["serve"]
 
-# Installs the package as the README does. The example's manifest names the tarball beside its folder.
+# Installs the package as the README does. The example's manifest names the tarball in its folder.
 FROM build AS app-files
 COPY examples/production/package.json examples/production/app.js /app/
-RUN npm pack --silent --pack-destination .. && cd /app && npm install
+RUN npm pack --silent --pack-destination /app && cd /app && npm install && rm sojourn-*.tgz
 
 FROM ${NODE_IMAGE} AS app
 ENV NODE_ENV=production

@@ -25,12 +25,11 @@ jobs:
       - run: npm run build
       - name: The README's steps, in the system's default shell
         run: |
-          npm pack --pack-destination ..
-          cd ..
-          mkdir shop
-          cd shop
+          mkdir "../shop"
+          npm pack --pack-destination ../shop
+          cd ../shop
           npm init -y
-          npm install ../sojourn-0.9.0.tgz express
+          npm install ./sojourn-0.9.0.tgz express
       - name: The README's app
         run: node tools/suite/dist/readme-app.js ../shop
       - if: ${{ !cancelled() }}

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { install } from '#support/adapters/project.js'
 import { expectReadmeApp, QUIET } from '#support/pages/readme-app.js'
@@ -35,6 +35,12 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
     tarball = await pack(place)
   }, INSTALLING.timeout)
 
+  /** Copies the tarball into a project, and returns its path as the manual writes it. */
+  const copiedInto = async (project: string): Promise<string> => {
+    await cp(tarball, join(project, basename(tarball)))
+    return `./${basename(tarball)}`
+  }
+
   const expectApp = async (project: string, runtime = [process.execPath]): Promise<void> => {
     await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
     await expectReadmeApp(runtime, database?.url, project)
@@ -43,6 +49,7 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
   it("npm installs it for a copied example, and the README's app runs there", async () => {
     const cwd = join(place, 'example')
     await cp(join(ROOT, 'examples/production'), cwd, { recursive: true })
+    await copiedInto(cwd)
     await output('npm', ['install'], { cwd })
     await expectApp(cwd)
     expect(await output('./node_modules/.bin/sojourn', ['--help'], { cwd })).toContain('status')
@@ -51,7 +58,7 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
   it("the README's app runs with pnpm", async () => {
     const cwd = await emptyProject()
     const builds = ['--allow-build=classic-level', '--allow-build=msgpackr-extract']
-    await output(tool('pnpm'), ['add', ...builds, tarball, 'express', 'pg'], { cwd })
+    await output(tool('pnpm'), ['add', ...builds, await copiedInto(cwd), 'express', 'pg'], { cwd })
     await expectApp(cwd)
   })
 
@@ -62,7 +69,7 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
     // Without the fallback, Sojourn finds only the drivers that it declares, as it does in a monorepo.
     await writeFile(join(cwd, '.yarnrc.yml'), JSON.stringify({ ...settings, pnpFallbackMode: 'none' }))
     await writeFile(join(cwd, 'yarn.lock'), '')
-    await output(tool('yarn'), ['add', `sojourn@file:${tarball}`, 'express', 'pg'], { cwd })
+    await output(tool('yarn'), ['add', `sojourn@file:${await copiedInto(cwd)}`, 'express', 'pg'], { cwd })
     await expectApp(cwd, [tool('yarn'), 'node'])
     expect(await output(tool('yarn'), ['sojourn', '--help'], { cwd })).toContain('status')
     expect(await output(tool('yarn'), ['node', '--print', 'typeof require("sojourn").connect'], { cwd })).toBe(
@@ -72,20 +79,26 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
 
   it("the README's app runs with Bun", async () => {
     const cwd = await emptyProject()
-    await output(tool('bun'), ['add', tarball, 'express', 'pg'], { cwd, env: QUIET })
+    await output(tool('bun'), ['add', await copiedInto(cwd), 'express', 'pg'], { cwd, env: QUIET })
     await expectApp(cwd, [tool('bun'), 'run', '--no-install'])
   })
 })
 
 describe.runIf(hasRegistry && existsSync(join(ROOT, '.git')))('[PACK-6] the last commit', INSTALLING, () => {
-  it("the README's app runs after the README's installation steps", async () => {
+  it("the README's app runs after the README's installation steps, and `npm ci` works in a clone of it", async () => {
     const clone = join(await mkdtemp(join(place, 'steps-')), 'clone')
     await output('git', ['clone', '--quiet', ROOT, clone])
-    const [steps] = /^npm ci\nnpm pack .*?(?=^```)/ms.exec(readSource('README.md').text)!
+    const [steps] = /^npm ci\nmkdir .*?(?=^```)/ms.exec(readSource('README.md').text)!
     const printed = await output('sh', ['-ec', `exec 2>&1\n${steps}`], { cwd: clone })
     expect(printed).not.toMatch(/EBADENGINE|npm warn.*(sojourn|docsify)@/)
     expect(printed.split('\n').length, printed).toBeLessThan(60)
-    await expectReadmeApp([process.execPath], undefined, join(clone, '../shop'))
+    const [shop, deployed] = [join(clone, '../shop'), await mkdtemp(join(place, 'deployed-'))]
+    const commit = 'git -c user.name=ada -c user.email=ada@example.net commit -qm shop'
+    await output('sh', ['-ec', `git init -q; echo node_modules > .gitignore; git add .; ${commit}`], { cwd: shop })
+    await output('git', ['clone', '--quiet', shop, deployed])
+    // With an empty cache, as on another machine.
+    await output('npm', ['ci', '--cache', join(place, 'cache')], { cwd: deployed })
+    await expectReadmeApp([process.execPath], undefined, deployed)
   })
 
   it("the README's app runs with Sojourn installed from a git URL", async () => {

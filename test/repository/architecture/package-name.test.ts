@@ -73,8 +73,8 @@ describe('[PACK-7] the name on the registry', () => {
     expect(strays).toEqual([])
   })
 
-  it('every example depends on the tarball beside its folder', () => {
+  it('every example depends on the tarball inside its folder, so that `npm ci` works in a deploy', () => {
     const sources = manifests.flatMap(({ dependencies }) => dependencies?.sojourn ?? [])
-    expect(sources).toEqual(filesBelow('examples', 'package.json').map(() => `file:../sojourn-${top.version}.tgz`))
+    expect(sources).toEqual(filesBelow('examples', 'package.json').map(() => `file:sojourn-${top.version}.tgz`))
   })
 })
