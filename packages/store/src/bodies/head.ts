@@ -13,6 +13,8 @@ const MARK = Uint8Array.of(0x80, 0x00)
 const MAX_PATCH_SHARE = 1 / 8
 /** A patch of this size is allowed for any row. A renewal needs about as much. */
 const SMALL_PATCH_BYTES = 96
+/** If a row's growth alone takes more of a patch, the other changes hardly ever fit, so the search is not worth its time. */
+const MAX_GROWTH_SHARE = 3 / 4
 
 export interface RowHead {
   readonly position: number
@@ -51,8 +53,10 @@ export const patchedHead = (
   row: Uint8Array,
 ): Uint8Array | undefined => {
   const base = body.subarray(RECORD_KEY_BYTES)
+  const maxBytes = Math.max(SMALL_PATCH_BYTES, row.length * MAX_PATCH_SHARE)
+  if (row.length - base.length > maxBytes * MAX_GROWTH_SHARE) return undefined
   writer.raw(MARK).uint(position).uint(base.length)
-  const fits = writePatch(writer, base, row, Math.max(SMALL_PATCH_BYTES, row.length * MAX_PATCH_SHARE))
+  const fits = writePatch(writer, base, row, maxBytes)
   const content = writer.toPooledBytes()
   return fits ? withChecksum(seedOf(rowKey), content) : undefined
 }

@@ -12,6 +12,8 @@ import { ByteReader, type ByteWriter } from '@sojourn/core/internal'
 const MIN_MATCH_BYTES = 12
 /** How far a match is sought at the previous shift, before the base is searched. Most changes keep their length. */
 const NEAR_BYTES = 24
+/** A match of this length often lasts to the end of the row, which one native comparison confirms faster than a loop. */
+const LONG_MATCH_BYTES = 256
 
 const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
@@ -67,10 +69,17 @@ class Matcher {
     const rowView = this.#rowView
     const baseView = this.#baseView
     let length = 0
-    while (length + 4 <= most && rowView.getInt32(at + length, true) === baseView.getInt32(from + length, true))
+    while (length + 4 <= most && rowView.getInt32(at + length, true) === baseView.getInt32(from + length, true)) {
       length += 4
+      if (length === LONG_MATCH_BYTES && this.#haveSameRest(at, from)) return most
+    }
     while (length < most && this.#row[at + length] === this.#base[from + length]) length++
     return length
+  }
+
+  #haveSameRest(at: number, from: number): boolean {
+    const isSameLength = this.#row.length - at === this.#base.length - from
+    return isSameLength && Buffer.compare(this.#row.subarray(at), this.#base.subarray(from)) === 0
   }
 
   #commonLengthBefore(at: number, from: number, maxBytes: number): number {
