@@ -72,6 +72,15 @@ export const dataOfSlots = (slots: Slots): Data => {
   return data as Data
 }
 
+/** Returns frozen data with all its fields decoded. */
+export const withoutGetters = (data: Data): Data => {
+  const slots = slotsOf(data)
+  if (slots === data) return data
+  const copy: Slots = {}
+  for (const key of Object.keys(slots)) copy[key] = slots[key] instanceof DeferredValue ? slots[key].value : slots[key]
+  return Object.freeze(copy as Data)
+}
+
 /** Returns a frozen copy with these fields set, or left out where the value is undefined. New keys come last. */
 export const withFields = (data: object, changes: ReadonlyMap<string, unknown>): Data => {
   const old = slotsOf(data)

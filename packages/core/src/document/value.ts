@@ -7,7 +7,7 @@ import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES, ITEM_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
-import { type KeyOrder, SORTED } from './order/key-order.js'
+import { type KeyOrder, SORTED, sameKeys } from './order/key-order.js'
 import { isPlainJson } from './plain-json.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
@@ -281,12 +281,15 @@ const fieldsFromJson = (
   order: KeyOrder | undefined,
   keys = Object.keys(json),
 ): Data => {
-  const data: Record<string, Value> = {}
   const unescapedKeys = keys.map(unescapeKey)
   const arrangement = order?.arrange(unescapedKeys)
+  // Only freshly parsed JSON has an order. Its objects usually have the right keys already, and then need no copy.
+  const data = (arrangement?.isAsGiven && sameKeys(keys, unescapedKeys) ? json : {}) as Record<string, Value>
   for (let position = 0; position < keys.length; position++) {
     const at = arrangement ? arrangement.indexes[position]! : position
-    data[unescapedKeys[at]!] = fromJson(json[keys[at]!], depth + 1, arrangement && (arrangement.inner[at] ?? SORTED))
+    const field = json[keys[at]!]
+    const value = fromJson(field, depth + 1, arrangement && (arrangement.inner[at] ?? SORTED))
+    if (data !== json || value !== field) data[unescapedKeys[at]!] = value
   }
   return Object.freeze(data)
 }

@@ -6,7 +6,7 @@
 
 import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arrays/list.js'
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
-import { slotsOf, withFields } from './deferred.js'
+import { withFields, withoutGetters } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
@@ -37,8 +37,7 @@ export class View {
   /** For callers: without getters, and with their own dates and bytes, which cannot be frozen. */
   get data(): Data {
     if (this.#sharedData) return this.#sharedData
-    const { fields } = this
-    const data = slotsOf(fields) === fields ? fields : Object.freeze(Object.fromEntries(Object.entries(fields)))
+    const data = withoutGetters(this.fields)
     const copy = copyMutableParts(data) as Data
     if (copy === data) this.#sharedData = data
     return copy
@@ -63,7 +62,7 @@ const copyMutableParts = (value: Value): Value => {
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const original = (value as Data)[key]!
-    const child = copyMutableParts(original)
+    const child = typeof original === 'object' ? copyMutableParts(original) : original
     if (child === original) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     ;(copy as Record<string, Value>)[key] = child

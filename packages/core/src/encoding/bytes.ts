@@ -278,7 +278,7 @@ export class ByteReader {
 
   /** @param code the code of all errors */
   constructor(bytes: Uint8Array, code: ErrorCode) {
-    this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+    this.#buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
     this.#code = code
     this.#end = bytes.length
   }
@@ -430,6 +430,11 @@ export class ByteReader {
   }
 }
 
+/** V8 keeps this many bytes in its heap, and must allocate a buffer for them before Node.js can read them. */
+const MAX_HEAP_BYTES = 64
+
 /** Returns the bytes from an offset on as a text, with one character for each. */
-export const textOfBytes = (bytes: Uint8Array, from: number): string =>
-  from >= bytes.length ? '' : Buffer.prototype.latin1Slice.call(bytes, from, bytes.length)
+export const textOfBytes = (bytes: Uint8Array, from: number): string => {
+  if (bytes.length <= MAX_HEAP_BYTES) return Reflect.apply(String.fromCharCode, undefined, bytes).slice(from)
+  return from >= bytes.length ? '' : Buffer.prototype.latin1Slice.call(bytes, from, bytes.length)
+}

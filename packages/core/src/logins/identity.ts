@@ -138,10 +138,10 @@ export const writeAuthentication = (out: ByteWriter, { timestamp, subject, detai
 export const readAuthentication = (reader: ByteReader): Authentication => {
   const timestamp = readTimestamp(reader)
   const subject = reader.flag() ? reader.hex(KEY_BYTES) : undefined
-  // Copied, so that it does not keep the whole frame in memory.
-  const details = new Uint8Array(reader.bytes(MAX_DETAILS_BYTES))
+  const details = reader.bytes(MAX_DETAILS_BYTES)
   decodeDetails(details)
-  return { timestamp, subject, details }
+  // Copied, so that it does not keep the whole frame in memory.
+  return { timestamp, subject, details: new Uint8Array(details) }
 }
 
 /**

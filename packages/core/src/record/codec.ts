@@ -155,10 +155,11 @@ const readOptionalParts = (reader: ByteReader, kind: number): OptionalParts => {
 }
 
 const readCredentials = (reader: ByteReader): Credentials => {
-  // Copied, so that the part does not keep the whole frame in memory.
-  const credentials = new Uint8Array(reader.raw(reader.left))
+  const credentials = reader.raw(reader.left)
   const fault = credentialsFault(credentials)
-  return fault ? reader.fail(fault) : credentials
+  // Copied, so that the part does not keep the whole frame in memory. The check comes first, because it asks for the
+  // `buffer` of its bytes, which makes V8 allocate one for a small copy.
+  return fault ? reader.fail(fault) : new Uint8Array(credentials)
 }
 
 /** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */

@@ -45,7 +45,12 @@ const writeText: WriteValue<string> = (out, value) => void out.text(value)
 type Column<T> = (T | null)[]
 
 /** All columns are one kind of array for V8. With several, it discards the compiled `writeRuns` again and again. */
-export const newColumn = <T>(length: number): Column<T> => new Array<T | null>(length).fill(null)
+export const newColumn = <T>(length: number): Column<T> => {
+  const column = new Array<T | null>(length)
+  // `fill` is a call into C++, which takes longer than this loop.
+  for (let index = 0; index < length; index++) column[index] = null
+  return column
+}
 
 export const writeUints = (out: ByteWriter, values: Column<number>): void => writeRuns(out, values, writeUint)
 export const writeInts = (out: ByteWriter, values: Column<number>): void => writeRuns(out, values, writeInt)
