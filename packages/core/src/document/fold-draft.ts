@@ -95,7 +95,9 @@ export class FoldDraft {
 
   /** Returns the register without the operation's predecessors, and with its new value unless it is a deletion. */
   #overwrite(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
-    const liveOps: LiveOp[] = []
+    const added = op.action === 'del' ? undefined : this.#newLiveOp(op, id, map)
+    if (added && register.length === 0) return [added]
+    const liveOps = added ? [added] : []
     const isPredecessor = membershipTest(op.pred)
     for (const live of register) {
       if (!isPredecessor(live)) liveOps.push(live)
@@ -105,16 +107,16 @@ export class FoldDraft {
         map.overwritten.set(op.key, summarize(live))
       }
     }
-    if (op.action === 'set') liveOps.push(liveOp(id.counter, id.actor, op.value, undefined, this.#time))
-    if (op.action === 'make') {
-      const node = new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)
-      const live = liveOp(id.counter, id.actor, node, undefined, this.#time) as LiveMap
-      liveOps.push(live)
-      this.#writableMaps.push(
-        this.#remember({ live, parent: map, key: op.key, registers: new Map(), overwritten: undefined }),
-      )
-    }
     return reconcileConversions(liveOps.length < 2 ? liveOps : liveOps.sort(compareOpIds))
+  }
+
+  /** Returns the live operation for a `set` or a `make`. A new map is writable at once. */
+  #newLiveOp(op: Op, { counter, actor }: OpId, parent: DraftMap | undefined): LiveOp {
+    if (op.action === 'set') return liveOp(counter, actor, op.value, undefined, this.#time)
+    const node = new MapNode(NO_REGISTERS, op.pred.length === 0, counter)
+    const live = liveOp(counter, actor, node, undefined, this.#time) as LiveMap
+    this.#writableMaps.push(this.#remember({ live, parent, key: op.key, registers: new Map(), overwritten: undefined }))
+    return live
   }
 
   /** Copies the registers of a map and its ancestors. Returns undefined if this change has overwritten one of them. */
@@ -140,10 +142,11 @@ export class FoldDraft {
 
   /** Searches the document for a map. Each call continues where the previous one stopped. */
   #find(id: OpId): DraftMap | undefined {
+    // The original document cannot have a map of this change.
+    if (this.isNew(id)) return this.#lookUp(id)
     if (this.#unsearched === undefined) this.#addChildren(undefined)
     const { decoded, encoded } = this.#unsearched!
-    // The original document cannot have a map of this change.
-    while (!this.#lookUp(id) && !this.isNew(id)) {
+    while (!this.#lookUp(id)) {
       const next = decoded.pop() ?? encoded.pop()
       if (next === undefined) break
       this.#addChildren(next)

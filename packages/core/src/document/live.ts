@@ -215,6 +215,7 @@ const scalarText = (value: Scalar): string => {
   if (typeof value === 'string') return `s${value}`
   if (typeof value === 'number') return Object.is(value, -0) ? 'n-0' : `n${value}`
   if (value instanceof Date) return `d${value.getTime()}`
-  if (value instanceof Uint8Array) return `b${Buffer.from(value).toString('hex')}`
+  if (value instanceof Uint8Array)
+    return `b${Buffer.from(value.buffer, value.byteOffset, value.length).toString('hex')}`
   return String(value)
 }

@@ -22,6 +22,7 @@ import {
 } from './field-slot.js'
 import { counterCreationFor } from './first-increment.js'
 import { applyChange, type ChangeContext, type FoldedDocument, maxOpOf } from './fold.js'
+import { identityOf } from './identity.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf, type Pointer } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
@@ -47,6 +48,8 @@ export interface MutateOptions {
    */
   readonly timeAfter?: ((latest: number) => number) | undefined
   readonly maxKeyBytes?: number | undefined
+  /** The view of the document. It saves decoding an array again for its conversion. */
+  readonly data?: Data | undefined
   /** True if the record is too close to its size limit to convert more arrays into lists. */
   readonly isCrowded?: boolean
   /** The space that deleted counters may take (first-increment.ts). */
@@ -113,7 +116,7 @@ const writeChange = (
     if (creation) addChange(creation)
   }
   for (let remaining = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; remaining > 0; remaining--) {
-    const conversion = nextConversion(current, edits, ROOT_SCOPE, maxKeyBytes)
+    const conversion = nextConversion(current, edits, ROOT_SCOPE, options)
     if (conversion === undefined) break
     addChange(conversion.change, undefined, conversion.needs)
   }
@@ -158,7 +161,7 @@ const nextConversion = (
   fold: FoldedDocument,
   edits: readonly Edit[],
   scope: EditScope,
-  maxKeyBytes: number | undefined,
+  options: MutateOptions,
 ): PendingConversion | undefined => {
   const read = readerOf(fold.registers)
   for (const edit of edits) {
@@ -167,8 +170,10 @@ const nextConversion = (
     if (!slot?.visible || slot.rest.length > 0 || !isVisibleArray(slot.visible)) continue
     const { winner, maps } = slot.visible
     if (isArrayScalar(winner.value)) {
-      const values = fromScalar(winner.value as Scalar) as readonly Value[]
-      if (!fitsList(values, edit.path, maxKeyBytes)) continue
+      const shown = keysOf(edit.path).reduce((value: unknown, key) => (value as Data | undefined)?.[key], options.data)
+      const isShown = Array.isArray(shown) && identityOf(shown)?.(winner)
+      const values = (isShown ? shown : fromScalar(winner.value as Scalar)) as readonly Value[]
+      if (!fitsList(values, edit.path, options.maxKeyBytes)) continue
       const container = containingMapOf(slot, read)
       const change = conversionOf(container && idOf(container), slot.key, winner, values)
       if (fold.seen.has(change.actor)) continue
@@ -182,8 +187,7 @@ const nextConversion = (
       elements ??= elementsRead(edit, slot.visible, elementsOf(maps))
       const element = elements[elementEdit.from]
       const nested =
-        element &&
-        nextConversion(fold, elementEdit.edits, scopeOf(edit, scope, slot.visible, index, element), maxKeyBytes)
+        element && nextConversion(fold, elementEdit.edits, scopeOf(edit, scope, slot.visible, index, element), options)
       if (nested) return nested
     }
   }

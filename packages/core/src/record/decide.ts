@@ -172,11 +172,12 @@ export const changeSession = (
   const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
-  const options = { timeAfter, maxKeyBytes, conflicts: conflictSet, deletedCounterBytes: writer.deletedCounterBytes }
-  let edited = editRecord(current, data, writer, edits, options)
+  const { deletedCounterBytes } = writer
+  const options = { data, timeAfter, maxKeyBytes, conflicts: conflictSet, deletedCounterBytes }
+  let edited = editRecord(current, writer, edits, options)
   // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
   if (edited && exceedsHalfOfLimit(current, edited, maxRecordBytes))
-    edited = editRecord(current, data, writer, edits, { ...options, isCrowded: true })
+    edited = editRecord(current, writer, edits, { ...options, isCrowded: true })
   const conflicts = conflictSet.list
   const idle = touch ? renewIdleDeadline(current.idle, now, writer.author, renewal) : current.idle
   const renewedIdle = idle === current.idle ? undefined : idle
@@ -240,12 +241,11 @@ const exceedsHalfOfLimit = (before: LiveRecord, { record, changes, sets }: Edite
 /** Edits the encoded document if possible, and otherwise the decoded one. Undefined if the edits change nothing. */
 const editRecord = (
   current: LiveRecord,
-  data: Data,
   { actorFor }: Writer,
   edits: readonly Edit[],
-  options: MutateOptions,
+  options: MutateOptions & { readonly data: Data },
 ): EditedRecord | undefined => {
-  const { timeAfter } = options
+  const { data, timeAfter } = options
   const [first] = edits
   const spliced =
     current instanceof CompactRecord &&

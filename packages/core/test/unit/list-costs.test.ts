@@ -102,3 +102,12 @@ test('[LIST-5] an array that is never edited is encoded exactly as in document f
   // The extra bytes are the time of the one operation.
   expect(now.bytes.length - before.bytes.length).toBe(7)
 })
+
+test('[LIST-5] [REC-2] every version converts an array with the same change, whatever the order of its keys', () => {
+  const item = { sku: 'tea', 10: -0, 9: new Date(5), '-1': null, $size: { w: 1.5, h: 2 }, tags: [{ b: 1, a: 2 }] }
+  const [region] = listRegions({ cart: [item, 'cup'] })
+  region.write(({ cart }) => cart.push('pot'))
+  const [conversion] = region.items.flatMap((sent) => (sent.type === 'changes' ? sent.changes : []))
+  // The checksum of the change that version 0.9.0 writes.
+  expect(Buffer.from(conversion!.bytes).toString('hex', 4, 8)).toBe('71217ff8')
+})

@@ -9,11 +9,13 @@
  * tombstones, and a concurrent move or edit of that element is dropped.
  */
 
-import type { Change, OpId } from '../automerge/op.js'
+import { type Change, NO_PREDS, type Op, type OpId } from '../automerge/op.js'
 import { elementIdsOf } from '../identity.js'
 import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../live.js'
+import { SORTED, sortedKeysOf } from '../order/key-order.js'
+import { inOrder } from '../order/shown-order.js'
 import { keysOf, type Pointer } from '../pointer.js'
-import { appendOps, type Content, contentOf, isPlainObject, lengthFault, listTag } from '../value.js'
+import { asScalar, type Content, contentOf, isPlainObject, lengthFault, listTag, type Value } from '../value.js'
 import { visibleAt } from '../visible.js'
 import { conversionActorOf } from './conversion.js'
 import { initialPosition } from './position.js'
@@ -109,14 +111,35 @@ export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes =
 /** Converts one item of a stored array to the maps and scalars of a list element. */
 export const contentOfElement = (value: unknown): Content => contentOf(value, '', { maxDepth: MAX_DEPTH })
 
-/** Builds the change that converts an array to a list (conversion.ts). Every region builds the identical change. */
-export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
+/**
+ * Builds the change that converts an array to a list (conversion.ts). Every region builds the identical change, because
+ * the keys of the values are sorted, in whichever order they are given.
+ */
+export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly Value[]): Change => {
   const actor = conversionActorOf(array)
   const startOp = array.counter + 1
-  const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
-  for (const [index, value] of values.entries())
-    list.set(initialElementId(index), elementContent(initialPosition(index), contentOfElement(value)))
-  return { actor, seq: 1, startOp, deps: [], ops: appendOps([], new Map([[key, list]]), obj, actor, startOp) }
+  const ops: Op[] = []
+  const make = (parent: OpId | undefined, name: string): OpId => {
+    ops.push({ action: 'make', obj: parent, key: name, pred: NO_PREDS })
+    return { counter: startOp + ops.length - 1, actor }
+  }
+  const put = (parent: OpId, name: string, value: Value): void => {
+    if (isPlainObject(value)) {
+      const map = make(parent, name)
+      for (const field of sortedKeysOf(value)) put(map, field, value[field] as Value)
+    } else {
+      const scalar = typeof value === 'object' ? asScalar(inOrder(value, SORTED)) : value
+      ops.push({ action: 'set', obj: parent, key: name, value: scalar, pred: NO_PREDS })
+    }
+  }
+  const list = make(obj, key)
+  ops.push({ action: 'set', obj: list, key: TAG_KEY, value: listTag(''), pred: NO_PREDS })
+  for (let index = 0; index < values.length; index++) {
+    const element = make(list, initialElementId(index))
+    put(element, POSITION, initialPosition(index))
+    put(element, VALUE, values[index]!)
+  }
+  return { actor, seq: 1, startOp, deps: [], ops }
 }
 
 export const elementContent = (position: string, value: Content): Content =>

@@ -68,12 +68,16 @@ export const viewAfterConversion = (
   const keys = [...after.keys()].filter((key) => before.get(key) !== after.get(key))
   const isConverted = (key: string) => isPlainArray(before.get(key)) && after.get(key)!.some(isConvertedList)
   if (keys.length === 0 || !keys.every(isConverted)) return undefined
-  const slots = slotsOf(readView(bytes, 'STORE_CORRUPT', view.order).fields)
   const shared = slotsOf(view.fields)
-  const merged: Record<string, unknown> = {}
-  for (const key of Object.keys(slots)) merged[key] = before.get(key) === after.get(key) ? shared[key] : slots[key]
-  return new View(Object.freeze(dataOfSlots(merged)), view.order)
+  const slots: Record<string, unknown> = {}
+  for (const key of Object.keys(shared))
+    slots[key] = keys.includes(key) ? deferredField(bytes, key, view.order) : shared[key]
+  return new View(Object.freeze(dataOfSlots(slots)), view.order)
 }
+
+/** A function of its own, because a closure in its caller would keep both decoded documents in memory. */
+const deferredField = (bytes: Uint8Array, key: string, order: KeyOrder): DeferredValue =>
+  new DeferredValue(() => readView(bytes, 'STORE_CORRUPT', order).fields[key]!)
 
 const isPlainArray = (register: Register | undefined): boolean =>
   register?.length === 1 && isArrayScalar(register[0]!.value)

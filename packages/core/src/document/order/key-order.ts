@@ -207,6 +207,15 @@ const sortedIndexes = (keys: readonly string[]): number[] => {
   return indexes
 }
 
+/** Returns an object's keys as {@link SORTED} shows them: array indexes first, as in any object, and the rest sorted. */
+export const sortedKeysOf = (object: object): string[] => {
+  const keys = Object.keys(object)
+  const names = keys.filter((key) => !isArrayIndex(key))
+  let at = keys.length - names.length
+  for (const index of sortedIndexes(names)) keys[at++] = names[index]!
+  return keys
+}
+
 /** The number of different hashes. A name below it takes two bytes. */
 const HASHES = 2 ** 14
 
