@@ -427,8 +427,10 @@ const readScalar = (reader: ByteReader, type: number, { trusted, isDiscarded }: 
     }
     case TYPE_CODE.bytes: {
       const view = reader.bytes(reader.left)
+      // Trusted bytes never change, so they need no copy. But the value must not be a `Buffer`, whose `slice` makes none.
+      if (trusted) return new Uint8Array(view.buffer, view.byteOffset, view.length)
       const bytes = isDiscarded ? view : new Uint8Array(view)
-      const fault = trusted ? undefined : scalarFault(bytes)
+      const fault = scalarFault(bytes)
       return fault ? reader.fail(fault) : bytes
     }
     default:
