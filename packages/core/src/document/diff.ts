@@ -194,12 +194,11 @@ const NO_EDITS: readonly Edit[] = []
 /** Returns the edit of an array by element, or undefined if the array must be written as one value. */
 const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffContext): ListEdit | undefined => {
   const { was, path, maxDepth, within } = field
-  const { maxKeyBytes, allowance, atomic } = options
-  if (atomic?.has(path)) return undefined
+  if (options.atomic?.has(path)) return undefined
   const isDeclared = isInMerge(options, path)
   const base = Array.isArray(was) ? was : undefined
   const knownOrigins = base && options.isAssigned?.originsOf?.(next, base, path)
-  if (!(knownOrigins || isDeclared) || !fitsList(next, path, maxKeyBytes)) return undefined
+  if (!(knownOrigins || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   // The array is too deep or has holes. Writing it as one value raises the error.
   if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
   const equalOrigins = new Array<number>(next.length)
@@ -229,10 +228,7 @@ const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffCo
     }
     if (from !== NEW)
       return { from, edits: itemEdits(item, knownOrigins !== undefined && knownOrigins[index] !== from, itemContext) }
-    return {
-      from: undefined,
-      value: contentOf(item.value, item.path, { maxDepth: item.maxDepth, maxKeyBytes, allowance, atomic }),
-    }
+    return { from: undefined, value: contentOf(item.value, item.path, { ...options, maxDepth: item.maxDepth }) }
   })
   return { kind: 'list', path, within, was, next: next as Value[], list, elements, isDeclared }
 }

@@ -62,7 +62,7 @@ const copyMutableParts = (value: Value): Value => {
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const original = (value as Data)[key]!
-    const child = typeof original === 'object' ? copyMutableParts(original) : original
+    const child = copyMutableParts(original)
     if (child === original) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     ;(copy as Record<string, Value>)[key] = child

@@ -127,10 +127,7 @@ export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, 
     if (isPlainObject(value)) {
       const map = make(parent, name)
       for (const field of sortedKeysOf(value)) put(map, field, value[field] as Value)
-    } else {
-      const scalar = typeof value === 'object' ? asScalar(inOrder(value, SORTED)) : value
-      ops.push({ action: 'set', obj: parent, key: name, value: scalar, pred: NO_PREDS })
-    }
+    } else ops.push({ action: 'set', obj: parent, key: name, value: asScalar(inOrder(value, SORTED)), pred: NO_PREDS })
   }
   const list = make(obj, key)
   ops.push({ action: 'set', obj: list, key: TAG_KEY, value: listTag(''), pred: NO_PREDS })
