@@ -10,7 +10,15 @@ import { CALLERS, MIX, type Run } from './plan.js'
 import { CONTROL, type Row } from './results.js'
 import { RedisServer } from './servers.js'
 import type { Size } from './session-data.js'
-import { type ByColumn, type Contender, type Measured, mapColumns, present, takeTurns } from './turns.js'
+import {
+  type ByColumn,
+  type Contender,
+  type Measurable,
+  type Measured,
+  mapColumns,
+  present,
+  takeTurns,
+} from './turns.js'
 
 export interface Worker {
   readonly child: Child<AppMethods>
@@ -48,8 +56,6 @@ export const logIn = (
 
 const MEMORY_SAMPLE_MS = 250
 
-type Server = Contender['processes'][number]
-
 /** The loads of an app, by the name of their row. */
 const LOADS = {
   'mixed requests': MIX,
@@ -73,11 +79,11 @@ export class App {
   readonly #store: AppStore
   /** The highest memory so far of all workers together, and of the store's server. */
   readonly peakBytes = { workers: 0, servers: 0 }
-  readonly #servers: readonly Server[]
+  readonly #servers: readonly Measurable[]
   #browsers: Browser[] = []
 
   /** @param servers the processes of the store, if it is not in the app */
-  constructor(run: Run, store: AppStore, ...servers: Server[]) {
+  constructor(run: Run, store: AppStore, ...servers: Measurable[]) {
     this.#run = run
     this.#store = store
     this.#servers = servers
@@ -91,7 +97,7 @@ export class App {
     run.defer(() => clearInterval(sampling))
   }
 
-  #sampleMemory(of: 'workers' | 'servers', all: readonly Server[]): void {
+  #sampleMemory(of: 'workers' | 'servers', all: readonly Measurable[]): void {
     const bytes = all.reduce((sum, { process }) => sum + residentBytes(process), 0)
     this.peakBytes[of] = Math.max(this.peakBytes[of], bytes)
   }

@@ -6,15 +6,16 @@ import { parseArgs } from 'node:util'
 import { HEADLINE_SUITES } from './headlines.js'
 import { ROOT } from './machine.js'
 import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
-import { SUITE_NAMES, type SuiteName } from './results.js'
+import { SUITE_NAMES, type SuiteName, USUAL_SUITES } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
 Without options, it measures the summary of bench/README.md, in about ten minutes.
 
   npm run bench -- [options]
 
-  --all          every suite, in about an hour. It is the default with --quick, --save, --targets, --rows or --beside
+  --all          every suite but peers, in about an hour. The default with --quick, --save, --targets, --rows or --beside
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
+                 The suite peers measures KeyDB and Cassandra, in about 20 minutes
   --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
   --sessions N   the sessions of a store, and the users of an app (${FULL.sessions}; with --quick ${QUICK.sessions})
   --quick        few sessions and short rounds, to see that everything works
@@ -81,10 +82,10 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
     args: [...args],
     options: OPTIONS,
   })
-  if (values.all && values.only) throw new Error('--all runs every suite. Leave out --all or --only')
+  if (values.all && values.only) throw new Error('--all chooses the suites. Leave out --all or --only')
   const wantsTargets = values.targets || values.beside !== undefined
   const isHeadlines = !(values.only || values.all || values.quick || values.save || values.rows || wantsTargets)
-  const lists = values.only ?? (isHeadlines ? HEADLINE_SUITES : SUITE_NAMES)
+  const lists = values.only ?? (isHeadlines ? HEADLINE_SUITES : USUAL_SUITES)
   const names = lists.flatMap((list) => list.split(',')).map((name) => name.trim())
   const patience = Number(values.patience ?? (values.quick ? 0 : 5))
   if (!(patience >= 0)) throw new Error(`--patience is "${values.patience}". Give a number of seconds`)

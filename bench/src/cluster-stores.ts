@@ -1,27 +1,28 @@
-/** The stores of the suite `cluster` behind one interface: a region, a Redis server, and the Automerge library. */
+/** The stores of a cluster behind one interface: a region, Redis or KeyDB, Cassandra, and the Automerge library. */
 import { pathToFileURL } from 'node:url'
 import type { RegionOptions } from '@sojourn/region'
 import { regionModuleOf } from './arguments.js'
+import { type CassandraNode, cassandraTable } from './cassandra-client.js'
 import { skipFirstErasure } from './first-erasure.js'
-import { CALLERS } from './plan.js'
+import { CALLERS, QUORUM_TIMEOUT_MS } from './plan.js'
 import { IDLE_TIMEOUT_MS, numberedId, type SessionData, shopperData } from './session-data.js'
+import { decodeFields, encodeFields, type Fields, type SessionTable } from './session-table.js'
 
 export type ClusterStoreOptions =
   | { readonly kind: 'sojourn'; readonly checkout: string; readonly options: RegionOptions }
-  | { readonly kind: 'redis'; readonly port: number }
+  | { readonly kind: 'redis'; readonly port: number; readonly isByField: boolean }
+  | { readonly kind: 'cassandra'; readonly node: CassandraNode; readonly isByField: boolean }
   | { readonly kind: 'automerge'; readonly location: string }
 
 /** `regions` is the size of the quorum, including this region. */
 export interface ClusterStore {
   /** Returns the id. */
   create(number: number): Promise<string>
-  /** Returns the field that writes change. */
-  read(id: string, regions: number): Promise<string | undefined>
-  write(id: string, lastPath: string, regions: number): Promise<unknown>
+  read(id: string, regions: number): Promise<Fields | undefined>
+  /** @param session what the caller has just read, so that a store of whole sessions need not read it again */
+  write(id: string, fields: Fields, regions: number, session?: Fields): Promise<unknown>
+  end(id: string): Promise<unknown>
 }
-
-/** A slow quorum is to show in the 99th percentile, and not to end the run. */
-export const QUORUM_TIMEOUT_MS = 20_000
 
 const sojourn = async (checkout: string, options: RegionOptions): Promise<ClusterStore> => {
   const { openRegion }: typeof import('@sojourn/region') = await import(pathToFileURL(regionModuleOf(checkout)).href)
@@ -33,33 +34,53 @@ const sojourn = async (checkout: string, options: RegionOptions): Promise<Cluste
       const data = shopperData(number)
       return (await region.create(data, { subject: data.user })).id
     },
-    read: async (id, regions) => (await region.get<SessionData>(id, { read: levelOf(regions) }))?.data.lastPath,
-    write: (id, lastPath, regions) => region.update(id, { lastPath }, { write: levelOf(regions) }),
+    read: async (id, regions) => (await region.get<SessionData>(id, { read: levelOf(regions) }))?.data,
+    write: (id, fields, regions) => region.update(id, fields, { write: levelOf(regions) }),
+    end: (id) => region.end(id),
   }
 }
 
-/** A session is a JSON string, as in connect-redis. */
-const redis = async (port: number): Promise<ClusterStore> => {
+const storeOn = (table: SessionTable): ClusterStore => ({
+  async create(number) {
+    const id = numberedId(number)
+    await table.put(id, shopperData(number), 1)
+    await table.expire?.(id)
+    return id
+  },
+  read: table.get,
+  async write(id, fields, regions, session) {
+    if (table.isByField) return table.put(id, fields, regions)
+    return table.put(id, { ...(session ?? (await table.get(id, 1))), ...fields }, regions)
+  },
+  end: table.delete,
+})
+
+/** A session is a JSON string, as in connect-redis, or a hash with the JSON of each field. */
+const redisTable = async (port: number, isByField: boolean): Promise<SessionTable> => {
   const { Redis } = await import('ioredis')
   const shared = new Redis({ host: '127.0.0.1', port })
   // WAIT blocks its connection, so each caller needs one, and so does the probe of the lag.
   const idle = Array.from({ length: CALLERS + 1 }, () => shared.duplicate({ lazyConnect: true }))
-  const get = async (id: string): Promise<SessionData | null> => JSON.parse((await shared.get(id)) ?? 'null')
-  const set = (id: string, data: object, on = shared) => on.set(id, JSON.stringify(data), 'PX', IDLE_TIMEOUT_MS)
+  const set = (id: string, fields: Fields, on: typeof shared) =>
+    isByField ? on.hset(id, encodeFields(fields)) : on.set(id, JSON.stringify(fields), 'PX', IDLE_TIMEOUT_MS)
   return {
-    create: (number) => set(numberedId(number), shopperData(number)).then(() => numberedId(number)),
-    read: async (id) => (await get(id))?.lastPath,
-    async write(id, lastPath, regions) {
-      const data = { ...(await get(id)), lastPath }
-      if (regions === 1) return set(id, data)
+    isByField,
+    async get(id) {
+      if (isByField) return decodeFields(await shared.hgetall(id))
+      return JSON.parse((await shared.get(id)) ?? 'null') ?? undefined
+    },
+    async put(id, fields, regions) {
+      if (regions === 1) return set(id, fields, shared)
       const connection = idle.pop()!
       const [, replicas] = await Promise.all([
-        set(id, data, connection),
+        set(id, fields, connection),
         connection.wait(regions - 1, QUORUM_TIMEOUT_MS),
       ])
       if (replicas < regions - 1) throw new Error(`only ${replicas} replicas have confirmed a write`)
       return idle.push(connection)
     },
+    ...(isByField && { expire: (id: string) => shared.pexpire(id, IDLE_TIMEOUT_MS) }),
+    delete: (id) => shared.del(id),
   }
 }
 
@@ -82,21 +103,30 @@ const automerge = async (location: string): Promise<ClusterStore> => {
       const document = Automerge.load<{ lastPath: unknown }>(level.getSync(id)!)
       const lastPath = String(document.lastPath)
       Automerge.free(document)
-      return lastPath
+      return { lastPath }
     },
-    write(id, lastPath) {
+    write(id, { lastPath }) {
       const saved = level.getSync(id)!
       const document = Automerge.change(Automerge.load<{ lastPath: unknown }>(saved), (draft) => {
-        draft.lastPath = new Automerge.ImmutableString(lastPath)
+        draft.lastPath = new Automerge.ImmutableString(lastPath!)
       })
       const change = Automerge.getLastLocalChange(document)!
       Automerge.free(document)
       return level.put(id, Buffer.concat([saved, change]))
     },
+    end: (id) => level.del(id),
   }
 }
 
-export const openClusterStore = (store: ClusterStoreOptions): Promise<ClusterStore> => {
-  if (store.kind === 'sojourn') return sojourn(store.checkout, store.options)
-  return store.kind === 'redis' ? redis(store.port) : automerge(store.location)
+export const openClusterStore = async (store: ClusterStoreOptions): Promise<ClusterStore> => {
+  switch (store.kind) {
+    case 'sojourn':
+      return sojourn(store.checkout, store.options)
+    case 'redis':
+      return storeOn(await redisTable(store.port, store.isByField))
+    case 'cassandra':
+      return storeOn(cassandraTable(store.node, store.isByField))
+    case 'automerge':
+      return automerge(store.location)
+  }
 }

@@ -15,6 +15,16 @@ const counterOf = ({ pid }: Process, file: string, name: string): number => {
 /** Resident memory without mapped files, which the system can take back. */
 export const residentBytes = (process: Process): number => 1_024 * counterOf(process, 'status', 'RssAnon')
 
+/** The unit of the CPU times in /proc. */
+const TICK_MS = 10
+
+/** The CPU time of all threads, and of the forks that have ended. */
+export const processCpuMs = ({ pid }: Process): number => {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ')
+  // These are utime, stime, cutime and cstime.
+  return fields.slice(11, 15).reduce((sum, ticks) => sum + TICK_MS * Number(ticks), 0)
+}
+
 /** Counts writes to sockets, too, so it suits only a process that embeds its store. */
 export const writtenBytes = (process: Process): number => counterOf(process, 'io', 'wchar')
 

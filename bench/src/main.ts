@@ -16,6 +16,7 @@ import { fleet } from './suites/fleet.js'
 import { keys } from './suites/keys.js'
 import { links } from './suites/links.js'
 import { million } from './suites/million.js'
+import { peers } from './suites/peers.js'
 import { oneProcess } from './suites/process.js'
 import { production } from './suites/production.js'
 import { regions } from './suites/regions.js'
@@ -39,10 +40,11 @@ const SUITES: { readonly [name in SuiteName]: (run: Run) => Promise<Table> } = {
   links,
   million,
   disk,
+  peers,
 }
 
 /** Ends a suite that hangs, so that the next ones still run. */
-const SUITE_LIMIT_MS = 25 * 60_000
+const SUITE_LIMIT_MS = 30 * 60_000
 
 const say = (text: string): void => void process.stderr.write(`${Math.round(process.uptime())} s: ${text}\n`)
 const print = (text: string): void => void process.stdout.write(`${text}\n\n`)
@@ -59,7 +61,7 @@ const interrupted = new Promise<string>((resolve) => {
 
 const runSuite = async (
   suite: SuiteName,
-  { suites, isHeadlines, plan, beside, profiles, linkParts, parent, patienceMs }: Arguments,
+  { suites, isHeadlines, isSaved, plan, beside, profiles, linkParts, parent, patienceMs }: Arguments,
 ): Promise<Result> => {
   const machine = thisMachine()
   const commits = { commit: commitOf(ROOT), besideCommit: beside && commitOf(beside) }
@@ -69,11 +71,13 @@ const runSuite = async (
   const stops: (() => unknown)[] = [() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })]
   const notes = otherLoad > BUSY_SHARE ? ['Other programs were using the machine.'] : []
   const hasRedis = machine.redis !== undefined
-  if (!hasRedis && suite !== 'database') notes.push('Redis was skipped: `redis-server` is not installed.')
+  if (!hasRedis && suite !== 'database' && suite !== 'peers')
+    notes.push('Redis was skipped: `redis-server` is not installed.')
   const run: Run = {
     plan,
     directory,
     hasRedis,
+    isSaved,
     isHeadlines,
     beside,
     profiles: profiles && join(profiles, suite),
@@ -123,6 +127,7 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
         writeResults(savedFile(suite), result)
         writePages()
       }
+      if (result.failures?.length) throw new Error(result.failures.join('\n'))
     } catch (error) {
       failures.push(`The suite ${suite} failed: ${messageOf(error)}`)
       say(failures.at(-1)!)

@@ -3,17 +3,25 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { showHeadlines, showReadmeHeadlines } from './headlines.js'
 import { ROOT } from './machine.js'
-import { type Result, type Row, type SuiteName, savedResults } from './results.js'
+import { showGuidePeers, showReadmePeers } from './peer-summaries.js'
+import { type Result, type Row, SUITE_NAMES, type SuiteName, savedResults } from './results.js'
 import { showDiskSizing, showSizing } from './sizing.js'
 import { showTable } from './table.js'
 
-export const PAGES = ['README.md', 'bench/README.md', 'bench/details.md', 'docs/reference/scaling.md']
+export const PAGES = [
+  'README.md',
+  'bench/README.md',
+  'bench/details.md',
+  'docs/reference/scaling.md',
+  'docs/guide/is-sojourn-for-me.md',
+]
 
 /** The suites that are divided between two pages. `figures: SUITE` shows these rows, and `SUITE/details` the others. */
 const MAIN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
   process: ({ name, unit }) => name.startsWith('Express') && unit === '/s',
   regions: ({ name, unit }) => unit === '%' || (unit === 'ms' && !name.includes('cut off')),
   million: ({ unit }) => unit === '/s',
+  peers: ({ unit }) => unit !== 'ms',
 }
 
 const MARKED = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- \/figures -->)/g
@@ -55,8 +63,12 @@ export const fill = (page: string, results: readonly Result[]): string => {
     if (name === 'headlines/readme') return showReadmeHeadlines(results)
     if (name === 'sizing') return showSizing(results)
     if (name === 'disk-sizing') return showDiskSizing(results)
-    const result = results.find(({ suite }) => name === suite || name === `${suite}/details`)
-    if (result === undefined) throw new Error(`a page asks for the figures of "${name}", which is not a suite`)
+    const suite = SUITE_NAMES.find((each) => each === name.split('/')[0])
+    if (suite === undefined) throw new Error(`a page asks for the figures of "${name}", which is not a suite`)
+    const result = results.find((each) => each.suite === suite)
+    if (result === undefined) return `No figures are saved. \`npm run bench -- --only ${suite}\` measures them.`
+    if (name === 'peers/readme') return showReadmePeers(result)
+    if (name === 'peers/guide') return showGuidePeers(result)
     const isMain = MAIN_ROWS[result.suite] ?? (() => true)
     const wantsMain = name === result.suite
     return showResult({ ...result, rows: result.rows.filter((row) => isMain(row) === wantsMain) })

@@ -85,6 +85,9 @@ export const QUICK: Plan = {
 /** The concurrent requests to an app, or callers of an API, unless a row says "one". */
 export const CALLERS = 64
 
+/** A slow quorum is to show in the 99th percentile, and not to end the run. */
+export const QUORUM_TIMEOUT_MS = 20_000
+
 /** The shares of mixed requests. The other half only reads. */
 export const MIX = { renewals: 0.3, writes: 0.15, edits: 0.05 }
 
@@ -103,6 +106,8 @@ export interface Run {
   /** An empty directory, which is removed after the suite. */
   readonly directory: string
   readonly hasRedis: boolean
+  /** True if the result goes into the pages. */
+  readonly isSaved: boolean
   /** True to measure only the figures of the summary. */
   readonly isHeadlines: boolean
   /** Another built checkout to compare with. */

@@ -1,5 +1,5 @@
 /** The result of a suite, and its file in bench/results. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Machine } from './machine.js'
 import type { Plan } from './plan.js'
 
@@ -19,8 +19,12 @@ export const SUITE_NAMES = [
   'links',
   'million',
   'disk',
+  'peers',
 ] as const
 export type SuiteName = (typeof SUITE_NAMES)[number]
+
+/** The suites of `--all`. `peers` runs only if it is named, because it needs programs that few machines have. */
+export const USUAL_SUITES = SUITE_NAMES.filter((suite) => suite !== 'peers')
 
 /** Figures by the title of their column. A contender that did not run has none. */
 export type Values = { readonly [column: string]: number | undefined }
@@ -41,6 +45,8 @@ export interface Table {
   readonly rows: readonly Row[]
   /** True if rows are named `load: measure`, and are shown with a line for each load and store, and measures across. */
   readonly isByLoad?: boolean
+  /** The errors of steps whose rows are missing. The suite counts as failed, but its other rows are kept. */
+  readonly failures?: readonly string[]
 }
 
 /** The figures of the checkout that `--beside` names. Only targets use them; no table has this column. */
@@ -124,4 +130,6 @@ export const savedFile = (suite: SuiteName): URL => new URL(`../results/${suite}
 
 /** The results that the pages show. */
 export const savedResults = (): Result[] =>
-  SUITE_NAMES.map((suite) => JSON.parse(readFileSync(savedFile(suite), 'utf8')) as Result)
+  SUITE_NAMES.map(savedFile)
+    .filter(existsSync)
+    .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Result)

@@ -27,7 +27,7 @@ export const freePorts = async (count: number): Promise<number[]> => {
   return ports
 }
 
-const listening = (name: string, server: ChildProcess, port: number): Promise<void> =>
+export const listening = (name: string, server: ChildProcess, port: number): Promise<void> =>
   until(`${name} to listen`, async () => {
     if (server.exitCode !== null) throw new Error(`${name} ended with ${server.exitCode}`)
     const socket = connect(port, '127.0.0.1')
@@ -40,7 +40,7 @@ const listening = (name: string, server: ChildProcess, port: number): Promise<vo
   })
 
 /** As durable as Sojourn's default. A replica gets its initial sync at once, not after five seconds. */
-const REDIS_SETTINGS = [
+export const REDIS_SETTINGS = [
   '--save',
   '',
   '--appendonly',
@@ -131,11 +131,16 @@ export class RedisServer {
   }
 }
 
+/** Runs a script of test/services, and returns its output. */
+export const serviceScript = (run: Run, name: string, ...command: string[]): Promise<string> => {
+  // With CI or INSTALL, the script would install the service.
+  const env = { ...process.env, SERVICES_DIR: run.directory, CI: '', INSTALL: '' }
+  return outputOf(join(ROOT, `test/services/${name}.sh`), command, env)
+}
+
 /** @returns the address; undefined if PostgreSQL is not installed */
 export const startPostgres = async (run: Run, settings: readonly string[] = []): Promise<string | undefined> => {
-  // With CI or INSTALL, the script would install it.
-  const env = { ...process.env, SERVICES_DIR: run.directory, CI: '', INSTALL: '' }
-  const script = (...command: string[]) => outputOf(join(ROOT, 'test/services/postgres.sh'), command, env)
+  const script = (...command: string[]) => serviceScript(run, 'postgres', ...command)
   if ((await script('check').catch(() => undefined)) === undefined) return undefined
   const started = script('start', ...settings)
   run.defer(() => started.catch(() => {}).then(() => script('stop')))

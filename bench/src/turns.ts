@@ -12,6 +12,12 @@ export interface Round {
   readonly ms: number
 }
 
+/** A process whose CPU time can be read. */
+export interface Measurable {
+  readonly process: ChildProcess
+  cpuMs(): Promise<number>
+}
+
 /** A store under one kind of load. */
 export interface Contender {
   play(ms: number): Promise<Round>
@@ -23,7 +29,7 @@ export interface Contender {
    */
   readonly store?: object
   /** The processes that do the work, the store's server included. */
-  readonly processes: readonly { readonly process: ChildProcess; cpuMs(): Promise<number> }[]
+  readonly processes: readonly Measurable[]
 }
 
 /** Values by the title of their column; undefined for a store that does not take part. */

@@ -158,7 +158,7 @@ export const regions = async (run: Run): Promise<Table> => {
     'one Redis': run.hasRedis && !run.isHeadlines ? redis(false) : undefined,
     'Redis with replicas': run.hasRedis ? redis(true) : undefined,
     Sojourn: sojourn('local'),
-    'Sojourn, `follow`': run.isHeadlines ? undefined : sojourn('local', { follow: true }),
+    'Sojourn, `follow`': sojourn('local', { follow: true }),
     'Sojourn, majority writes': run.isHeadlines ? undefined : sojourn('majority'),
   }
   const figures = await eachColumn(setups, (setup, column) => {

@@ -28,11 +28,18 @@ const rowsOf = ({ suite, rows }: Result) => rows.map(({ name }) => `${suite}: ${
 
 it("[BENCH-2] without Redis, `npm run bench` prints Sojourn's figure for each headline, and no target", async () => {
   const { code, stdout } = await bench(['--sessions', '500'], { ...process.env, PATH: newDirectory() })
-  expect(stdout.match(/\| +\d[^|]*\| +– \|$/gm)).toHaveLength(10)
+  expect(stdout.match(/\| +\d[^|]*\| +– \|$/gm)).toHaveLength(11)
   expect(stdout).toContain('Redis was skipped')
   expect(stdout).not.toContain('target')
   expect(code).toBe(0)
 }, 600_000)
+
+it('[BENCH-2] without KeyDB and Cassandra, the suite `peers` says how to get them', async () => {
+  const { code, stdout } = await bench(['--quick', '--only', 'peers'], { ...process.env, PATH: newDirectory() })
+  expect(stdout).toContain('INSTALL=1 test/services/cassandra.sh check')
+  expect(stdout).toContain('`keydb-server` on the PATH')
+  expect(code).toBe(0)
+})
 
 describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () => {
   it('`npm run bench` continues after a failed suite, and leaves no store behind', async () => {
@@ -52,6 +59,7 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
     const { code, stdout, results } = await bench(['--quick', '--beside', ROOT])
     expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
     expect(code).toBe(0)
-    expect(results.flatMap(rowsOf)).toEqual(savedResults().flatMap(rowsOf))
+    const usual = savedResults().filter(({ suite }) => suite !== 'peers')
+    expect(results.flatMap(rowsOf)).toEqual(usual.flatMap(rowsOf))
   }, 1_200_000)
 })

@@ -118,4 +118,19 @@ describe('[BENCH-2] the network of the benchmarks', () => {
     expect(network.bytesBetween('eu', 'us')).toBeGreaterThan(100)
     await expect(newBrowser(100).write(fromAp)).rejects.toThrow('no answer')
   })
+
+  it("the benchmarks' network ends its connections in a partition, and carries new ones after it", async () => {
+    const network = new Network()
+    onTestFinished(() => network.close())
+    const [entrance] = (await network.entrances([await serve(counter())])) as [number]
+    const linked = newBrowser()
+    await linked.write(entrance)
+    network.disconnect()
+    await expect(linked.write(entrance)).rejects.toThrow()
+    await expect(newBrowser().write(entrance)).rejects.toThrow()
+    const before = network.totalBytes
+    network.reconnect()
+    await newBrowser().write(entrance)
+    expect(network.totalBytes).toBeGreaterThan(before)
+  })
 })

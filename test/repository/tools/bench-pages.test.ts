@@ -26,8 +26,25 @@ describe('[BENCH-1] the benchmark pages', () => {
 
   it('each headline and each line of the sizing ends with a figure', () => {
     const shown = (name: string) => fill(`<!-- figures: ${name} -->\n<!-- /figures -->`, results)
-    expect(shown('headlines') + shown('disk-sizing')).not.toContain('–')
+    expect(shown('headlines') + shown('disk-sizing') + shown('peers/readme') + shown('peers/guide')).not.toContain('–')
     expect(shown('sizing')).not.toMatch(/– \|$/m)
+  })
+
+  it("the README shows each peer's better figure: the higher rate, and the lower damage", () => {
+    const values = {
+      Sojourn: 5,
+      'KeyDB, one value': 10,
+      'KeyDB, by field': 20,
+      'Cassandra, one value': 40,
+      'Cassandra, by field': 30,
+    }
+    const rows = [
+      { name: '3 regions, local requests: rate', unit: '/s', values },
+      { name: 'partition: sessions that differ between regions', unit: '%', values },
+    ] as const
+    const shown = fill('<!-- figures: peers/readme -->\n<!-- /figures -->', [{ ...results[0]!, suite: 'peers', rows }])
+    expect(shown).toMatch(/5\/s \| +20\/s \| +40\/s \|/)
+    expect(shown).toMatch(/5 % \| +10 % \| +30 % \|/)
   })
 
   it('each column of a benchmark table has one unit', () => {
@@ -139,7 +156,12 @@ describe('the arguments of the benchmarks', () => {
       wantsTargets: false,
       suites: ['regions', 'cluster', 'process', 'disk'],
     })
-    expect(read('--all')).toMatchObject({ isHeadlines: false, wantsTargets: false, suites: SUITE_NAMES })
+    expect(read('--all')).toMatchObject({
+      isHeadlines: false,
+      wantsTargets: false,
+      suites: SUITE_NAMES.filter((suite) => suite !== 'peers'),
+    })
+    expect(read('--only', 'peers').suites).toEqual(['peers'])
     expect(read('--only', 'cluster', '--targets')).toMatchObject({ isHeadlines: false, wantsTargets: true })
   })
 
