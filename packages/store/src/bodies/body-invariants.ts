@@ -16,26 +16,16 @@ export const checkNewBodies = (batch: readonly RowWrite[], firstUnused: number, 
   invariant(areUnused, 'no position of a body is used twice', report)
 }
 
-/** The bodies that a step of the sweep has read, from the position `start` on. */
-interface SweptBodies {
-  readonly start: number
-  /** The row to which each body belongs. Undefined if the body is missing or corrupt. */
-  readonly rowKeys: readonly (Uint8Array | undefined)[]
-  /** The stored value of each of those rows. */
-  readonly values: readonly (Uint8Array | undefined)[]
-}
+/** A body that the sweep has read, and the stored value of its row. It has no `rowKey` if it is missing or corrupt. */
+type SweptBody = readonly [body: { position: number; rowKey: Uint8Array | undefined }, value: unknown]
 
 /** Checks that a step of the sweep replaces each head whose body it deletes. */
-export const checkSweep = (
-  batch: readonly RowWrite[],
-  { start, rowKeys, values }: SweptBodies,
-  report: Report,
-): void => {
+export const checkSweep = (batch: readonly RowWrite[], bodies: readonly SweptBody[], report: Report): void => {
   const deleted = new Set(positionsIn(batch, 'del'))
   const replaced = new Set(batch.map(({ key }) => toHex(key)))
-  for (const [offset, key] of rowKeys.entries()) {
-    const position = start + offset
-    if (key && deleted.has(position) && decodeHead(key, values[offset])?.position === position)
-      invariant(replaced.has(toHex(key)), 'the sweep deletes no body that a head names', report)
+  for (const [{ position, rowKey }, value] of bodies) {
+    const isLive = rowKey && value instanceof Uint8Array && decodeHead(rowKey, value)?.position === position
+    if (isLive && deleted.has(position))
+      invariant(replaced.has(toHex(rowKey)), 'the sweep deletes no body that a head names', report)
   }
 }

@@ -202,24 +202,22 @@ export class SplitRows {
    * read has failed, or has met the sweep. Only {@link get} tells whether it is damaged.
    */
   async getFirst(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const values = await this.#find(keys)
-    return (await this.#withBodies(keys.map((key, index) => [key, values[index]]))).map(bytesIn)
+    const stored = await this.#findEach(keys, (key) => key)
+    return (await this.#withBodies(stored)).map(bytesIn)
   }
 
   /** Replaces heads by whole rows. The result ends early, once the bodies have {@link MAX_BATCH_BYTES}. */
   async #withBodies(stored: readonly (readonly [Uint8Array, Found])[]): Promise<Found[]> {
-    const heads: (RowHead | undefined)[] = []
+    const rows: { key: Uint8Array; value: Found; head: RowHead | undefined }[] = []
     let bytes = 0
     for (const [key, value] of stored) {
       const head = decodeHead(key, bytesIn(value))
-      heads.push(head)
+      rows.push({ key, value, head })
       bytes += head?.bodyBytes ?? 0
       if (bytes >= MAX_BATCH_BYTES) break
     }
-    const bodies = await this.#find(heads.map((head) => head && bodyKey(head.position)))
-    return heads.map((head, index) => {
-      const [key, value] = stored[index]!
-      const body = bodies[index]
+    const withBodies = await this.#findEach(rows, ({ head }) => head && bodyKey(head.position))
+    return withBodies.map(([{ key, value, head }, body]) => {
       if (head === undefined) return isRecordRow(key) && isHead(bytesIn(value)) ? undefined : value
       if (body instanceof Error) return body
       return isBodyOf(key, body) ? joinRow(head, body) : undefined
@@ -228,8 +226,8 @@ export class SplitRows {
 
   /** Returns the position of each row's body. It is undefined for a row that is whole, missing or unreadable. */
   async positionsOf(keys: readonly Uint8Array[]): Promise<(number | undefined)[]> {
-    const values = await this.#find(keys)
-    return keys.map((key, index) => decodeHead(key, bytesIn(values[index]))?.position)
+    const stored = await this.#findEach(keys, (key) => key)
+    return stored.map(([key, value]) => decodeHead(key, bytesIn(value))?.position)
   }
 
   /** Writes whole rows atomically, in the order of the calls. @throws as the engine */
@@ -302,18 +300,18 @@ export class SplitRows {
     const isJoining = this.#options.layout() === 'whole'
     const records = writes.filter(({ key }) => isRecordRow(key))
     // An unreadable head or body counts as missing, so that it never blocks the write that replaces it.
-    const values = await this.#find(records.map(({ key }) => key))
-    const heads = records.map(({ key }, index) => decodeHead(key, bytesIn(values[index])))
-    const rows = records.map((write) => (isJoining ? undefined : this.#largeRowIn(write)))
-    const mayPatch = (head: RowHead | undefined): head is RowHead =>
-      head !== undefined && head.position < this.#syncedBefore
-    const bodies = await this.#find(heads.map((head, index) => rows[index] && mayPatch(head) && bodyKey(head.position)))
+    const changes = (await this.#findEach(records, ({ key }) => key)).map(([write, value]) => ({
+      write,
+      head: decodeHead(write.key, bytesIn(value)),
+      row: isJoining ? undefined : this.#largeRowIn(write),
+    }))
+    const withBodies = await this.#findEach(changes, ({ head, row }) =>
+      row && head && head.position < this.#syncedBefore ? bodyKey(head.position) : undefined,
+    )
     // The other writes come first, because `level-logs.ts` recognizes the end of a checkpoint by its first one.
     const batch = writes.filter(({ key }) => !isRecordRow(key))
-    for (const [index, write] of records.entries()) {
-      const head = heads[index]
-      const row = rows[index]
-      const patched = row && head && this.#patch(write.key, head, bytesIn(bodies[index]), row)
+    for (const [{ write, head, row }, body] of withBodies) {
+      const patched = row && head && this.#patch(write.key, head, bytesIn(body), row)
       if (patched) {
         batch.push(putOf([write.key, patched]))
         continue
@@ -325,14 +323,9 @@ export class SplitRows {
   }
 
   /** Returns a head that keeps the row's body, or undefined if the row needs a new one. */
-  #patch(
-    key: Uint8Array,
-    { position }: RowHead,
-    body: Uint8Array | undefined,
-    row: Uint8Array,
-  ): Uint8Array | undefined {
+  #patch(key: Uint8Array, head: RowHead, body: Uint8Array | undefined, row: Uint8Array): Uint8Array | undefined {
     if (!isBodyOf(key, body)) return undefined
-    const patched = patchedHead(key, position, body, row)
+    const patched = patchedHead(key, head.position, body, row)
     if (patched && checksCostlyInvariants()) {
       const isSame = Buffer.compare(joinRow(decodeHead(key, patched)!, body), row) === 0
       invariant(isSame, 'a head and its body give the row that was written', this.#options.failed)
@@ -341,15 +334,15 @@ export class SplitRows {
   }
 
   /**
-   * Reads rows in the engine's threads. If that fails, it reads each by itself, to find out which are unreadable.
-   * @param keys may have gaps, for which it finds nothing
+   * Pairs each item with the stored value of its key, if it has a key. Reads in the engine's threads. If that fails, it
+   * reads each row by itself, to find out which are unreadable.
    */
-  async #find(keys: readonly (Uint8Array | false | undefined)[]): Promise<readonly Found[]> {
-    const wanted = keys.filter((key) => key instanceof Uint8Array)
-    if (wanted.length === 0) return []
-    const findEach = () => Promise.all(wanted.map((key) => this.#findOne(key)))
-    const found = (await this.#local.getMany(wanted).catch(findEach)).values()
-    return keys.map((key) => (key ? found.next().value : undefined))
+  async #findEach<T>(items: readonly T[], keyOf: (item: T) => Uint8Array | undefined): Promise<[T, Found][]> {
+    const keys = items.map(keyOf)
+    const wanted = keys.filter((key) => key !== undefined)
+    const findSingly = () => Promise.all(wanted.map((key) => this.#findOne(key)))
+    const found = (wanted.length === 0 ? [] : await this.#local.getMany(wanted).catch(findSingly)).values()
+    return items.map((item, index) => [item, keys[index] && found.next().value])
   }
 
   async #findOne(key: Uint8Array): Promise<Found> {
@@ -379,51 +372,48 @@ export class SplitRows {
    * @returns the bytes of the deleted bodies
    */
   sweep(end: number, minBytes: number, maxStepBytes: number): Promise<number> {
-    const positions = Math.ceil(Math.min(maxStepBytes, MAX_BATCH_BYTES) / POSITION_BYTES)
+    const positionCount = Math.ceil(Math.min(maxStepBytes, MAX_BATCH_BYTES) / POSITION_BYTES)
     return this.#inTurn(async () => {
       let bytes = 0
       while (this.#isSplit && this.#log.oldest < end) {
-        bytes += await this.#sweepStep(positions, end)
+        bytes += await this.#sweepStep(positionCount, end)
         if (bytes >= minBytes) break
       }
       return bytes
     })
   }
 
-  async #sweepStep(positions: number, end: number): Promise<number> {
+  async #sweepStep(positionCount: number, end: number): Promise<number> {
     const log = this.#log.clone()
-    const start = log.oldest
-    const stepEnd = Math.min(start + positions, end)
-    const bodyKeys = Array.from({ length: stepEnd - start }, (_, offset) => bodyKey(start + offset))
-    const bodies = await this.#find(bodyKeys)
-    const rowKeys = bodies.map((body) => rowKeyIn(bytesIn(body)))
-    const values = await this.#find(rowKeys)
+    const stepEnd = Math.min(log.oldest + positionCount, end)
+    const positions = Array.from({ length: stepEnd - log.oldest }, (_, offset) => log.oldest + offset)
+    const bodies = (await this.#findEach(positions, bodyKey)).map(([position, body]) => ({
+      position,
+      body,
+      rowKey: rowKeyIn(bytesIn(body)),
+    }))
+    const withHeads = await this.#findEach(bodies, ({ rowKey }) => rowKey)
     const isJoining = this.#options.layout() === 'whole'
     const batch: RowWrite[] = []
     const failures: Error[] = []
     let bytes = 0
-    for (const [offset, key] of bodyKeys.entries()) {
-      const body = bodies[offset]
-      const value = values[offset]
+    for (const [{ position, body, rowKey }, value] of withHeads) {
       // A body stays if it or its head cannot be read for now, because it may be live. A corrupt one goes.
       if (body instanceof Error || value instanceof Error) {
         failures.push((body instanceof Error ? body : value) as Error)
         continue
       }
-      batch.push({ type: 'del', key })
+      batch.push({ type: 'del', key: bodyKey(position) })
       if (body === undefined) continue
-      const position = start + offset
       log.remove(position, rowBytesIn(body))
       bytes += body.length
-      const rowKey = rowKeys[offset]
       const head = rowKey && decodeHead(rowKey, value)
       if (rowKey === undefined || head?.position !== position) continue
       const row = joinRow(head, body)
       log.release(position, head.bodyBytes)
       batch.push(...(isJoining ? [putOf([rowKey, row])] : appendBody(log, rowKey, row)))
     }
-    if (checksCostlyInvariants())
-      checkSweep(batch, { start, rowKeys, values: values.map(bytesIn) }, this.#options.failed)
+    if (checksCostlyInvariants()) checkSweep(batch, withHeads, this.#options.failed)
     log.advance(bytes > 0 ? stepEnd : await this.#endOfGap(stepEnd, end))
     await this.#commit(log, batch, true)
     this.skippedBodies += failures.length
