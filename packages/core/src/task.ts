@@ -53,6 +53,22 @@ export const backoffMs = (failures: number, minMs: number, maxMs: number): numbe
 /** Yields to the event loop, so that a long loop does not block other work. */
 export const yieldToLoop = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
+/** Runs asynchronous steps one at a time, in the order of the calls. A step that fails does not stop the next one. */
+export class SerialQueue {
+  #last: Promise<unknown> = Promise.resolve()
+
+  run<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(step)
+    this.#last = result.catch(() => {})
+    return result
+  }
+
+  /** Resolves when all steps so far have ended. */
+  idle(): Promise<unknown> {
+    return this.#last
+  }
+}
+
 /** Counts running steps, so that their owner can wait for the last one. */
 export class WorkCounter {
   #runningCount = 0

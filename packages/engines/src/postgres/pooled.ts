@@ -2,6 +2,7 @@
  * Sends statements through a transaction pooler such as PgBouncer. The pooler shares its server connections with the
  * app, so each statement carries its own transaction-local settings and leaves no state behind.
  */
+import { SerialQueue } from '@sojourn/core/internal'
 import type { Client, Connection, QueryConfig, QueryResult } from 'pg'
 import type { PostgresDriver } from './client.js'
 
@@ -9,7 +10,7 @@ export class PoolerClient {
   readonly #driver: PostgresDriver
   readonly #client: Client
   readonly #settingsSql: string
-  #idle: Promise<unknown> = Promise.resolve()
+  readonly #statements = new SerialQueue()
 
   /** @param settingsSql a statement that returns no rows, and is run at the start of each transaction */
   constructor(driver: PostgresDriver, client: Client, settingsSql: string) {
@@ -20,15 +21,14 @@ export class PoolerClient {
 
   /** Resolves when all statements sent so far have completed. */
   get idle(): Promise<unknown> {
-    return this.#idle
+    return this.#statements.idle()
   }
 
   /** Sends one statement at a time, because poolers can mix up the results of pipelined transactions. */
   query({ text, values }: QueryConfig): Promise<QueryResult> {
-    const result = this.#idle.then(() =>
+    const result = this.#statements.run(() =>
       values?.length ? this.#queryWithValues(text, values) : this.#client.query(`${this.#settingsSql}; ${text}`),
     )
-    this.#idle = result.catch(() => {})
     // Several statements in one text give an array of results. The caller's result is the last.
     return result.then((results) => [results].flat().at(-1)!)
   }

@@ -3,7 +3,7 @@
  * all shards in a process are batched into common requests.
  */
 import type { Journal, JournalEntry, OpenedStorage, Rows, RowWrite, SharedStorageOptions } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SerialQueue, SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { toHex } from './bytes.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
@@ -59,8 +59,8 @@ export class ShardStorage implements OpenedStorage {
   readonly #requests: SharedRequests
   /** The number of the last confirmed write of rows. */
   #written: number
-  /** The last queued write. Writes go one at a time, so that a retry can tell by its id whether it was applied. */
-  #lastWrite: Promise<unknown> = Promise.resolve()
+  /** Writes go one at a time, so that a retry can tell by its id whether it was applied. */
+  readonly #writes = new SerialQueue()
   #isOpen = true
   #isLossReported = false
 
@@ -72,11 +72,7 @@ export class ShardStorage implements OpenedStorage {
     this.journal = new ShardJournal(opening, requests, () => this.confirmed)
     this.rows = {
       get: (key) => requests.reads.add({ opening, key }),
-      write: (writes) => {
-        const result = this.#lastWrite.then(() => this.#writeRows(writes))
-        this.#lastWrite = result.catch(() => {})
-        return result
-      },
+      write: (writes) => this.#writes.run(() => this.#writeRows(writes)),
       compact: async (liveBytes) => await requests.database.compact?.(liveBytes !== undefined),
       freeBytes: requests.freeBytes,
       scan: () => requests.database.scanRows(opening),

@@ -9,6 +9,7 @@
 import {
   allSettled,
   type OpenedStorage,
+  SerialQueue,
   type SharedStorage,
   SojournError,
   Task,
@@ -57,7 +58,7 @@ export class Copies {
   readonly #copies = new Map<OwnShard, Copy>()
   readonly #task: Task
   /** Serializes the rounds of the loop, and the work passed to {@link betweenRounds}. */
-  #queue: Promise<unknown> = Promise.resolve()
+  readonly #queue = new SerialQueue()
   /** Whether new copies may start. `Move` keeps it false while the processes disagree about the move. */
   mayBegin = false
 
@@ -83,9 +84,7 @@ export class Copies {
 
   /** Runs `work` between two rounds of the loop, which waits for it. */
   betweenRounds<T>(work: (copies: readonly Copy[]) => Promise<T>): Promise<T> {
-    const result = this.#queue.then(() => work([...this.#copies.values()]))
-    this.#queue = result.catch(() => {})
-    return result
+    return this.#queue.run(() => work([...this.#copies.values()]))
   }
 
   /** Starts the next round now, unless the loop is backing off. */

@@ -24,6 +24,7 @@ import {
   type MaybePromise,
   type Row,
   type RowWrite,
+  SerialQueue,
   warnOnce,
 } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -96,6 +97,7 @@ export class SplitRows {
   readonly #local: LocalRows
   readonly #options: SplitRowsOptions
   readonly #padding: Padding
+  readonly #turns = new SerialQueue()
   #log = new BodyLog()
   #isSplit = false
   #isCounted = true
@@ -103,8 +105,6 @@ export class SplitRows {
   #syncedBefore = 0
   /** True after a failed write, which LevelDB may still apply when it reopens for the next one. */
   #isUnsettled = false
-  /** Resolves when all turns so far have ended. */
-  #lastTurn: Promise<unknown> = Promise.resolve()
 
   private constructor(rows: StoredRows, local: LocalRows, options: SplitRowsOptions) {
     this.#rows = rows
@@ -249,13 +249,11 @@ export class SplitRows {
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#lastTurn.then(async () => {
+    return this.#turns.run(async () => {
       // Decisions rest on the stored heads, so a failed write must first be in them for good, or never.
       if (this.#isUnsettled) await this.#commit(this.#log, [], true)
       return work()
     })
-    this.#lastTurn = turn.catch(() => {})
-    return turn
   }
 
   /**
@@ -442,7 +440,7 @@ export class SplitRows {
 
   /** Resolves when no turn is in progress. */
   idle(): Promise<unknown> {
-    return this.#lastTurn
+    return this.#turns.idle()
   }
 }
 

@@ -7,7 +7,7 @@
  */
 import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SerialQueue, SojournError } from '@sojourn/core/internal'
 import { decryptBytes, encryptBytes, KEY_BYTES, NONCE_BYTES } from './aes-gcm.js'
 import { type DataKey, dataKeyWrites, encodeKeys, unwrapDataKey, type WrappedKey, wrapDataKey } from './data-key-row.js'
 import type { Ring } from './key-ring.js'
@@ -68,8 +68,8 @@ export class DataKeys {
   #remainingUses = 0
   /** When fewer uses than this are left, more are reserved in the background. */
   #refillThreshold: number
-  /** The latest change of the stored keys. Changes are chained, so that they run one at a time. */
-  #lastChange: Promise<void> = Promise.resolve()
+  /** The changes of the stored keys, which must run one at a time. */
+  readonly #changes = new SerialQueue()
   #reserving: Promise<void> | undefined
 
   private constructor(ring: Ring, keys: readonly DataKey[], options: DataKeysOptions) {
@@ -112,11 +112,11 @@ export class DataKeys {
   }
 
   #reserve(count: number): Promise<void> {
-    this.#reserving ??= this.#enqueueChange(() =>
-      this.#extendReservation(Math.max(count, this.#usesPerReservation)),
-    ).finally(() => {
-      this.#reserving = undefined
-    })
+    this.#reserving ??= this.#changes
+      .run(() => this.#extendReservation(Math.max(count, this.#usesPerReservation)))
+      .finally(() => {
+        this.#reserving = undefined
+      })
     return this.#reserving
   }
 
@@ -161,12 +161,6 @@ export class DataKeys {
     for (const key of keys) this.#byNumber.set(key.number, key)
     this.#prefix = Buffer.alloc(KEY_NUMBER_BYTES)
     this.#prefix.writeUInt32BE(this.current)
-  }
-
-  #enqueueChange(change: () => Promise<void>): Promise<void> {
-    const result = this.#lastChange.then(change)
-    this.#lastChange = result.catch(() => {})
-    return result
   }
 
   /** The number of the current data key. */
@@ -226,7 +220,7 @@ export class DataKeys {
    * @throws ENCRYPTION_KEY, STORE_FAILED; the keys are unchanged then
    */
   rotate(ring?: Ring): Promise<void> {
-    return this.#enqueueChange(async () => {
+    return this.#changes.run(async () => {
       const previousRing = this.#ring
       this.#ring = ring ?? previousRing
       try {
@@ -242,12 +236,12 @@ export class DataKeys {
 
   /** Deletes the data keys below a number. Call it once no needed data is encrypted with them. @throws STORE_FAILED */
   deleteKeysBefore(number: number): Promise<void> {
-    return this.#enqueueChange(() => this.#persist(this.#keys.filter((key) => key.number >= number)))
+    return this.#changes.run(() => this.#persist(this.#keys.filter((key) => key.number >= number)))
   }
 
   /** Resolves when no change is in progress. */
-  idle(): Promise<void> {
-    return this.#lastChange
+  idle(): Promise<unknown> {
+    return this.#changes.idle()
   }
 }
 

@@ -2,7 +2,7 @@
  * Wraps an engine's rows with encryption. Each value is bound to its row key, so none can be swapped, moved or
  * altered unnoticed.
  */
-import { isThenable, type LocalRows, type Row, type RowWrite, SojournError } from '@sojourn/core/internal'
+import { isThenable, type LocalRows, type Row, type RowWrite, SerialQueue, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import { isDataKeyRow, UNREADABLE_ROW } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
@@ -28,8 +28,8 @@ export class EncryptedRows implements Rows {
   readonly local: LocalRows | undefined
   readonly #rows: Rows
   readonly #dataKeys: DataKeys
-  /** Resolves when all writes so far have ended. */
-  #lastWrite: Promise<void> = Promise.resolve()
+  /** Runs writes in call order, so that re-encryption cannot overwrite a newer value. */
+  readonly #writes = new SerialQueue()
 
   constructor(rows: Rows, dataKeys: DataKeys) {
     this.#rows = rows
@@ -52,7 +52,7 @@ export class EncryptedRows implements Rows {
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    return this.#enqueue(() => this.#encryptAndWrite(writes, sync))
+    return this.#writes.run(() => this.#encryptAndWrite(writes, sync))
   }
 
   async #encryptAndWrite(writes: readonly RowWrite[], sync: boolean): Promise<void> {
@@ -63,13 +63,6 @@ export class EncryptedRows implements Rows {
       await refill
     const encrypted = writes.map((write) => this.#encryptWrite(write))
     await this.#rows.write(encrypted, sync)
-  }
-
-  /** Runs writes in call order, so that re-encryption cannot overwrite a newer value. */
-  #enqueue(work: () => Promise<void>): Promise<void> {
-    const result = this.#lastWrite.then(work)
-    this.#lastWrite = result.catch(() => {})
-    return result
   }
 
   #encryptWrite(write: RowWrite): RowWrite {
@@ -92,7 +85,7 @@ export class EncryptedRows implements Rows {
    * @throws STORE_FAILED
    */
   reencrypt(rowKeys: readonly Uint8Array[]): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#writes.run(async () => {
       const outdated: RowWrite[] = []
       for (const key of rowKeys) {
         const value = await this.#rows.get(key)
@@ -124,7 +117,7 @@ export class EncryptedRows implements Rows {
   }
 
   /** Resolves when no write is in progress. */
-  idle(): Promise<void> {
-    return this.#lastWrite
+  idle(): Promise<unknown> {
+    return this.#writes.idle()
   }
 }

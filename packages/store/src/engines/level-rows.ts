@@ -12,6 +12,7 @@ import {
   type Row,
   type Rows,
   type RowWrite,
+  SerialQueue,
   SojournError,
   tryOrUndefined,
 } from '@sojourn/core/internal'
@@ -111,14 +112,14 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #isTakenOver: () => boolean
   readonly #truncatedTable: TruncatedTable | undefined
   #level: NativeLevel
-  /** Resolves when all writes so far have ended, and all reads that take turns with them. */
-  #lastTurn: Promise<unknown> = Promise.resolve()
+  /** All writes, and the reads that take turns with them. */
+  readonly #turns = new SerialQueue()
   /** Set while the database is being reopened. Reads wait for it. */
   #reopening: Promise<void> | undefined
   /** After a disk error, LevelDB accepts no writes until it is reopened. */
   #needsReopen = false
   #wasRepaired: boolean
-  #lastCompaction: Promise<void> = Promise.resolve()
+  readonly #compactions = new SerialQueue()
   #compactionCount = 0
   readonly #closing = new AbortController()
   #maxManifestBytes: number
@@ -180,18 +181,12 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Writes batches one at a time, because LevelDB's threads would apply concurrent ones in any order. */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    return this.#inTurn(() => this.#writeWithRecovery(writes, sync))
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#lastTurn.then(work)
-    this.#lastTurn = turn.catch(() => {})
-    return turn
+    return this.#turns.run(() => this.#writeWithRecovery(writes, sync))
   }
 
   /** Runs a read that takes a snapshot. No row may be written meanwhile, or deleted ones can come back (ADR 13). */
   #readInTurn<T>(read: (level: NativeLevel) => Promise<T>): Promise<T> {
-    return this.#inTurn(async () => {
+    return this.#turns.run(async () => {
       try {
         return await read(this.#level)
       } catch (error) {
@@ -359,9 +354,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   #afterCompactions(compact: () => Promise<void>): Promise<void> {
     this.#compactionCount++
-    const compacting = this.#lastCompaction.then(compact).finally(() => this.#compactionCount--)
-    this.#lastCompaction = compacting.catch(() => {})
-    return compacting
+    return this.#compactions.run(compact).finally(() => this.#compactionCount--)
   }
 
   #checkSpace(liveBytes: number): void {
@@ -423,8 +416,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   async close(): Promise<void> {
     this.#closing.abort()
-    await this.#lastCompaction
-    await this.#lastTurn
+    await this.#compactions.idle()
+    await this.#turns.idle()
     // Leave no log. A flipped bit in it would drop a whole batch, and bring back the previous states of its rows.
     if (!this.#isTakenOver()) await this.#flushBuffer()
     await this.#level.close()
