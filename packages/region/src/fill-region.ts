@@ -9,7 +9,7 @@ import {
   systemClock,
   systemRandom,
 } from '@sojourn/core/internal'
-import { backupsIn, type FillOptions, fillStore, levelEngine, reshard } from '@sojourn/store'
+import { backupsIn, type FillOptions, fillStore, hasRows, levelEngine, reshard } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
@@ -43,11 +43,7 @@ export interface FillRegionOptions extends FillOptions {
 const LEASE_MS = 60_000
 
 /** Checks the rows, too: a store that was restored and never opened has no journal. */
-const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
-  if (journal.head > 0) return true
-  for await (const batch of rows.scan()) if (batch.length > 0) return true
-  return false
-}
+const hasData = async ({ journal, rows }: Storage): Promise<boolean> => journal.head > 0 || hasRows(rows)
 
 /** Refuses a location that holds a region, before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
 const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {

@@ -16,7 +16,7 @@ export { fileError, readIfExists, syncDirectory, writeWhole } from './directory/
 export { EncryptedEngine } from './encryption/encrypted-engine.js'
 export type { Encryption, KeyProvider, KeyRing, RingKey } from './encryption/key-ring.js'
 export { type EncryptionStatus, Rekey } from './encryption/rekey.js'
-export { type CompleteStorage, completeStorage, withOverrides } from './engines/complete.js'
+export { type CompleteStorage, completeStorage, hasRows, withOverrides } from './engines/complete.js'
 export { IN_MEMORY, levelEngine, reportingLevelEngine } from './engines/level.js'
 export { loadLevel } from './engines/level-module.js'
 export type { FeedCursor } from './index/feed-order.js'

@@ -82,9 +82,8 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     script: Script,
     tag: ScriptCall['tag'],
     values: ScriptArguments,
-    timeoutMs?: number,
   ): Promise<T> {
-    const [result] = await this.#pool.run(purpose, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
+    const [result] = await this.#pool.run(purpose, (session) => session.run<T>([{ script, tag, values }]))
     return result as T
   }
 

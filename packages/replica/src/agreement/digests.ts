@@ -238,10 +238,7 @@ export class Digests {
     // Reinsert the key, so that the map stays ordered from oldest to newest repair.
     repairs.delete(key)
     repairs.set(key, { at: now, pauseMs })
-    for (const oldest of repairs.keys()) {
-      if (repairs.size <= MAX_REMEMBERED_REPAIRS) break
-      repairs.delete(oldest)
-    }
+    if (repairs.size > MAX_REMEMBERED_REPAIRS) repairs.delete(repairs.keys().next().value!)
     return true
   }
 

@@ -117,7 +117,7 @@ export class Links implements LinkHost<Link> {
     for (const link of links) if (link.awaitsStorage) paused.add(link)
     const changed = links.filter((link) => link.inbound.isPaused !== paused.has(link))
     if (changed.length === 0) return
-    for (const link of changed) link.inbound.setPaused(paused.has(link))
+    for (const link of changed) link.inbound.isPaused = paused.has(link)
     // The other peers may have left out entries that were due over a link that is now paused.
     const hasNewPause = changed.some((link) => paused.has(link))
     for (const link of links) link.linksChanged({ mustResend: hasNewPause || changed.includes(link) })

@@ -158,7 +158,7 @@ export class Subjects {
     // The provider session is stored in `others`, which most records lack.
     const providerSession = record.others && providerSessionOf(record)
     if (providerSession && isLogin)
-      this.#providerLogins.set(providerSession, { subject: subject, timestamp, retainUntil: record.limit.deadline })
+      this.#providerLogins.set(providerSession, { subject, timestamp, retainUntil: record.limit.deadline })
     if (this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
     if (providerSession && isLogin) this.scheduleCheck(providerSession)
   }
@@ -207,11 +207,7 @@ export class Subjects {
     const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
     const { authentication, limit } = login
-    this.#providerLogins.set(session, {
-      subject: subject,
-      timestamp: authentication.timestamp,
-      retainUntil: limit.deadline,
-    })
+    this.#providerLogins.set(session, { subject, timestamp: authentication.timestamp, retainUntil: limit.deadline })
     return true
   }
 

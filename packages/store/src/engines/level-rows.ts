@@ -83,11 +83,7 @@ const syncLogs = async (directory: string): Promise<void> => {
       if (codeOf(error) === 'ENOENT') continue
       throw error
     }
-    try {
-      await syncData(file)
-    } finally {
-      closeSync(file)
-    }
+    await syncData(file).finally(() => closeSync(file))
   }
 }
 

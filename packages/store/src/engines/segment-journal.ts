@@ -298,11 +298,7 @@ const syncDirectory = async (directory: string): Promise<void> => {
   // Windows cannot open directories, and its file system journals names anyway.
   if (process.platform === 'win32') return
   const file = openSync(directory, 'r')
-  try {
-    await syncAll(file)
-  } finally {
-    closeSync(file)
-  }
+  await syncAll(file).finally(() => closeSync(file))
 }
 
 /** Loops until all bytes are written. When a disk fills up, a write may be partial, and only the next one fails. */

@@ -73,7 +73,11 @@ export class Inbound {
   #queuedSegments: Segment[] = []
   #queuedBytes = 0
   #isLoadingRecords = false
-  #isPaused = false
+  /**
+   * True while the peer is asked to send no segments, because another one supplies its past, or we cannot store them.
+   * The peer learns of a change from the next {@link restart}.
+   */
+  isPaused = false
 
   constructor(context: LinkContext, options: InboundOptions) {
     this.#context = context
@@ -305,19 +309,9 @@ export class Inbound {
     this.#receivedThrough = scanned
     link.send(
       link.can('lanes')
-        ? { type: 'seek', ...request, scanned, isPaused: this.#isPaused }
+        ? { type: 'seek', ...request, scanned, isPaused: this.isPaused }
         : { type: 'resume', ...request },
     )
-  }
-
-  /** True while the peer is asked to send no segments, because another one supplies its past, or we cannot store them. */
-  get isPaused(): boolean {
-    return this.#isPaused
-  }
-
-  /** Changes {@link isPaused}. The peer learns of it from the next {@link restart}. */
-  setPaused(isPaused: boolean): void {
-    this.#isPaused = isPaused
   }
 }
 
