@@ -19,6 +19,7 @@ import {
   refuseOption,
   sessionKey,
   sessionNotFound,
+  tryOrUndefined,
   withContext,
 } from '@sojourn/core/internal'
 import { type DocumentFields, DocumentReader } from './document-data.js'
@@ -55,13 +56,8 @@ const withDropped = (session: Session<AnyData>, dropped: readonly string[]): Mer
 }
 
 /** Returns `session.atomic`. A wrapper may lack `lifetimes`, or inherit one that cannot reach its private fields. */
-const atomicOf = (sessions: object): readonly string[] => {
-  try {
-    return (sessions as SessionApi).lifetimes().atomic ?? []
-  } catch {
-    return []
-  }
-}
+const atomicOf = (sessions: object): readonly string[] =>
+  tryOrUndefined(() => (sessions as SessionApi).lifetimes().atomic) ?? []
 
 type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
 

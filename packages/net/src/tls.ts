@@ -7,7 +7,7 @@ import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
 import { createSecureContext, createServer as createTls, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { type ErrorCode, messageOf, quoted, SojournError } from '@sojourn/core/internal'
+import { type ErrorCode, messageOf, quoted, SojournError, tryOrUndefined } from '@sojourn/core/internal'
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
 import { loadHttp } from './http-module.js'
 import { type LinkSecrets, mismatchOf, secretKeysOf } from './secret-keys.js'
@@ -267,14 +267,7 @@ const fingerprintsIn = (bundle: string): string[] => {
   return fingerprints
 }
 
-const hasCertificate = (pem: string): boolean => {
-  try {
-    new X509Certificate(pem)
-    return true
-  } catch {
-    return false
-  }
-}
+const hasCertificate = (pem: string): boolean => tryOrUndefined(() => new X509Certificate(pem)) !== undefined
 
 /** Prefers Node.js's error code, because OpenSSL's message contains numbers that differ each time. */
 const handshakeFault = ({ code, message }: Error & { readonly code?: string }): string =>

@@ -2,6 +2,7 @@
  * Finds out how much memory this process may use. Node.js reports only the limit of the process's own control group, but
  * ECS and systemd's slices put their limit on a parent. So this file also reads those of the parents that are visible.
  */
+import { tryOrUndefined } from '../errors/errors.js'
 import { node } from './platform.js'
 
 const GROUPS_FOLDER = '/sys/fs/cgroup'
@@ -10,15 +11,6 @@ const ASSUMED_BYTES = 1024 ** 3
 
 /** Returns a file's text. Undefined if it is missing, or must not be read. */
 type ReadFile = (path: string) => string | undefined
-
-/** Deno without `--allow-sys`, and Node.js with `--permission`, throw instead of answering. */
-const unlessRefused = <T>(ask: () => T): T | undefined => {
-  try {
-    return ask()
-  } catch {
-    return undefined
-  }
-}
 
 /** Returns `/a/b`, `/a` and the empty root for `/a/b`. */
 const groupAndParents = (group: string): string[] =>
@@ -40,7 +32,7 @@ export const controlGroupLimit = (read: ReadFile): number => {
 /** Reads nothing on Deno, which would ask its user for a permission. */
 export const readSystemFile: ReadFile = (path) =>
   node?.platform === 'linux' && node.versions.deno === undefined
-    ? unlessRefused(() => node!.getBuiltinModule('node:fs').readFileSync(path, 'utf8'))
+    ? tryOrUndefined(() => node!.getBuiltinModule('node:fs').readFileSync(path, 'utf8'))
     : undefined
 
 /** The result of {@link controlGroupLimit}, which is read only once. */
@@ -52,7 +44,8 @@ export const availableMemory = (): number => {
   groupLimit ??= controlGroupLimit(readSystemFile)
   return Math.min(
     groupLimit,
-    unlessRefused(() => node!.constrainedMemory()) || Number.POSITIVE_INFINITY,
-    unlessRefused(() => node!.getBuiltinModule('node:os').totalmem()) || ASSUMED_BYTES,
+    // Deno without `--allow-sys`, and Node.js with `--permission`, throw instead of answering.
+    tryOrUndefined(() => node!.constrainedMemory()) || Number.POSITIVE_INFINITY,
+    tryOrUndefined(() => node!.getBuiltinModule('node:os').totalmem()) || ASSUMED_BYTES,
   )
 }

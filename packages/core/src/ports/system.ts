@@ -1,4 +1,5 @@
 /** The real clock and random source. Only this file may use them directly, so that a simulator can replace them. */
+import { tryOrUndefined } from '../errors/errors.js'
 import { detached } from './async-context.js'
 import { node } from './platform.js'
 import type { Clock, Random } from './ports.js'
@@ -23,12 +24,8 @@ export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => (stopwatch ?? performance).now(),
   uptime() {
-    try {
-      return uptime && 1_000 * uptime()
-    } catch {
-      // Some sandboxes hide it.
-      return undefined
-    }
+    // Some sandboxes hide it.
+    return uptime && tryOrUndefined(() => 1_000 * uptime())
   },
   idleTime: () => stopwatch?.nodeTiming?.idleTime,
   after(delayMs, callback) {
