@@ -5,10 +5,33 @@ import { runs } from '#support/runs.js'
 import { TrafficWatch } from '#support/simulation/traffic-watch.js'
 import { withRegions } from '#support/simulation/virtual-regions.js'
 import { Cluster, optionsFor } from './cluster.js'
-import { histories } from './histories.js'
+import { type History, histories, type Step } from './histories.js'
 import { play } from './play.js'
 
 const HEARTBEAT_MS = 5_000
+
+const step = (action: Step['action'], at: Step['at']): Step => ({
+  action,
+  at,
+  peer: 'eu',
+  user: 'Ada',
+  level: 'local',
+  touch: true,
+  minutes: 0,
+})
+
+/** The last call returns before its region has written the tombstone, and there is no peer to wait for. */
+const LOGOUT_WITHOUT_LINKS: History = {
+  names: ['eu', 'us', 'ap'],
+  granularity: 2,
+  seed: 1,
+  steps: [
+    step('is partitioned', 'us'),
+    step('logs in', 'ap'),
+    step('is partitioned', 'ap'),
+    step('logs out everywhere', 'ap'),
+  ],
+}
 
 test('[CONV-5] [LATER-1] [CRED-3] [EXP-1] [EXP-4] [QUO-1] after each step, every region has the values, deadlines, logins and tombstones that a model predicts, and idle regions fall silent', () =>
   fc.assert(
@@ -21,5 +44,5 @@ test('[CONV-5] [LATER-1] [CRED-3] [EXP-1] [EXP-4] [QUO-1] after each step, every
         ),
       )
     }),
-    { numRuns: runs(240) },
+    { numRuns: runs(240), examples: [[LOGOUT_WITHOUT_LINKS]] },
   ))

@@ -11,6 +11,8 @@ import type { WorldTime } from '../../../packages/sim/src/machine/time.js'
  * that, gets a later one from the third region, and vouches.
  */
 const SETTLING_HEARTBEATS = 5
+/** The time for the commits that follow a call in the background: a logout everywhere ends its sessions one by one. */
+const BACKGROUND_MS = 100
 
 export class TrafficWatch {
   /** The types of the messages that have arrived. Undefined while nobody watches. */
@@ -46,6 +48,7 @@ export class TrafficWatch {
   /** Checks that settled regions make no further commit, and soon send nothing but heartbeats. */
   async expectSilence(regions: readonly Replica[], time: WorldTime, heartbeatMs: number): Promise<void> {
     const heads = () => regions.map(({ region, runtime }) => `${region} ${runtime.store.committed}`)
+    await time.sleep(BACKGROUND_MS)
     const settledHeads = heads()
     await time.sleep(SETTLING_HEARTBEATS * heartbeatMs)
     assert.deepEqual(heads(), settledHeads, 'idle regions still commit')
