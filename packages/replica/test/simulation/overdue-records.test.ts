@@ -84,6 +84,24 @@ describe('[CONV-5] a late edit reaches the region that has renewed its session',
       for (const region of regions.all) expect((await region.get(id))?.data).toEqual({ edited: true })
     }),
   )
+
+  it('through a relay whose disk is full when the edit first arrives', () =>
+    withRegions(NAMES, { ...options, pairs: CHAIN }, async (regions, { time, disks }) => {
+      const { id } = await regions.eu.create(DATA, { write: 'all' })
+      await time.sleep(2_000)
+      await regions.cutAll()
+      await regions.eu.replace(id, { edited: true })
+      await regions.sa.touch(id, { idleTimeout: '5m' })
+      await time.sleep(OVERDUE_MS)
+      disks.get('us')!.fullParts.add('journal')
+      regions.heal('eu', 'us')
+      await time.sleep(5_000)
+      disks.get('us')!.fullParts.clear()
+      await time.sleep(15_000)
+      regions.healAll()
+      await time.sleep(20_000)
+      expect((await regions.sa.get(id))?.data).toEqual({ edited: true })
+    }))
 })
 
 it('[BOUND-1] [CONV-5] a relay passes on more overdue records than it can remember, and they all stop circling', () =>
@@ -95,15 +113,18 @@ it('[BOUND-1] [CONV-5] a relay passes on more overdue records than it can rememb
     await time.sleep(OVERDUE_MS)
     const overdue = new OverdueRecords(runtime)
     const admit = (n: number) => overdue.admit('us', sessionKey(`session ${n}`), record, runtime.clock.now())
+    const written = Promise.resolve()
     // Each record that is admitted comes back for another lap.
     let circling = Array.from({ length: MAX_REMEMBERED_RECORDS + 10 }, (_, n) => n)
-    const lap = () => {
+    const lap = async () => {
       circling = circling.filter(admit)
+      for (const n of circling) overdue.onCommit(sessionKey(`session ${n}`), record, runtime.clock.now(), written)
+      await written
       return circling.length
     }
-    expect([lap(), lap()]).toEqual([MAX_REMEMBERED_RECORDS + 10, 10])
+    expect([await lap(), await lap()]).toEqual([MAX_REMEMBERED_RECORDS + 10, 10])
     await time.sleep(FORGET_AFTER_MS - 1_000)
-    expect([admit(0), lap()]).toEqual([false, 10])
+    expect([admit(0), await lap()]).toEqual([false, 10])
     await time.sleep(1_001)
-    expect([lap(), lap()]).toEqual([10, 0])
+    expect([await lap(), await lap()]).toEqual([10, 0])
   }))

@@ -178,6 +178,8 @@ export class Intake {
         lastCommit = committed.sequence
         writes.add(committed.done!)
         outgrown.delete(key)
+        if (reading?.state === 'absent')
+          this.#overdueRecords.onCommit(key, changedRecords.get(key)!, now, committed.done!)
       } else {
         outgrown.set(key, current)
         refusedKeys.push(key)
@@ -272,15 +274,17 @@ export class Intake {
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const mergeOptions = this.#mergeOptions
+      const { now } = mergeOptions
       const mergedKeys = new Set<SessionKey>()
       for (const [index, { key, theirs }] of decoded.entries()) {
         const reading = mergedKeys.has(key) ? (store.read(key, 'memory') as RecordRead) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, mergeOptions)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
-        if (reading.state === 'absent' && !this.#overdueRecords.admit(region, key, theirs, mergeOptions.now)) continue
-        if (!this.#commitDecision(key, reading, decision, { source: region, checkSize: this.#checkSize }))
-          refusedCount++
+        if (reading.state === 'absent' && !this.#overdueRecords.admit(region, key, theirs, now)) continue
+        const committed = this.#commitDecision(key, reading, decision, { source: region, checkSize: this.#checkSize })
+        if (!committed) refusedCount++
+        else if (reading.state === 'absent') this.#overdueRecords.onCommit(key, theirs, now, committed.done!)
         mergedKeys.add(key)
       }
       this.#restoreChosenTimeouts()

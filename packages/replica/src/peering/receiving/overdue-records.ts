@@ -31,12 +31,28 @@ export class OverdueRecords {
 
   /** Returns true if a peer's record that is unknown here must be stored. */
   admit(sender: string, key: SessionKey, record: SessionRecord, now: number): boolean {
+    if (!this.#isOverdue(record, now)) return true
     const { settings, clock } = this.#context
-    const isOverdue = invisibleEverywhereAt(record) + settings.purgeGraceMs <= now && clock.mayPurge
-    if (!isOverdue) return true
+    if (clock.monotonic() - this.#lastStoredAt >= FORGET_AFTER_MS) this.#stored.clear()
     // A region with sinks may have to deliver the record's events in the place of its writer.
     const isNeeded = settings.events.sinks.length > 0 || this.#mayBeLiveElsewhere(sender)
-    return isNeeded && this.#rememberIfNew(key + recordVersion(record))
+    return isNeeded && !this.#stored.has(key + recordVersion(record))
+  }
+
+  /** Remembers an admitted record, if there is room, once it is written. If the write fails, the peer sends it again. */
+  onCommit(key: SessionKey, record: SessionRecord, now: number, written: Promise<void>): void {
+    if (!this.#isOverdue(record, now)) return
+    const remember = () => {
+      if (this.#stored.size >= MAX_REMEMBERED_RECORDS) return
+      this.#stored.add(key + recordVersion(record))
+      this.#lastStoredAt = this.#context.clock.monotonic()
+    }
+    written.then(remember, () => {})
+  }
+
+  #isOverdue(record: SessionRecord, now: number): boolean {
+    const { settings, clock } = this.#context
+    return invisibleEverywhereAt(record) + settings.purgeGraceMs <= now && clock.mayPurge
   }
 
   /**
@@ -48,16 +64,5 @@ export class OverdueRecords {
     const graceBegin = clock.monotonic() - settings.purgeGraceMs
     const hasCommitsOf = (region: string) => links.get(region)?.peerHead.isCompleteAt(graceBegin)
     return [...settings.peers.keys()].some((region) => region !== sender && !hasCommitsOf(region))
-  }
-
-  /** Returns false if a record is known to have been stored before. Otherwise, remembers it if there is room. */
-  #rememberIfNew(version: string): boolean {
-    const now = this.#context.clock.monotonic()
-    if (now - this.#lastStoredAt >= FORGET_AFTER_MS) this.#stored.clear()
-    if (this.#stored.has(version)) return false
-    if (this.#stored.size >= MAX_REMEMBERED_RECORDS) return true
-    this.#stored.add(version)
-    this.#lastStoredAt = now
-    return true
   }
 }
