@@ -1,5 +1,5 @@
 /** What the suite `peers` needs of a store that takes writes in every region. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { own } from './child.js'
@@ -40,7 +40,7 @@ const LOG_TAIL_CHARACTERS = 2_000
 export const startServer = (run: Run, folder: string, program: string, args: readonly string[]): Measurable => {
   const logFile = join(folder, 'log')
   const log = openSync(logFile, 'a')
-  const process: ChildProcess = own(run, spawn(program, args, { cwd: folder, stdio: ['ignore', log, log] }))
+  const process = own(run, spawn(program, args, { cwd: folder, stdio: ['ignore', log, log] }))
   closeSync(log)
   process.once('exit', () => {
     if (!process.killed) run.say(`${program} has ended: ${readFileSync(logFile, 'utf8').slice(-LOG_TAIL_CHARACTERS)}`)

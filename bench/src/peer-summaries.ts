@@ -9,14 +9,14 @@ const DIFFERING = 'partition: sessions that differ between regions'
 /** The suite's rows, by their names in each table. */
 const README_ROWS = {
   'requests that read, and write a field': REQUESTS,
-  'writes of a field, without a read': '3 regions, local writes: rate',
+  'writes of a field': '3 regions, local writes: rate',
   'sessions that differ after a partition': DIFFERING,
 }
 const GUIDE_ROWS = {
   requests: REQUESTS,
-  'peak memory': 'peak memory of the origin',
+  'memory of a region': 'peak memory of the origin',
   'lose a field': 'partition: sessions that lose one of two changed fields',
-  'are revived by a write after the logout': 'partition: undone logouts that met a later write',
+  'are revived after a logout': 'partition: undone logouts that met a later write',
   'differ between regions': DIFFERING,
 }
 

@@ -9,7 +9,7 @@ import { ROOT } from '../machine.js'
 import { Network } from '../network.js'
 import { type Damage, partition } from '../partition.js'
 import type { Run } from '../plan.js'
-import type { Row, Table } from '../results.js'
+import type { Row, Table, Values } from '../results.js'
 import { showTable } from '../table.js'
 import { type ByColumn, eachColumn, mapColumns, present } from '../turns.js'
 import { SHORT_WARM_UP, warmUp } from '../warm-up.js'
@@ -75,7 +75,9 @@ type Step = (run: Run, stores: readonly ActiveStore[], keep: (rows: readonly Row
 /** Proxies count the bytes and make the partition. They cost CPU time, so the rates are measured in other clusters. */
 const measureLinks: Step = async (run, stores, keep) => {
   const plan = { ...run.plan, sessions: Math.min(run.plan.sessions, PROXIED_SESSIONS) }
-  const [clusters, bytes, networks] = [{}, {}, [] as Network[]]
+  const clusters: ByColumn<Cluster> = {}
+  const bytes: Values = {}
+  const networks: Network[] = []
   for (const store of stores) {
     run.say(`${store.name}: starting behind proxies`)
     const network = new Network()
@@ -109,7 +111,7 @@ const watchMemory = (run: Run, clusters: ByColumn<Cluster>): (() => Row[]) => {
 }
 
 const measureLoads: Step = async (run, stores, keep) => {
-  const clusters = {}
+  const clusters: ByColumn<Cluster> = {}
   for (const store of stores) {
     run.say(`${store.name}: starting, and creating sessions`)
     const started = await store.start(run)

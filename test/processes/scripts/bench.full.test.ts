@@ -41,6 +41,15 @@ it('[BENCH-2] without KeyDB and Cassandra, the suite `peers` says how to get the
   expect(code).toBe(0)
 })
 
+it('[BENCH-2] the suite `peers` continues after a failed step, keeps its result, and fails', async () => {
+  const programs = newDirectory()
+  writeFileSync(join(programs, 'keydb-server'), '#!/bin/sh\n[ "$1" = --version ]\n', { mode: 0o755 })
+  const { code, stdout, results } = await bench(['--quick', '--only', 'peers'], { ...process.env, PATH: programs })
+  expect(results[0]!.failures).toEqual(['keydb-server ended with 1', 'keydb-server ended with 1'])
+  expect(stdout).toContain('The suite peers failed')
+  expect(code).toBe(1)
+})
+
 describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () => {
   it('`npm run bench` continues after a failed suite, and leaves no store behind', async () => {
     const [programs, stores] = [newDirectory(), newDirectory()]
