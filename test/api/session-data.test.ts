@@ -355,6 +355,19 @@ describe('replace', () => {
     expect(data).toEqual({ views: 5, deep: { er: 5 } })
   })
 
+  it.each([[null], ['none'], [1.5], [{ day: 1 }], [[1]]])(
+    '[DOC-3] a changed counter replaces %j, which an overlapping request has stored in its place',
+    async (other) => {
+      const eu = await open()
+      const dataWith = (tries: unknown) => ({ tries, in: { tries } })
+      const { id, data: read } = await eu.create(dataWith(3))
+      await eu.replace(id, dataWith(other))
+      const counters = ['/tries', '/*/tries']
+      const { data } = await eu.replace(id, { ...dataWith(4), theme: 'dark' }, { base: read, counters })
+      expect(data).toEqual({ ...dataWith(4), theme: 'dark' })
+    },
+  )
+
   it('[API-1] replace refuses counters that are not JSON pointers', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1 })

@@ -106,7 +106,7 @@ export class Author {
       if (!isAlreadyDeleted) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
     } else if (edit.kind === 'set') this.#assign(slot, edit, scope)
     else if (edit.kind === 'delete') this.#delete(slot.objects, slot.key)
-    else if (edit.kind === 'increment') this.#increment(slot, edit)
+    else if (edit.kind === 'increment') this.#increment(slot, edit, scope)
     else if (edit.kind === 'list') this.#editList(slot, edit, scope)
   }
 
@@ -359,7 +359,8 @@ export class Author {
     if (by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [createdId] })
   }
 
-  #increment(field: Field, { path, by }: Increment): void {
+  #increment(field: Field, edit: Increment, scope: EditScope): void {
+    const { path, by, assigned } = edit
     const { objects, key, visible } = field
     if (visible === undefined) {
       const obj = objects[0] && idOf(objects[0])
@@ -371,7 +372,13 @@ export class Author {
     }
     const { winner, maps } = visible
     const registers = objects.map(this.#readRegisters)
-    checkIncrementable(maps ? undefined : scalarAt(registers, key, winner), path, by)
+    const current = maps ? undefined : scalarAt(registers, key, winner)
+    if (assigned !== undefined && !isInteger(current)) {
+      this.#options.conflicts?.add(patternOf(edit, scope), 'overwritten')
+      this.#set(field, assigned)
+      return
+    }
+    checkIncrementable(current, path, by)
     if (by === 0) return
     const container = containingMapOf(field, this.#readRegisters)
     // The increments of one actor to one operation are stored as one sum. If that would exceed 2^53, the counter is
@@ -409,6 +416,7 @@ export const applyEditToData = (data: Data, [segment, ...rest]: readonly string[
   else if (edit.kind === 'list') copy[segment!] = edit.next
   else if (edit.kind !== 'increment') copy[segment!] = contentToValue(edit.value)
   else if (old === undefined || (isInteger(old) && isInteger(old + edit.by))) copy[segment!] = (old ?? 0) + edit.by
+  else if (edit.assigned !== undefined && !isInteger(old)) copy[segment!] = edit.assigned
   else throw notIncrementable(edit.path, old)
   return copy
 }

@@ -152,7 +152,7 @@ const diffValues = (field: ChangedField, options: DiffContext, edits: Edit[]): v
     options.counters?.has(path) &&
     (was === undefined || (isInteger(was) && isInteger(value - was)))
   )
-    edits.push({ kind: 'increment', path, by: value - ((was as number | undefined) ?? 0), within })
+    edits.push({ kind: 'increment', path, by: value - ((was as number | undefined) ?? 0), assigned: value, within })
   else pushSet(field, options, edits)
 }
 

@@ -39,6 +39,8 @@ interface DeleteEdit extends EditBase {
 export interface Increment extends EditBase {
   readonly kind: 'increment'
   readonly by: number
+  /** The number that the caller has assigned, if any. It is written instead if the field no longer holds an integer. */
+  readonly assigned?: number
 }
 
 /** Edits an array element by element. */
