@@ -4,8 +4,13 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import { MovingWorld, type Running } from '#support/simulation/moving-world.js'
 
+const EU = 'ws://eu:7100'
+const US = 'ws://us:7100'
+const AP = 'ws://ap:7100'
 const ON_STANDBY = { processes: { standby: true } }
 const WAITING = { isHealthy: false, reason: expect.stringContaining('previous machine still runs') }
+/** A machine for which the transport's `dial` throws. */
+const UNDIALABLE = 'undialable'
 const isHealthy = ({ region }: Running) => region.health().isHealthy
 
 const start = async (shards = 1, oldLocation = 'old') => {
@@ -14,13 +19,16 @@ const start = async (shards = 1, oldLocation = 'old') => {
   let machineOfEu = 'old'
   world.aroundLinks = (transport) => ({
     ...transport,
-    dial: (url, ...more) => transport.dial(url.replace('//eu:', `//${machineOfEu}:`), ...more),
+    dial: (url, ...more) => {
+      if (machineOfEu === UNDIALABLE && url.includes('//eu:')) throw new Error('the transport cannot dial')
+      return transport.dial(url.replace('//eu:', `//${machineOfEu}:`), ...more)
+    },
   })
   const common = { shards, secret: SECRET }
   const openEu = (name: string, location: string, options: Partial<RegionOptions> = {}) =>
-    world.open(name, { ...common, region: 'eu', location, peers: { us: 'ws://us:7100' }, ...options })
+    world.open(name, { ...common, region: 'eu', location, peers: { us: US }, ...options })
   const old = await openEu('old-1', oldLocation)
-  const us = await world.open('us-1', { ...common, location: 'us', peers: { eu: 'ws://eu:7100' } })
+  const us = await world.open('us-1', { ...common, location: 'us', peers: { eu: EU } })
   await world.until(() => [old, us].every(isHealthy))
   const sessions = await Promise.all(Array.from({ length: 12 }, () => old.region.create({}, { write: 'all' })))
   const ids = sessions.map(({ id }) => id)
@@ -69,6 +77,74 @@ describe('[REGION-8] a new machine', () => {
     await world.stop(others[1]!)
     await world.until(() => isHealthy(next), 20_000)
     expect([await liveAt(peer), await liveAt(next)]).toEqual([[], []])
+  })
+
+  it('keeps waiting if the peer restarts after three seconds, before the next dial', async () => {
+    const { world, old, us, openEu, pointAt } = await start()
+    pointAt('new')
+    const next = await openEu('new-1', 'new')
+    await world.after(3_300)
+    await world.restart(us, us.options)
+    await world.after(20_000)
+    expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
+  })
+
+  it.each([0, 1_500, 10_000])(
+    'that starts before the address leads to it keeps waiting if the peer restarts after %i ms',
+    async (delayMs) => {
+      const { world, old, us, openEu, pointAt } = await start()
+      const next = await openEu('new-1', 'new')
+      await world.after(delayMs)
+      const peer = await world.restart(us, us.options)
+      await world.after(15_000)
+      pointAt('new')
+      await world.restart(peer, peer.options)
+      await world.after(20_000)
+      expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
+    },
+  )
+
+  it('keeps waiting after a pause of the peer, although it answers sooner than the old one', async () => {
+    const { world, old, us, openEu, pointAt } = await start()
+    world.network.setWire('old-1', 'us-1', { ...world.network.wire('old-1', 'us-1'), latencyMs: 150 })
+    pointAt('new')
+    const next = await openEu('new-1', 'new')
+    await world.after(20_000)
+    us.host.pause()
+    await world.after(8_000)
+    us.host.resume()
+    await world.after(20_000)
+    expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
+  })
+
+  it("is still told to wait after the peer's transport has thrown at a probe", async () => {
+    const { world, us, openEu, pointAt } = await start()
+    pointAt(UNDIALABLE)
+    const next = await openEu('new-1', 'new')
+    await world.after(2_000)
+    pointAt('new')
+    await world.after(20_000)
+    expect(next.region.health()).toEqual(WAITING)
+    expect(us.faults.splice(0).join()).toContain('the transport cannot dial')
+  })
+
+  it.each<[string, (peer: Running) => void]>([
+    ['has crashed', ({ host }) => host.kill(true)],
+    ['hangs', ({ host }) => host.pause()],
+  ])('becomes healthy although a second peer that has refused it %s', async (_, fail) => {
+    const { world, old, us, openEu, pointAt } = await start()
+    const ap = await world.open('ap-1', { ...us.options, location: 'ap', peers: { eu: EU, us: US } })
+    for (const { region } of [old, us]) region.addPeer('ap', AP)
+    await world.until(() => isHealthy(ap))
+    await world.after(5_000)
+    pointAt('new')
+    const next = await openEu('new-1', 'new', { peers: { us: US, ap: AP } })
+    await world.after(20_000)
+    fail(ap)
+    await world.after(20_000)
+    expect(next.region.health()).toEqual(WAITING)
+    await world.stop(old)
+    await world.until(() => isHealthy(next), 30_000)
   })
 })
 
@@ -133,6 +209,31 @@ it('[REGION-2] the real region takes the link from a dump, also after losing its
   await world.until(() => isHealthy(real), 5_000)
   expect(await liveAt(real)).toHaveLength(ids.length)
 })
+
+it.each([
+  ['is empty', 'empty'],
+  ['has an older backup', 'db-backup'],
+])(
+  '[REGION-2] the real region takes the link from a dump if its address follows late, and it %s',
+  async (_, location) => {
+    const { world, old, us, openEu, pointAt } = await start(1, 'db-old')
+    for (const clone of ['db-backup', 'db-staging']) {
+      world.cloneDatabase('db-old', clone)
+      await old.region.create({}, { write: 'all' })
+    }
+    await world.stop(old)
+    await world.after(70_000)
+    const staging = await openEu('staging-1', 'db-staging')
+    await world.after(20_000)
+    const real = await openEu('new-1', location)
+    await world.after(90_000)
+    pointAt('new')
+    await world.until(() => isHealthy(real), 20_000)
+    const { id } = await us.region.create({}, { write: 'all' })
+    await world.after(3_000)
+    expect(await staging.region.get(id)).toBeUndefined()
+  },
+)
 
 it('[REGION-8] a waiting machine outlasts a short silence of the old one, and replaces it after a long one', async () => {
   const { world, old, openEu, pointAt } = await start()

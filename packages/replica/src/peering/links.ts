@@ -139,9 +139,13 @@ export class Links implements LinkHost<Link> {
 
   /** Adds a region or changes its address. An existing link is kept. */
   add(region: string, url: string | null): void {
-    this.#dropDialer(region)
     this.syncTracker.add(region)
     this.#admission.onAddressChanged(region)
+    this.#restartDialer(region, url)
+  }
+
+  #restartDialer(region: string, url: string | null): void {
+    this.#dropDialer(region)
     this.#dialers.add(region, url)
     this.#dialers.dial(region)
   }
@@ -258,7 +262,7 @@ export class Links implements LinkHost<Link> {
       link.close(error)
       this.#onLinkLost(link, { region, code: error.code, why: error.message })
     }
-    for (const [region, url] of this.#context.settings.peers) if (url) this.add(region, url)
+    for (const [region, url] of this.#context.settings.peers) if (url) this.#restartDialer(region, url)
   }
 
   #closeAll(error: SojournError): void {
@@ -343,7 +347,7 @@ export class Links implements LinkHost<Link> {
   async #probe(region: string): Promise<Hello | undefined> {
     const url = this.#context.settings.peers.get(region)
     if (!url || this.#isClosed || this.isIsolated) return undefined
-    return new Promise((resolve) => {
+    const answer = new Promise<Hello | undefined>((resolve) => {
       this.#dialers.connect(url, (connection) => {
         const pending = new PendingLink({
           ...this.#handshakeOptions(connection, region),
@@ -358,6 +362,8 @@ export class Links implements LinkHost<Link> {
         return pending
       })
     })
+    // A custom transport may throw instead of closing the connection.
+    return answer.catch((error: unknown) => void this.#context.reportFault(error))
   }
 
   #createHello(): Hello {

@@ -11,7 +11,7 @@
  * clone only if the other one keeps running for longer than a former owner of the shard would.
  */
 import type { FeedId } from '@sojourn/core/internal'
-import { quoted, SojournError, Task } from '@sojourn/core/internal'
+import { quoted, SojournError, Task, tryOrUndefined } from '@sojourn/core/internal'
 import type { Link } from '../link.js'
 import type { LinkContext } from '../link-host.js'
 import type { AuthenticatedPeer } from './handshake.js'
@@ -199,7 +199,7 @@ export class LinkAdmission {
    * its region has restarted, and the link has not timed out yet.
    */
   #contest(link: Link, run: StoreRun): void {
-    const { clock } = this.#context
+    const { clock, settings } = this.#context
     const { peer, heartbeat } = link
     const { region } = peer
     const isAtAddress = this.#evidenceOf(region).atAddress?.feed === run.feed
@@ -223,10 +223,13 @@ export class LinkAdmission {
     const isTie = isLinkAtAddress === this.#hasAnswered(region, run.feed)
     if (isTie && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
     if (isReplacement) {
-      if (heartbeat.answeredSince(claim.since + OVERLAP_AT_ADDRESS_MS)) this.#known.addClone(region, run)
+      if (clock.monotonic() - claim.since >= OVERLAP_AT_ADDRESS_MS && !isLinkSilent) this.#known.addClone(region, run)
       throw previousStoreError()
     }
-    if (heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS) && this.#known.hasBranchedOff(region, run, peer))
+    // An empty store must answer at the address anyway. As a clone, it would then wait for the dump to close.
+    const mayBeReal = isLinkDump && settings.peers.get(region) && this.#known.isStranger(region, run)
+    const hasOverlapped = heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS)
+    if (hasOverlapped && !mayBeReal && this.#known.hasBranchedOff(region, run, peer))
       this.#recordClone(region, run, peer)
     throw nameTakenError(region)
   }
@@ -236,9 +239,9 @@ export class LinkAdmission {
     const { region, feed } = linked
     if (this.#known.hasBranchedOff(region, linked, claimant)) return true
     const { stray, answeredAt } = this.#evidenceOf(region)
-    if (stray?.feed !== feed || answeredAt.has(feed) || this.#known.isClone(region, claimant)) return false
-    // At a handover, the address may have led to the new machine already, before that had started.
-    return !(stray.isHandover && this.#known.isStranger(region, claimant))
+    if (stray?.feed !== feed || answeredAt.has(feed)) return false
+    // The address may have led to an empty new machine, which had yet to start at a handover, or restarted while it waited.
+    return !(this.#known.isStranger(region, claimant) && (stray.isHandover || this.#known.isClone(region, claimant)))
   }
 
   /** Returns a store's claim. A new claim asks the linked process for a sign of life. */
@@ -250,11 +253,19 @@ export class LinkAdmission {
     const claim = { linkedFeed, since: this.#context.clock.monotonic(), isAddressChecked: false }
     setBounded(claims, run.feed, claim)
     link.sendHeartbeat()
-    // The claimant's backoff may delay its next attempt until the real region is down.
-    void this.#task.sleep(OVERLAP_AT_ADDRESS_MS).then(() => {
-      if (!link.isClosed) void this.#checkClaim(region, run, claim)
-    })
+    void this.#recheckClaim(link, run, claim)
     return claim
+  }
+
+  /** Notes a clone without its next attempt, which its backoff may delay until the real region, or we, are down. */
+  async #recheckClaim(link: Link, run: StoreRun, claim: Claim): Promise<void> {
+    const { region } = link.peer
+    await this.#task.sleep(OVERLAP_AT_ADDRESS_MS)
+    if (link.isClosed) return
+    await this.#checkClaim(region, run, claim)
+    // The contest notes a new machine. Nobody waits for its verdict.
+    if (!link.isClosed && this.#evidenceOf(region).atAddress?.feed === run.feed)
+      tryOrUndefined(() => this.#contest(link, run))
   }
 
   /** Checks the address, and notes the claimant as a clone if the linked store keeps answering there. */
@@ -294,7 +305,8 @@ export class LinkAdmission {
 
   #evidenceOf(region: string): Evidence {
     const evidence = this.#evidence.get(region) ?? { claims: new Map(), answeredAt: new Map() }
-    this.#evidence.set(region, evidence)
+    // The link and the probes of a removed region end after it has been forgotten.
+    if (this.#context.settings.peers.has(region)) this.#evidence.set(region, evidence)
     return evidence
   }
 

@@ -26,6 +26,9 @@ interface PeerHistory {
   isOurNameTaken: boolean
 }
 
+/** The failures with which a peer refuses our name, or says that it has not decided yet. */
+const NAME_CODES = new Set<ErrorCode | undefined>(['LINK_REGION_TAKEN', 'LINK_DUPLICATE'])
+
 export class LinkHistory {
   readonly #regions = new Map<string, PeerHistory>()
 
@@ -51,14 +54,17 @@ export class LinkHistory {
   }
 
   /**
-   * Returns the peers that refuse us because another process runs under our region name.
+   * Returns the peers that refuse us because another process runs under our region name. A peer that is down cannot
+   * take its refusal back, so that also ends once the peer fails in another way, and any other peer has accepted us.
    * @param hasAcceptedUs returns true if a peer has accepted us since
    */
   peersRefusingOurName(hasAcceptedUs: (region: string) => boolean): string[] {
     const regions: string[] = []
     for (const [region, history] of this.#regions) {
-      if (history.isOurNameTaken && hasAcceptedUs(region)) history.isOurNameTaken = false
-      if (history.isOurNameTaken) regions.push(region)
+      if (!history.isOurNameTaken) continue
+      const judges = NAME_CODES.has(history.lastError?.code) ? [region] : [...this.#regions.keys()]
+      if (judges.some(hasAcceptedUs)) history.isOurNameTaken = false
+      else regions.push(region)
     }
     return regions
   }
