@@ -32,7 +32,7 @@ export const asStored = (snapshot: Snapshot): Snapshot => {
     return { data: result.data, sources }
   }
   const matching = { writtenSources: snapshot.sources, sources, isAssigned: assignedBetween(base, snapshot) }
-  return { data: identifyFields(matching, snapshot.data, base.data, result.data, true) as Data, sources }
+  return { data: identifyFields(matching, snapshot.data, base.data, result.data) as Data, sources }
 }
 
 interface Matching {
@@ -46,38 +46,28 @@ interface Matching {
  * Returns a written value with its stored identities.
  * @param read the value before the write
  * @param stored the value after the write, which includes the changes of other requests
- * @param isInPlace true if the value's parents were all edited in place, and none is an array
  */
-const identify = (matching: Matching, written: unknown, read: unknown, stored: unknown, isInPlace = false): unknown => {
+const identify = (matching: Matching, written: unknown, read: unknown, stored: unknown): unknown => {
   if (!isPlainObject(written) && !Array.isArray(written)) return written
   const { sources, writtenSources } = matching
   if (sameInOrder(written, stored)) {
     sources.inherit(stored, written, writtenSources)
     return stored
   }
-  const isReadObject = isInPlace && isPlainObject(read) && !matching.isAssigned(written, read, '')
   const copy = Array.isArray(written)
     ? identifyItems(matching, written, itemsOf(read), itemsOf(stored))
-    : identifyFields(matching, written, read, stored, isReadObject)
-  // Later edits belong to the object that was read, and must not reach one that has replaced it.
-  if (isReadObject) copyIdentity(copy, read)
+    : identifyFields(matching, written, read, stored)
   sources.add(writtenSources.get(written)!, copy)
   return copy
 }
 
 const itemsOf = (value: unknown): unknown[] => (Array.isArray(value) ? value : [])
 
-const identifyFields = (
-  matching: Matching,
-  written: Fields,
-  read: unknown,
-  stored: unknown,
-  isInPlace: boolean,
-): Fields =>
+const identifyFields = (matching: Matching, written: Fields, read: unknown, stored: unknown): Fields =>
   Object.fromEntries(
     Object.entries(written).map(([key, value]) => [
       key,
-      identify(matching, value, fieldOf(read, key), fieldOf(stored, key), isInPlace),
+      identify(matching, value, fieldOf(read, key), fieldOf(stored, key)),
     ]),
   )
 
