@@ -13,7 +13,10 @@ const MARK = Uint8Array.of(0x80, 0x00)
 const MAX_PATCH_SHARE = 1 / 8
 /** A patch of this size is allowed for any row. A renewal needs about as much. */
 const SMALL_PATCH_BYTES = 96
-/** If a row's growth alone takes more of a patch, the other changes hardly ever fit, so the search is not worth its time. */
+/**
+ * If a row grows by more than this share of a patch at once, as at the first edit of a cart, its other changes hardly
+ * ever fit, so the search is not worth its time. A row that has grown in small steps usually fits, and is searched.
+ */
 const MAX_GROWTH_SHARE = 3 / 4
 
 export interface RowHead {
@@ -48,13 +51,13 @@ export const encodeHead = (rowKey: Uint8Array, position: number, bodyBytes: numb
 /** Returns the head that makes `row` of an existing body, or undefined if they differ too much. */
 export const patchedHead = (
   rowKey: Uint8Array,
-  position: number,
+  { position, patch }: RowHead,
   body: Uint8Array,
   row: Uint8Array,
 ): Uint8Array | undefined => {
   const base = body.subarray(RECORD_KEY_BYTES)
   const maxBytes = Math.max(SMALL_PATCH_BYTES, row.length * MAX_PATCH_SHARE)
-  if (row.length - base.length > maxBytes * MAX_GROWTH_SHARE) return undefined
+  if (patch.length <= SMALL_PATCH_BYTES && row.length - base.length > maxBytes * MAX_GROWTH_SHARE) return undefined
   writer.raw(MARK).uint(position).uint(base.length)
   const fits = writePatch(writer, base, row, maxBytes)
   const content = writer.toPooledBytes()

@@ -323,7 +323,7 @@ export class SplitRows {
   /** Returns a head that keeps the row's body, or undefined if the row needs a new one. */
   #patch(key: Uint8Array, head: RowHead, body: Uint8Array | undefined, row: Uint8Array): Uint8Array | undefined {
     if (!isBodyOf(key, body)) return undefined
-    const patched = patchedHead(key, head.position, body, row)
+    const patched = patchedHead(key, head, body, row)
     if (patched && checksCostlyInvariants()) {
       const isSame = Buffer.compare(joinRow(decodeHead(key, patched)!, body), row) === 0
       invariant(isSame, 'a head and its body give the row that was written', this.#options.failed)
