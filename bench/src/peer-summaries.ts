@@ -16,7 +16,7 @@ const GUIDE_ROWS = {
   requests: REQUESTS,
   'memory of a region': 'peak memory of the origin',
   'lose a field': 'partition: sessions that lose one of two changed fields',
-  'are revived after a logout': 'partition: undone logouts that met a later write',
+  'lose a logout to a later write': 'partition: undone logouts that met a later write',
   'differ between regions': DIFFERING,
 }
 

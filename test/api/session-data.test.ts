@@ -359,9 +359,9 @@ describe('replace', () => {
     '[DOC-3] a changed counter replaces %j, which an overlapping request has stored in its place',
     async (other) => {
       const eu = await open()
-      const dataWith = (tries: unknown) => ({ tries, in: { tries } })
+      const dataWith = (tries: unknown) => ({ tries, in: { tries }, whole: { tries } })
       const { id, data: read } = await eu.create(dataWith(3))
-      await eu.replace(id, dataWith(other))
+      await eu.replace(id, dataWith(other), { atomic: ['/whole'] })
       const counters = ['/tries', '/*/tries']
       const { data } = await eu.replace(id, { ...dataWith(4), theme: 'dark' }, { base: read, counters })
       expect(data).toEqual({ ...dataWith(4), theme: 'dark' })

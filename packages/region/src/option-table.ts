@@ -53,7 +53,7 @@ export const REGION_OPTIONS = {
   ...REPLICA_OPTIONS,
   location: required(
     LOCATION_RULE,
-    'The storage of the region, shared by all its processes: a directory on one machine, or a database. Several databases, in an array, divide the sessions',
+    'The storage of the region, shared by all its processes: a directory on one machine, or a database. Several databases, in an array that must never change, divide the sessions',
   ),
   movedFrom: optional(
     LOCATION_RULE,

@@ -23,7 +23,7 @@ const MOVED = [
   [/^#\/\?id=limits$/, '#/limits'],
   [/^#\/adopting\b/, '#/moving'],
   [/^#\/operations\?id=upgrading$/, '#/upgrading'],
-  [/^#\/formats(?=\?id=switching-to-format-5$)/, '#/upgrading'],
+  [/^#\/(formats|upgrading)(?=\?id=switching-to-format-5$)/, '#/rules-earlier-versions'],
   [/^#\/events(?=\?id=(kafka|restore-from-kafka|nats|rabbitmq)$)/, '#/brokers'],
   [/^#\/production(?=\?id=hosted-platforms$)/, '#/postgres'],
   [/^#\/fleet\?id=a-second-region$/, '#/fleet?id=servers-in-two-regions'],
