@@ -416,6 +416,19 @@ describe('[AM-4] repeated and later merges', () => {
     }
   })
 
+  it('removes a string that the document has overwritten and assigned again', async () => {
+    const { edit, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    edit((draft) => Object.assign(draft.cart, { 1: 'tea' }))
+    await merge()
+    edit((draft) => {
+      draft.cart.shift()
+      draft.cart[0] = 'jam'
+    })
+    expect(await merge()).toEqual({ cart: ['jam'] })
+    edit((draft) => draft.cart.pop())
+    expect(await merge()).toEqual({ cart: [] })
+  })
+
   it('knows the merges of other regions, even if both have merged during a partition', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const only = ['/cart', '/views']

@@ -17,6 +17,8 @@ interface Source {
   readonly counterKeys: ReadonlySet<string>
   /** For a list: Automerge's id of each element, which stays the same when another item is assigned to it. */
   readonly elementKeys?: readonly string[] | undefined
+  /** Names the operation that has written an item of a list. */
+  readonly writeAt?: (index: number) => unknown
 }
 
 const sources = new WeakMap<object, Source>()
@@ -52,6 +54,10 @@ export const originsIn = (base: readonly unknown[], next: readonly unknown[]): n
     return hasCounterAt(base, from) || sameValue(base[from], next[index]) ? from : NEW
   })
 }
+
+/** True if an element has not been assigned between two states of its list, not even its earlier value. */
+export const haveSameWrite = (base: object, from: number, next: object, index: number): boolean =>
+  sources.get(base)?.writeAt?.(from) === sources.get(next)?.writeAt?.(index)
 
 /** True if the document has inserted an item into a list. */
 export const hasInsertion = (base: object, next: object): boolean => {
@@ -118,8 +124,10 @@ export class DocumentReader {
       : this.#toFields(value, heads, depth)
     const counterKeys = Object.keys(value).filter((key) => Automerge.isCounter(Reflect.get(value, key)))
     const objectId = Automerge.getObjectId(value)
-    const elementKeys = Array.isArray(value) ? Automerge.getBackend(this.#document).keys(objectId!, heads) : undefined
-    sources.set(data, { objectId, counterKeys: new Set(counterKeys), elementKeys })
+    const backend = Automerge.getBackend(this.#document)
+    const elementKeys = Array.isArray(value) ? backend.keys(objectId!, heads) : undefined
+    const writeAt = (index: number) => backend.getAll(objectId!, index, heads).at(-1)?.at(-1)
+    sources.set(data, { objectId, counterKeys: new Set(counterKeys), elementKeys, writeAt })
     return data
   }
 

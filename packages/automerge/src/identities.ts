@@ -6,15 +6,20 @@
  * is the exported one. Items that the document has added are looked up in the session (list-items.ts).
  */
 import { copyIdentity, identifyElements, idsOf, isPlainObject, UNKNOWN_ELEMENT } from '@sojourn/core/internal'
-import { fieldOf, haveSameObjectId, originsIn } from './document-data.js'
-import { findAddedItems } from './list-items.js'
+import { fieldOf, haveSameObjectId, haveSameWrite, originsIn } from './document-data.js'
+import { findAddedItems, holdsItem } from './list-items.js'
 
 /** @param exported the same list in the export, if it was there */
 const identifyItems = (base: readonly unknown[], exported: readonly unknown[], stored: readonly unknown[]): void => {
   const exportedIds = idsOf(exported)
   const storedItems = new Map(idsOf(stored).map((id, index) => [id, stored[index]]))
   const origins = originsIn(exported, base)
-  const ids = origins.map((origin) => exportedIds[origin])
+  const ids = origins.map((origin, index) => {
+    const id = exportedIds[origin]
+    if (id === undefined || holdsItem(storedItems.get(id), base[index])) return id
+    // An item that got its exported value back counts as added, because that merge may have put it into another element.
+    return haveSameWrite(exported, origin, base, index) ? id : undefined
+  })
   const takenIds = new Set(ids)
   const freeIds = [...storedItems.keys()].filter((id) => !takenIds.has(id))
   const addedIndexes = [...base.keys()].filter((index) => ids[index] === undefined)
