@@ -36,23 +36,28 @@ export const showResult = (result: Result): string =>
     ...(result.notes.length > 0 ? [result.notes.join(' ')] : []),
   ].join('\n\n')
 
-const originOf = (result: Result): string => {
+const machineOf = (result: Result): string => {
   const { cores, cpu, memoryGb, node, redis, libraries } = result.machine
   const versions = [
     `Node.js ${node}`,
     ...(redis === undefined ? [] : [`Redis ${redis}`]),
     ...['express', 'connect-redis', 'ioredis'].map((name) => `${name} ${libraries[name]}`),
   ]
-  const run = quickFlag(result) ? 'a quick run, so they mean little. It measured commit' : 'commit'
-  return `${run} ${result.commit}, on ${cores} cores (${cpu}) and ${memoryGb} GB, with ${versions.join(', ')}`
+  return `on ${cores} cores (${cpu}) and ${memoryGb} GB, with ${versions.join(', ')}`
 }
 
-/** Names the commit and the machine, and the suites if they differ in that. */
-export const showOrigin = (results: readonly Result[]): string => {
-  const origins = [...new Set(results.map(originOf))]
-  const suitesOf = (origin: string) => results.flatMap((each) => (originOf(each) === origin ? each.suite : []))
-  if (origins.length === 1) return `The figures are from ${origins[0]}.`
-  return origins.map((origin) => `The figures of ${suitesOf(origin).join(', ')} are from ${origin}.`).join(' ')
+const runOf = (result: Result): string =>
+  `${quickFlag(result) ? 'a quick run, so they mean little. It measured commit' : 'commit'} ${result.commit}`
+
+/** Names the commit and the machine of the first suite, and then the suites that differ in that. */
+export const showOrigin = ([first, ...others]: readonly Result[]): string => {
+  if (first === undefined) return ''
+  const exceptions = others.flatMap((result) => {
+    const machine = machineOf(result) === machineOf(first) ? '' : `, ${machineOf(result)}`
+    const isSame = machine === '' && runOf(result) === runOf(first)
+    return isSame ? [] : `Those of \`${result.suite}\` are from ${runOf(result)}${machine}.`
+  })
+  return [`The figures are from ${runOf(first)}, ${machineOf(first)}.`, ...exceptions].join(' ')
 }
 
 /** Replaces the text between each `<!-- figures: NAME -->` and its end mark. */

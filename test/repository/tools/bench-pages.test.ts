@@ -60,7 +60,7 @@ describe('[BENCH-1] the benchmark pages', () => {
   it('the benchmark pages name the suites that were measured at another commit', () => {
     const first = results[0]!
     const origin = showOrigin([first, { ...first, suite: 'server', commit: 'abcdef1' }])
-    expect(origin).toMatch(/figures of cluster are from .* figures of server are from .*abcdef1/)
+    expect(origin).toMatch(/figures are from commit .* Those of `server` are from commit abcdef1\.$/)
   })
 
   it('the benchmark pages show a loss as a ratio below one, and a missing figure as a dash', () => {
