@@ -1,4 +1,5 @@
 /** The project's targets for speed. `--targets` prints them, and no page does. */
+import { columnsOf } from './active-store.js'
 import { BESIDE, besideOf, type Result, type Row, ratioOf, type SuiteName } from './results.js'
 import { SIZES } from './session-data.js'
 import { boundSign, markdown, showFigure, showRange, showRatio } from './table.js'
@@ -110,6 +111,16 @@ export const TARGETS: readonly Target[] = [
     'Redis endpoint: `GET`': 0.8,
   }),
   ...ratios('database', 'Sojourn', 'connect-pg-simple', { updates: 4, 'updates of one caller': 1 }),
+  ...columnsOf('Cassandra').flatMap((peer) =>
+    ratios('peers', 'Sojourn', peer, { '3 regions, local requests: rate': 1 }),
+  ),
+  ...columnsOf('KeyDB').flatMap((peer) =>
+    ratios('peers', 'Sojourn', peer, {
+      '3 regions, local reads: rate': 0.8,
+      '3 regions, local writes: rate': 0.8,
+      '3 regions, majority writes: rate': 0.8,
+    }),
+  ),
   ...LINK_TARGETS,
   { suite: 'million', row: 'disk writes of an update', column: 'Sojourn', max: 8_000, unit: 'B' },
   { suite: 'million', row: 'start after a crash', column: 'Sojourn', max: 3_000, unit: 'ms' },
