@@ -70,7 +70,12 @@ const completeRows = (rows: Rows): CompleteStorage['rows'] => {
   return rows.compact ? (rows as CompleteStorage['rows']) : forwardRows(rows)
 }
 
-/** Returns true if there is any row. It scans, so call it before the first write. */
+/**
+ * Returns true if there is any row. It scans, so call it before the first write.
+ *
+ * @example
+ * const isEmpty = storage.journal.head === 0 && !(await hasRows(storage.rows))
+ */
 export const hasRows = async (rows: Rows): Promise<boolean> => {
   for await (const chunk of rows.scan()) if (chunk.length > 0) return true
   return false
