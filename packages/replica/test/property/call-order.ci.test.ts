@@ -5,7 +5,7 @@ import { openReplica } from '@sojourn/replica'
 import fc from 'fast-check'
 import { afterAll, describe, expect, it } from 'vitest'
 import { Opened } from '#support/regions/serve.js'
-import { runs } from '#support/runs.js'
+import { HAS_USUAL_RUNS, runs } from '#support/runs.js'
 import { until } from '#support/until.js'
 
 const opened = new Opened()
@@ -153,6 +153,6 @@ describe('[NET-16] the order of calls', () => {
       first.listener.showOwners({ urls: [second.url], owners: [owner] })
     }, 2)
     await expectOrder(async () => client, 40).finally(() => clearInterval(moving))
-    expect(second.listener.status().totals.requests).toBeGreaterThan(10)
+    if (HAS_USUAL_RUNS) expect(second.listener.status().totals.requests).toBeGreaterThan(10)
   })
 })

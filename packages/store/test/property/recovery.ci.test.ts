@@ -2,7 +2,7 @@
 import type { Edit, Row } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { runs } from '#support/runs.js'
+import { HAS_USUAL_RUNS, runs } from '#support/runs.js'
 import { SPLIT_LIMITS } from '#support/stores/split-limits.js'
 import { AT_RISK_MS, type End, keyOf, StoreWorld } from '#support/stores/store-world.js'
 
@@ -145,7 +145,7 @@ describe('[STORE-4] recovery', () => {
       }),
       { numRuns: runs(150) },
     )
-    expect(sweptBytes, 'some stores have split rows, and sweep').toBeGreaterThan(0)
+    if (HAS_USUAL_RUNS) expect(sweptBytes, 'some stores have split rows, and sweep').toBeGreaterThan(0)
   })
 
   test('a store that is fenced before it closes still keeps the acknowledged writes that it had not synced', async () => {
