@@ -42,9 +42,14 @@ const formsOf = (id: string): Buffer[] => {
 const filesBelow = async (directory: string): Promise<Buffer> => {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true })
   const files = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
+  // A running region may delete a segment of its journal after it was listed.
+  const emptyIfDeleted = (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error
+    return Buffer.alloc(0)
+  }
   return Buffer.concat([
     ...files.map((file) => Buffer.from(file)),
-    ...(await Promise.all(files.map((file) => readFile(file)))),
+    ...(await Promise.all(files.map((file) => readFile(file).catch(emptyIfDeleted)))),
   ])
 }
 
