@@ -167,9 +167,11 @@ export class RegionWorld extends World {
         region.machine.disk.corruptIndex()
         region.start()
       }
-      // Waits until those rows are purged. A region without peers distrusts its clock for a minute. A row that is also
-      // corrupt has no readable deadline, so it stays for the whole retention time.
-      await this.time.advance(faults.includes('rot') ? this.retentionMs + 90_000 : 90_000)
+      // Waits until those rows are purged. A region without peers distrusts its clock for a minute.
+      await this.time.advance(90_000)
+      // A row that is damaged, or whose body was purged, has no readable deadline. It stays for the whole retention time.
+      const hasUnreadableRow = this.openRegions.some(({ replica }) => replica!.status().totals.corrupt > 0)
+      if (hasUnreadableRow) await this.time.advance(this.retentionMs)
     }
     await super.close()
   }
