@@ -61,8 +61,7 @@ export class BadWeek {
   async addMachine(region: string, { app = APPS.regional, modules, disk }: Installation = {}): Promise<Machine> {
     const machine = await Machine.create(region, this.#network, disk)
     await machine.install(app, modules)
-    this.#network.point(region, machine.address)
-    this.#machines.set(region, machine)
+    this.#giveNameTo(machine)
     return machine
   }
 
@@ -144,8 +143,10 @@ export class BadWeek {
   /** The steps of "Replace a machine", while one user keeps logging in and out on the old one until it stops. */
   async replace(old: Machine): Promise<void> {
     await old.checkLinks()
-    const next = await this.addMachine(old.region)
+    const next = await Machine.create(old.region, this.#network)
+    await next.install(APPS.regional)
     await next.launchAll()
+    this.#giveNameTo(next)
     const waits = async () => /previous machine still runs/.test(await next.shell(`${STATUS} 2>&1 || true`))
     await until(waits, () => `the new machine to wait. It printed:\n${next.printed}`)
     const expectUnhealthy = async () =>
@@ -253,6 +254,11 @@ export class BadWeek {
     for (const instance of intactOf(machine)) expect(await instance.metrics()).toMatch(/^sojourn_/m)
     expect(await machine.instances[OWNER]!.metrics()).toMatch(/^sojourn_link_/m)
     await machine.shell(BACKUP)
+  }
+
+  #giveNameTo(machine: Machine): void {
+    this.#network.point(machine.region, machine.address)
+    this.#machines.set(machine.region, machine)
   }
 
   /** Starts every instance that does not run, and puts all machines into the routing. */
