@@ -429,6 +429,44 @@ describe('[AM-4] repeated and later merges', () => {
     expect(await merge()).toEqual({ cart: [] })
   })
 
+  it('removes a text that the document has edited in place, and back', async () => {
+    const { edit, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    edit((draft) => {
+      A.updateText(draft, ['cart', 0], 'mate')
+      draft.cart.push('bun')
+    })
+    await merge()
+    edit((draft) => A.updateText(draft, ['cart', 0], 'tea'))
+    await merge()
+    edit((draft) => draft.cart.shift())
+    expect(await merge()).toEqual({ cart: ['jam', 'bun'] })
+  })
+
+  it('stores a text that the document has edited in place, and a request has removed', async () => {
+    const { edit, update, outcome } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    await update((draft) => draft.cart.shift())
+    edit((draft) => A.updateText(draft, ['cart', 0], 'green tea'))
+    expect(await outcome()).toEqual({ data: { cart: ['green tea', 'jam'] }, dropped: [] })
+  })
+
+  it('overwrites an item that the document has assigned its own value, and a request another one', async () => {
+    const { edit, update, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    edit((draft) => Object.assign(draft.cart, { 0: 'tea' }))
+    await merge()
+    await update((draft) => Object.assign(draft.cart, { 0: 'mate' }))
+    edit((draft) => Object.assign(draft.cart, { 0: 'coffee' }))
+    expect(await merge()).toEqual({ cart: ['coffee', 'jam'] })
+  })
+
+  it('finds an added item without an id, after a request has given it another field', async () => {
+    const { edit, update, merge } = await exported({ cart: [] }, ['/cart'])
+    edit((draft) => draft.cart.push({ product: 'tea', quantity: 1 }))
+    await merge()
+    await update((draft) => (draft.cart[0].price = 5))
+    edit((draft) => draft.cart[0].quantity++)
+    expect(await merge()).toEqual({ cart: [{ product: 'tea', quantity: 2, price: 5 }] })
+  })
+
   it('knows the merges of other regions, even if both have merged during a partition', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const only = ['/cart', '/views']

@@ -51,7 +51,9 @@ export const originsIn = (base: readonly unknown[], next: readonly unknown[]): n
   return elementKeysOf(next).map((key, index) => {
     const from = indexes.get(key) ?? NEW
     if (isContainer(next[index])) return haveSameObjectId(base[from], next[index]) ? from : NEW
-    return hasCounterAt(base, from) || sameValue(base[from], next[index]) ? from : NEW
+    if (from === NEW || hasCounterAt(base, from) || sameValue(base[from], next[index])) return from
+    // A text that was edited in place is still the same item.
+    return haveSameWrite(base, from, next, index) ? from : NEW
   })
 }
 

@@ -61,7 +61,11 @@ const droppedInItems = (lists: States, path: Pointer): Pointer[] => {
   const { base, next, before, after } = mapStates(lists, (value): unknown[] => (Array.isArray(value) ? value : []))
   const isWrittenWhole = elementIdsOf(after) === undefined || tokenFor(after) !== tokenFor(before)
   if (isWrittenWhole && sameValue(next, after)) return []
-  const origins = haveSameObjectId(base, next) ? originsIn(base, next) : matchElements(base, next, [], false)
+  const sources = haveSameObjectId(base, next) ? originsIn(base, next) : matchElements(base, next, [], false)
+  // An edited text is stored even if its element is gone, so it is looked for like a new item.
+  const origins = sources.map((from, index) =>
+    typeof next[index] === 'string' && next[index] !== base[from] ? NEW : from,
+  )
   const beforeIds = idsOf(before)
   const storedIndexes = storedIndexesOf(base, before)
   const elements = new Map(idsOf(after).map((id, index) => [id, after[index]]))

@@ -28,7 +28,10 @@ const identifyItems = (base: readonly unknown[], exported: readonly unknown[], s
     addedIndexes.map((index) => base[index]),
   )
   for (const [at, index] of addedIndexes.entries()) ids[index] = freeIds[matches[at]!]
-  const elementIds = ids.map((id) => id ?? UNKNOWN_ELEMENT)
+  // Without a match, an item that got its exported value back is in its exported element, which a request has changed.
+  const foundIds = new Set(ids)
+  const unusedIds = exportedIds.map((id) => (foundIds.has(id) ? undefined : id))
+  const elementIds = ids.map((id, index) => id ?? unusedIds[origins[index]!] ?? UNKNOWN_ELEMENT)
   identifyElements(base, elementIds)
   for (const [index, item] of base.entries())
     identify(item, exported[origins[index]!], storedItems.get(elementIds[index]!))
