@@ -57,6 +57,8 @@ import { Padding } from './padding.js'
 
 /** One batch of the sweep or of a scan reads at most this many bytes of bodies, and the rest of its last one. */
 const MAX_BATCH_BYTES = 2 * 1024 * 1024
+/** A row may still be whole, and only a read tells its size. So a scan asks for this many at a time. */
+const ROWS_PER_READ = 32
 
 /**
  * `split` starts to split large rows, `whole` joins them, and `unchanged` does what the directory has done so far.
@@ -202,7 +204,12 @@ export class SplitRows {
    * read has failed, or has met the sweep. Only {@link get} tells whether it is damaged.
    */
   async getFirst(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const stored = await this.#findEach(keys, (key) => key)
+    const stored: [Uint8Array, Found][] = []
+    for (let bytes = 0; stored.length < keys.length && bytes < MAX_BATCH_BYTES; ) {
+      const part = await this.#findEach(keys.slice(stored.length, stored.length + ROWS_PER_READ), (key) => key)
+      for (const [, value] of part) bytes += bytesIn(value)?.length ?? 0
+      stored.push(...part)
+    }
     return (await this.#withBodies(stored)).map(bytesIn)
   }
 

@@ -65,11 +65,7 @@ export class Reclaimer {
   async compact(): Promise<void> {
     const { index, rows } = this.#context
     // Keys are hashes, so the first ones are a random sample.
-    let sample: string[] = []
-    for (const keys of index.keys()) {
-      sample = [...sample, ...keys].slice(0, SAMPLE_ROWS)
-      if (sample.length === SAMPLE_ROWS) break
-    }
+    const [sample = []] = index.keysInBatches(SAMPLE_ROWS)
     const values = await Promise.all(sample.map(async (key) => rows.get(recordRowKey(key))))
     const averageBytes = values.reduce((sum, value) => sum + (value?.length ?? 0) / values.length, 0)
     await rows.compact(Math.ceil(SAMPLE_MARGIN * averageBytes * index.size) + index.bytes)

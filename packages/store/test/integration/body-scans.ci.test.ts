@@ -174,6 +174,19 @@ it('[BODY-6] a scan reads about 2 MB of bodies at a time', async () => {
   expect(bodies.onMainThread()).toEqual([])
 })
 
+it('[BODY-6] a scan limits its batches, too, while the rows of an older directory are still whole', async () => {
+  const { location } = await filled({ maxFormat: 5 }, 256, 40 * KB)
+  await using replica = await open(location, { maxFormat: 6 })
+  await replica.create({ token: randomBytes(2 * KB) })
+  await replica.runtime.store.checkpoint()
+  const addBatch = vi.spyOn(ReadAhead.prototype, 'addBatch')
+  onTestFinished(() => addBatch.mockRestore())
+  expect(await all(replica.sessions())).toHaveLength(257)
+  const sizes = addBatch.mock.calls.map(([, rows]) => rows.reduce((sum, row) => sum + (row?.length ?? 0), 0))
+  expect(Math.max(...sizes)).toBeGreaterThan(2_000 * KB)
+  expect(Math.max(...sizes)).toBeLessThan(3_000 * KB)
+})
+
 it('[BODY-6] a read returns the latest state of a session that a scan has read in advance', async () => {
   const { location, ids } = await filled()
   await using replica = await open(location, { limits: { maxCacheEntries: 1 } })
