@@ -13,13 +13,14 @@ export interface CsrfSession {
   readonly handle: string
 }
 
+// biome-ignore lint/suspicious/noExplicitAny: with `undefined`, a mock or wrapper could not use the value unchecked.
+type MaybeMissing = any
+
 /** A {@link CsrfSession}, or the middleware's session, which has no handle until it is stored. */
-interface MaybeStoredSession {
-  readonly handle: string | undefined
-}
+type MaybeStoredSession = { readonly handle: MaybeMissing }
 
 /** A region's `cookieKeys` may be undefined by their type, because they need a `secret`. The call checks that. */
-type WithRegionKeys<O extends CheckCsrfOptions> = Omit<O, 'keys'> & { readonly keys: O['keys'] | undefined }
+type WithRegionKeys<O extends CheckCsrfOptions> = Omit<O, 'keys'> & { readonly keys: MaybeMissing }
 
 export type CsrfReason = 'missing' | 'malformed' | 'mismatch'
 
@@ -44,13 +45,13 @@ const isUnstored = (session: MaybeStoredSession): boolean => 'handle' in Object(
  * @throws INVALID_OPTION, also for a session that is not stored yet
  */
 export const csrfToken = (session: MaybeStoredSession, options: WithRegionKeys<CsrfTokenOptions>): string => {
-  const { keys, random = systemRandom } = readTokenOptions(options as CsrfTokenOptions)
+  const { keys, random = systemRandom } = readTokenOptions(options)
   if (isUnstored(session))
     throw invalidOption(
       'handle',
       'is missing: the session is not stored yet. Set a field, and await session.save() first',
     )
-  const handle = checkHandle(session?.handle as string)
+  const handle = checkHandle(session?.handle)
   const nonce = Buffer.from(random.bytes(NONCE_BYTES))
   return Buffer.concat([nonce, sign(keys, PURPOSE, handle, nonce.toString('base64url'))]).toString('base64url')
 }
@@ -67,8 +68,8 @@ export const checkCsrf = (
   session: MaybeStoredSession,
   options: WithRegionKeys<CheckCsrfOptions>,
 ): void => {
-  const { keys } = readCheckOptions(options as CheckCsrfOptions)
-  const handle = isUnstored(session) ? undefined : checkHandle(session?.handle as string)
+  const { keys } = readCheckOptions(options)
+  const handle = isUnstored(session) ? undefined : checkHandle(session?.handle)
   if (token === undefined || token === null || token === '')
     throw csrfError(
       'missing',

@@ -177,6 +177,7 @@ import 'sojourn/express'
 import { checkCsrf, csrfToken } from 'sojourn/identity'
 declare const keys: import('sojourn').Region['cookieKeys']
 checkCsrf(csrfToken(session, { keys }), session, { keys })
+const mockToken: typeof csrfToken = (given: { handle: string }, options) => given.handle + options.keys.length
 const calls: Promise<void>[] = [session.save(), session.destroy(), session.reload(), session.regenerate(['cart'])]
 calls.push(session.save({ write: 'majority' }), session.destroy({ write: 'all' }), session.reload({ read: 'majority' }))
 session.remember('30 days')
