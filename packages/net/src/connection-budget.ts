@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { isIPv6, type Server, type Socket } from 'node:net'
-import { maxOpenFiles, SojournError } from '@sojourn/core/internal'
+import { countOpenFiles, maxOpenFiles, SojournError } from '@sojourn/core/internal'
 
 export interface ConnectionBudgetOptions {
   /** The maximum number of unauthenticated connections. */
@@ -31,8 +31,10 @@ interface TrackedConnection {
 /** @param error the reason, unless that is one of the listener's own limits */
 type Refuse = (error?: SojournError) => void
 
-/** The share of the process's open files that the connections of all listeners may take. The store needs the rest. */
+/** The share of the process's open files that the connections of all listeners may always take. */
 const SHARE_OF_FILES = 0.75
+/** Beyond that share, they leave this many files unused, for the store's next tables and journal segments. */
+const SPARE_FILES = 64
 /** A listener may keep this many unauthenticated connections even beyond that share, so that clients can still get in. */
 const MIN_UNAUTHENTICATED = 64
 
@@ -127,7 +129,7 @@ export class ConnectionBudget {
       if (budget.#connections.size > fullest.#connections.size) fullest = budget
     if (fullest.#connections.size <= MIN_UNAUTHENTICATED) return
     const limit = maxOpenFiles()
-    if (ConnectionBudget.#openCount <= limit * SHARE_OF_FILES) return
+    if (ConnectionBudget.#openCount <= limit * SHARE_OF_FILES || countOpenFiles() <= limit - SPARE_FILES) return
     const message = `too many connections for a process that may open ${limit} files (ulimit -n)`
     fullest.#evictOldestOf(fullest.#busiestAddress(), new SojournError('OVERLOADED', message, { limit }))
   }
