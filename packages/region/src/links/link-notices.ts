@@ -4,7 +4,7 @@
  * end by itself, so it is printed earlier, and once for each cause.
  */
 import { type Clock, quoted, Task } from '@sojourn/core/internal'
-import { AWAITS_PREVIOUS_STORE, isRefusal, isWrongAnswer, type LinkChange } from '@sojourn/replica'
+import { isRefusal, isWrongAnswer, type LinkChange } from '@sojourn/replica'
 import { conditionOf, conditionText, isKeepingUp, isLinkOpen, type LinkFailure, type LinkStatus } from '@sojourn/wire'
 
 const NOTICE_AFTER_MS = 60_000
@@ -47,14 +47,14 @@ export class LinkNotices {
 
   /** Call it when a link or a shard has changed. The links are then checked until all are live. */
   readonly watch = (change?: LinkChange): void => {
-    if (change?.state === 'refused' && change.code === 'LINK_REGION_TAKEN') this.#noteClaim(change)
+    if (change?.state === 'refused' && change.code === 'LINK_REGION_TAKEN') this.#noteClaim(change.region)
     if (this.#task.timer === undefined) this.#task.after(CHECK_INTERVAL_MS, () => this.#check())
   }
 
   /**
    * Prints a notice if we keep refusing a clone of a peer. The real peer's link stays live, so no check would see it.
    */
-  #noteClaim({ region: peer, why }: LinkChange): void {
+  #noteClaim(peer: string): void {
     const { clock, links, print } = this.#options
     const now = clock.monotonic()
     for (const [name, { lastAt }] of this.#claims) if (now - lastAt > NOTICE_AFTER_MS) this.#claims.delete(name)
@@ -64,9 +64,7 @@ export class LinkNotices {
     if (claims.isJudged || now - claims.since < REFUSAL_AFTER_MS) return
     claims.isJudged = true
     const areWeRefused = links()[peer]?.lastError?.code === 'LINK_REGION_TAKEN'
-    if (areWeRefused) return
-    const isReplacement = why?.includes(AWAITS_PREVIOUS_STORE)
-    print(isReplacement ? `a new machine of ${quoted(peer)} is waiting: ${AWAITS_PREVIOUS_STORE}` : describeClone(peer))
+    if (!areWeRefused) print(describeClone(peer))
   }
 
   #check(): void {
@@ -123,7 +121,7 @@ export class LinkNotices {
 }
 
 const describeClone = (peer: string): string =>
-  `a second deployment claims to be ${quoted(peer)}, and is refused. It has this region's secret. If it is a clone, such as staging, give it its own \`secret\` and \`peers\``
+  `a second deployment claims to be ${quoted(peer)}, and is refused. It has this region's secret. If it is a new machine, point the address to it, and then stop the previous one. If it is a clone, such as staging, give it its own \`secret\` and \`peers\``
 
 /** Names the cause of a refusal, and its consequence. */
 const describeRefusal = (failure: LinkFailure, { via }: LinkStatus): string => {

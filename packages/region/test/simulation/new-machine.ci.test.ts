@@ -13,8 +13,8 @@ const WAITING = { isHealthy: false, reason: expect.stringContaining('previous ma
 const UNDIALABLE = 'undialable'
 const isHealthy = ({ region }: Running) => region.health().isHealthy
 
-const start = async (shards = 1, oldLocation = 'old') => {
-  const world = new MovingWorld('new machine')
+const start = async (shards = 1, oldLocation = 'old', links: RegionOptions['links'] = {}, seed = 'new machine') => {
+  const world = new MovingWorld(seed)
   onTestFinished(() => world.close())
   let machineOfEu = 'old'
   world.aroundLinks = (transport) => ({
@@ -24,7 +24,7 @@ const start = async (shards = 1, oldLocation = 'old') => {
       return transport.dial(url.replace('//eu:', `//${machineOfEu}:`), ...more)
     },
   })
-  const common = { shards, secret: SECRET }
+  const common = { shards, links, secret: SECRET }
   const openEu = (name: string, location: string, options: Partial<RegionOptions> = {}) =>
     world.open(name, { ...common, region: 'eu', location, peers: { us: US }, ...options })
   const old = await openEu('old-1', oldLocation)
@@ -103,6 +103,26 @@ describe('[REGION-8] a new machine', () => {
       expect([isHealthy(old), next.region.health()]).toEqual([true, WAITING])
     },
   )
+
+  it.each(['a', 'c'])('waits for the backoff of the old one after a downtime of the peer (%s)', async (seed) => {
+    const { world, old, us, openEu, pointAt } = await start(1, 'old', { maxReconnectDelay: '30s' }, seed)
+    const next = await openEu('new-1', 'new')
+    await world.after(10_000)
+    pointAt('new')
+    await world.after(70_000)
+    await world.stop(us)
+    await world.after(60_000)
+    await world.open('us-1', us.options)
+    await world.after(40_000)
+    expect([old, next].map(isHealthy)).toEqual([true, false])
+  })
+
+  it('is not only called a clone, before the address leads to it', async () => {
+    const { world, us, openEu } = await start()
+    const next = await openEu('new-1', 'new')
+    await world.after(30_000)
+    for (const { notices } of [us, next]) expect(notices.join()).toContain('new machine')
+  })
 
   it('keeps waiting after a pause of the peer, although it answers sooner than the old one', async () => {
     const { world, old, us, openEu, pointAt } = await start()

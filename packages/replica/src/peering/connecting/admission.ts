@@ -28,8 +28,6 @@ const OVERLAP_ON_LINK_MS = 60_000
 const ANSWER_LIFETIME_MS = 60_000
 /** The longest wait of an outdated store for a probe. It is below the time for which its calls wait for a link. */
 const OUTDATED_WAIT_MS = 1_000
-/** How long a new machine waits for the old one to link again, in `links.timeout`. A busy handover can exceed one. */
-const HANDOVER_TIMEOUTS = 2
 /** The pauses between further probes of an address that has not answered when a store linked. */
 const STRAY_RECHECKS_MS = [500, 2_000, 8_000]
 /** The maximum number of claims, and of answers, that are remembered for each region. */
@@ -138,9 +136,10 @@ export class LinkAdmission {
     return wasLinked && !followsStray && !this.#known.isOutdated(region, run)
   }
 
+  /** True while the old machine may still link again. A busy handover can exceed one timeout, and so can its backoff. */
   #isRecent(time: number): boolean {
-    const { clock, settings } = this.#context
-    return clock.monotonic() - time < HANDOVER_TIMEOUTS * settings.linkTimeoutMs
+    const { linkTimeoutMs, maxReconnectDelayMs } = this.#context.settings
+    return this.#context.clock.monotonic() - time < linkTimeoutMs + Math.max(linkTimeoutMs, maxReconnectDelayMs)
   }
 
   /**
@@ -190,7 +189,7 @@ export class LinkAdmission {
     void this.#checkAddress(region)
     throw new SojournError(
       'LINK_REGION_TAKEN',
-      `this store is a clone: it has run beside the real ${quoted(region)}. Give it its own \`secret\` and \`peers\``,
+      'this store is a clone. Give it its own `secret` and `peers`, or point the address to this new machine',
     )
   }
 
