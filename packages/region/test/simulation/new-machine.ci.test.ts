@@ -283,3 +283,16 @@ it.each<[string, (old: Running) => void]>([
   expect(await liveAt(next)).toHaveLength(ids.length)
   expect(next.region.replicas.get(0)!.status().totals.refused).toEqual({})
 })
+
+it('[REGION-2] a new machine keeps its link if the old one, which hung, wakes up within a minute', async () => {
+  const { world, old, openEu, pointAt } = await start()
+  const next = await openEu('new-1', 'new')
+  await world.after(7_000)
+  pointAt('new')
+  await world.after(6_000)
+  old.host.pause()
+  await world.until(() => isHealthy(next), 30_000)
+  old.host.resume()
+  for (let step = 0; step < 90; step++, await world.after(1_000)) expect(isHealthy(next)).toBe(true)
+  expect(isHealthy(old)).toBe(false)
+})

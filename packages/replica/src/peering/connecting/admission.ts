@@ -220,7 +220,9 @@ export class LinkAdmission {
     if (!claim.isAddressChecked) throw undecidedError(region)
 
     const isTie = isLinkAtAddress === this.#hasAnswered(region, run.feed)
-    if (isTie && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
+    // A machine that was replaced while it hung has answered there, too, but the address has moved on.
+    const isLatestAnswer = this.#evidenceOf(region).atAddress?.feed === peer.feed
+    if (isTie && !isLatestAnswer && this.#known.hasLinkedBefore(region, run.feed, peer.feed)) return
     if (isReplacement) {
       if (clock.monotonic() - claim.since >= OVERLAP_AT_ADDRESS_MS && !isLinkSilent) this.#known.addClone(region, run)
       throw previousStoreError()
