@@ -443,10 +443,12 @@ describe('[AM-4] repeated and later merges', () => {
   })
 
   it('stores a text that the document has edited in place, and a request has removed', async () => {
-    const { edit, update, outcome } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    const { edit, update, merge, outcome } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
     await update((draft) => draft.cart.shift())
     edit((draft) => A.updateText(draft, ['cart', 0], 'green tea'))
     expect(await outcome()).toEqual({ data: { cart: ['green tea', 'jam'] }, dropped: [] })
+    edit((draft) => draft.cart.shift())
+    expect(await merge()).toEqual({ cart: ['jam'] })
   })
 
   it('overwrites an item that the document has assigned its own value, and a request another one', async () => {
@@ -458,13 +460,14 @@ describe('[AM-4] repeated and later merges', () => {
     expect(await merge()).toEqual({ cart: ['coffee', 'jam'] })
   })
 
-  it('finds an added item without an id, after a request has given it another field', async () => {
+  it('does not take an item with more fields for an added one without an id', async () => {
     const { edit, update, merge } = await exported({ cart: [] }, ['/cart'])
     edit((draft) => draft.cart.push({ product: 'tea', quantity: 1 }))
     await merge()
-    await update((draft) => (draft.cart[0].price = 5))
-    edit((draft) => draft.cart[0].quantity++)
-    expect(await merge()).toEqual({ cart: [{ product: 'tea', quantity: 2, price: 5 }] })
+    await update((draft) => draft.cart.pop())
+    await update((draft) => draft.cart.push({ product: 'tea', quantity: 1, size: 'L' }))
+    edit((draft) => draft.cart.pop())
+    await expect(merge()).rejects.toMatchObject({ code: 'DOCUMENT_OUTDATED' })
   })
 
   it('knows the merges of other regions, even if both have merged during a partition', async () => {

@@ -17,8 +17,9 @@ const identifyItems = (base: readonly unknown[], exported: readonly unknown[], s
   const ids = origins.map((origin, index) => {
     const id = exportedIds[origin]
     if (id === undefined || holdsItem(storedItems.get(id), base[index])) return id
-    // An item that got its exported value back counts as added, because that merge may have put it into another element.
-    return haveSameWrite(exported, origin, base, index) ? id : undefined
+    // An edited text, or an item that got its exported value back, counts as added: it may be in another element by now.
+    const isEditedText = typeof base[index] === 'string' && base[index] !== exported[origin]
+    return !isEditedText && haveSameWrite(exported, origin, base, index) ? id : undefined
   })
   const takenIds = new Set(ids)
   const freeIds = [...storedItems.keys()].filter((id) => !takenIds.has(id))
@@ -28,7 +29,7 @@ const identifyItems = (base: readonly unknown[], exported: readonly unknown[], s
     addedIndexes.map((index) => base[index]),
   )
   for (const [at, index] of addedIndexes.entries()) ids[index] = freeIds[matches[at]!]
-  // Without a match, an item that got its exported value back is in its exported element, which a request has changed.
+  // Without a match, such an item is in its exported element, which a request has changed.
   const foundIds = new Set(ids)
   const unusedIds = exportedIds.map((id) => (foundIds.has(id) ? undefined : id))
   const elementIds = ids.map((id, index) => id ?? unusedIds[origins[index]!] ?? UNKNOWN_ELEMENT)

@@ -46,10 +46,13 @@ const nameOf = (item: unknown, counterKeys: ReadonlySet<string>): unknown => {
   return [id, pick(item, (key, value) => (id ? typeof value === 'string' : !counterKeys.has(key)))]
 }
 
-/** Removes the fields that none of `items` has from each stored item. */
+/** Removes the fields that none of `items` has from each stored item that still has an id without them. */
 const withoutNewFields = (stored: Items, items: Items): Items => {
   const keys = new Set(items.filter(isPlainObject).flatMap(Object.keys))
-  return stored.map((item) => (isPlainObject(item) ? pick(item, (key) => keys.has(key)) : item))
+  return stored.map((item) => {
+    const known = isPlainObject(item) && pick(item, (key) => keys.has(key))
+    return itemIdOf(known) ? known : item
+  })
 }
 
 /** Returns a test for whether a stored item without a match may be a changed form of an item. Other ids rule that out. */
