@@ -194,6 +194,8 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
           'eu',
           `
           const response = await fetch('http://127.0.0.1:7402${path}', { headers: { authorization: 'Bearer ${token}' } })
+          // A large body that nobody reads would keep the process alive.
+          await response.body.cancel()
           console.log(response.status)`,
         )
       const metrics = readFileSync(join(cluster.secrets, 'metrics_token'), 'utf8').trim()
