@@ -41,9 +41,10 @@ const USUAL: readonly Kind[] = [...READS, 'increment', 'increment', 'patch', 're
 const FIRST: readonly Kind[] = ['create', 'create', 'get', 'increment']
 const LAST: readonly Kind[] = [...USUAL, 'end', 'end', 'end', 'create']
 
+/** Only a session that exists is ended. Whether the end of an unknown id leaves a tombstone depends on the links. */
 const kindsFor = ({ begun, history }: Contest): readonly Kind[] => {
-  if (begun > CALLS_A_SESSION - LAST_CALLS) return LAST
-  return history.some((call) => 'shown' in call) ? USUAL : FIRST
+  if (!history.some((call) => 'shown' in call)) return FIRST
+  return begun > CALLS_A_SESSION - LAST_CALLS ? LAST : USUAL
 }
 
 export class Contenders {
