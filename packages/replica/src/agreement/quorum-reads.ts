@@ -37,6 +37,8 @@ interface Question {
   readonly kind: 'ask' | 'search' | 'lookup'
   /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
   readonly corruptionId: number | undefined
+  /** True if it looks for a good copy of a corrupt record. Any peer may have that, even if another one has failed. */
+  readonly isRepair: boolean
   tally: QuorumTally
   /** The peers whose response was applied, with the state of their record. */
   readonly responses: Map<string, keyof typeof TALLY_UPDATES>
@@ -121,6 +123,7 @@ export class QuorumReads {
         version: versionOf(localRecord),
         kind,
         corruptionId,
+        isRepair: isCorrupt && level === 'linked',
         tally,
         responses: new Map(),
         unanswered,
@@ -232,7 +235,7 @@ export class QuorumReads {
 
   #updateTally(request: number, question: Question, tally: QuorumTally): void {
     question.tally = tally
-    if (verdictOf(tally) !== 'open') question.settle(tally)
+    if (verdictOf(tally) !== 'open' && !question.isRepair) question.settle(tally)
     if (question.unanswered.size + question.mergesInFlight > 0) return
     this.#finish(request, question)
   }
