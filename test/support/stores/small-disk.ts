@@ -1,6 +1,6 @@
 /** A very small file system to fill: a tmpfs, if this process may mount one. */
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, rmdirSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll } from 'vitest'
@@ -33,7 +33,12 @@ export const mountSmall = (bytes: number): SmallDisk | undefined => {
     directory,
     fill(pagesLeft) {
       const { bavail, bsize } = statfsSync(directory)
-      writeFileSync(ballast, Buffer.alloc(Math.max(0, bavail * bsize - pagesLeft * PAGE_BYTES)))
+      try {
+        appendFileSync(ballast, Buffer.alloc(Math.max(0, bavail * bsize - pagesLeft * PAGE_BYTES)))
+      } catch (error) {
+        // A running store has taken some of the space meanwhile.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      }
     },
     free: () => rmSync(ballast, { force: true }),
   }
