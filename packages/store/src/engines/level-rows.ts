@@ -248,7 +248,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     if (!isDue || this.#compactionCount > 0 || !this.#hasSpace()) return
     await this.#flushBuffer()
     this.#checkOwner()
-    await this.#reopen(openLevel, bufferBytes)
+    // The flush may have taken the space.
+    if (this.#hasSpace()) await this.#reopen(openLevel, bufferBytes)
   }
 
   /** Writes the buffer to a table. If that fails, the log stays, and the next write or opening reports the cause. */

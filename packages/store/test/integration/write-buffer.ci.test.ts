@@ -4,12 +4,15 @@ import { join } from 'node:path'
 import type { RowWrite } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import { levelEngine } from '@sojourn/store'
-import { expect, test } from 'vitest'
+import { Level } from 'level'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { emptyPlace, ringOf } from '#support/stores/encrypted.js'
+import { mountSmall } from '#support/stores/small-disk.js'
 import { nextBufferBytes, rewrittenBytesIn } from '../../src/engines/write-buffer.js'
 
 const KB = 1024
 const MB = 1024 * KB
+const small = mountSmall(32 * MB)
 
 /** LevelDB's newest log has the content of its write buffer. */
 const bufferedIn = (location: string): number => {
@@ -96,6 +99,20 @@ test.each([
   } finally {
     await storage.close()
   }
+})
+
+test.runIf(small)('[ROOM-2] the write buffer keeps its size if its flush takes the space for reopening', async () => {
+  const { rows, close } = await levelEngine.open(join(small!.directory, 'store'))
+  onTestFinished(close)
+  const flush = vi
+    .spyOn(Level.prototype as unknown as { compactRange(): Promise<void> }, 'compactRange')
+    .mockImplementationOnce(async () => small!.fill(16))
+  onTestFinished(() => flush.mockRestore())
+  const key = Uint8Array.of(1)
+  rows.limitBuffer!(64 * KB)
+  await rows.write([{ type: 'put', key, value: Uint8Array.of(7) }], false)
+  expect(flush).toHaveBeenCalledOnce()
+  expect((await rows.get(key))?.[0]).toBe(7)
 })
 
 test('[BOUND-5] maxWriteBufferBytes is applied to LevelDB, also in an encrypted store', async () => {
