@@ -72,6 +72,9 @@ const copyHistory = async (situation: Situation) => {
   return { root, sessions }
 }
 
+/** The warning about a single record does not name the code. */
+const REPORT = /STORE_CORRUPT|the stored record \w+ cannot be read/
+
 /** Reads every session, and counts the wrong answers and the failures. */
 const readAll = async (region: MemberProcess, sessions: Sessions) => {
   const failures = new Set<string>()
@@ -81,7 +84,7 @@ const readAll = async (region: MemberProcess, sessions: Sessions) => {
       (found) => (wrong += Number(found?.data.n !== n)),
       (error: Refused) => (error.code === 'STORE_CORRUPT' ? failures.add(error.code) : Promise.reject(error)),
     )
-  const reports = (await region.call<string[]>('warnings')).filter((text) => text.includes('STORE_CORRUPT'))
+  const reports = (await region.call<string[]>('warnings')).filter((text) => REPORT.test(text))
   return { wrong, failed: failures.size, reports }
 }
 
