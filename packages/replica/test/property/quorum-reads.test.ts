@@ -91,7 +91,10 @@ const predict = ({ local, level }: Case, links: ReturnType<typeof regionOf>['lin
   const answered = readable.filter(({ state }) => isComplete || state === 'sound').map(({ peer }) => peer.region)
   if (countsHere) answered.push('here')
   const awaited = links.filter(({ phase }) => phase === 'asked').length
-  const isDecided = answered.length >= need || awaited === 0 || Number(mayCountHere) + readable.length + awaited < need
+  const isHopeless = Number(mayCountHere) + readable.length + awaited < need
+  // Any peer may have a good copy of a corrupt record.
+  const isRepair = level === 'linked' && local.state === 'corrupt'
+  const isDecided = answered.length >= need || awaited === 0 || (isHopeless && !isRepair)
   const revision = Math.max(local.revision, ...readable.map((link) => link.revision))
   return { answered, isDecided, isComplete, awaited, revision, readable }
 }
