@@ -81,6 +81,12 @@ class Browsing {
     return times.some((time, index) => index > 0 && time - times[index - 1]! > 0.999)
   }
 
+  /** True if a request's cookie has come with a response that had left before the creation of its session failed. */
+  #hasUnstoredCookie({ sentIds }: Exchange): boolean {
+    const failed = this.#all.filter((each) => creates(each) && metOutage(each) && !isOk(each))
+    return this.#limits.answersEarly === true && failed.some(({ setIds }) => setIds.some((id) => sentIds.includes(id)))
+  }
+
   /**
    * True if a response may replace the cookie of another one, and no server can know it: its request had no cookie, or it
    * was already on its way.
@@ -92,7 +98,7 @@ class Browsing {
     if (late.kind === 'return' && (foreignCookies || seesOnlyCookie)) return true
     const isLast = late.arrivedAt > other.arrivedAt || other.setIds.length === 0
     if (!overlap(late, other) || !isLast) return false
-    const hadNone = late.lacksCookie && late.kind !== 'return'
+    const hadNone = (late.lacksCookie || this.#hasUnstoredCookie(late)) && late.kind !== 'return'
     const checkedAt = answersEarly || seesOnlyCookie ? late.sentAt : late.handledAt
     const wasSaved = late.setIds.some((id) => late.sentIds.includes(id)) && checkedAt < other.answeredAt
     // A login without a cookie cannot end the other session of its browser.
