@@ -2,7 +2,7 @@
 import { type LiveRecord, sessionKey } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { TrafficWatch } from '#support/simulation/traffic-watch.js'
-import { withRegions } from '#support/simulation/virtual-regions.js'
+import { type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
 import { FORGET_AFTER_MS, MAX_REMEMBERED_RECORDS, OverdueRecords } from '../../src/peering/receiving/overdue-records.js'
 
 const HEARTBEAT_MS = 1_000
@@ -65,17 +65,23 @@ describe('[CONV-5] a late edit reaches the region that has renewed its session',
   const NAMES = ['eu', 'us', 'ap', 'sa'] as const
   const CHAIN = NAMES.slice(1).map((name, index) => [NAMES[index]!, name] as const)
 
+  /** Separates all regions. `eu` edits a session and `sa` renews it, so it becomes overdue everywhere but in `sa`. */
+  const editAndRenewApart = async (regions: Regions<(typeof NAMES)[number]>, time: Machines<string>['time']) => {
+    const { id } = await regions.eu.create(DATA, { write: 'all' })
+    await time.sleep(2_000)
+    await regions.cutAll()
+    await regions.eu.replace(id, { edited: true })
+    await regions.sa.touch(id, { idleTimeout: '5m' })
+    await time.sleep(OVERDUE_MS)
+    return id
+  }
+
   it.each([
     ['through two relays', { pairs: CHAIN }],
     ['through regions that it reaches first', {}],
   ])('%s, although they have all purged the session', (_, links) =>
     withRegions(NAMES, { ...options, ...links }, async (regions, { time }) => {
-      const { id } = await regions.eu.create(DATA, { write: 'all' })
-      await time.sleep(2_000)
-      await regions.cutAll()
-      await regions.eu.replace(id, { edited: true })
-      await regions.sa.touch(id, { idleTimeout: '5m' })
-      await time.sleep(OVERDUE_MS)
+      const id = await editAndRenewApart(regions, time)
       for (const pair of CHAIN) {
         regions.heal(...pair)
         await time.sleep(3_000)
@@ -87,12 +93,7 @@ describe('[CONV-5] a late edit reaches the region that has renewed its session',
 
   it('through a relay whose disk is full when the edit first arrives', () =>
     withRegions(NAMES, { ...options, pairs: CHAIN }, async (regions, { time, disks }) => {
-      const { id } = await regions.eu.create(DATA, { write: 'all' })
-      await time.sleep(2_000)
-      await regions.cutAll()
-      await regions.eu.replace(id, { edited: true })
-      await regions.sa.touch(id, { idleTimeout: '5m' })
-      await time.sleep(OVERDUE_MS)
+      const id = await editAndRenewApart(regions, time)
       disks.get('us')!.fullParts.add('journal')
       regions.heal('eu', 'us')
       await time.sleep(5_000)
