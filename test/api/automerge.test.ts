@@ -385,6 +385,16 @@ describe('[AM-4] repeated and later merges', () => {
     expect(await outcome()).toEqual({ data: { cart: [{ ...added, ...changes, quantity: 2 }] }, dropped: [] })
   })
 
+  it("keeps a request's new text if the document removes an equal exported one", async () => {
+    const { edit, update, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    edit((draft) => draft.cart.push('milk'))
+    await merge()
+    await update((draft) => draft.cart.shift())
+    await update((draft) => draft.cart.push('tea'))
+    edit((draft) => draft.cart.shift())
+    expect((await merge()).cart).toEqual(['jam', 'milk', 'tea'])
+  })
+
   it('takes an added item for removed if no stored item has its id', async () => {
     const { edit, update, outcome } = await exported({ cart: [] }, ['/cart'])
     edit((draft) => draft.cart.push({ productId: 17, size: 'M' }))
