@@ -19,7 +19,7 @@ export type AppStore =
   | {
       readonly kind: 'session()' | 'SojournStore' | 'production'
       readonly options: RegionOptions
-      readonly follow?: boolean
+      readonly follow?: boolean | undefined
     }
   | { readonly kind: 'connect-pg-simple'; readonly url: string }
   | { readonly kind: 'server'; readonly url: string; readonly token: string }
@@ -92,7 +92,7 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
   region = sessions
   sojourn = sessions
   if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions }))
-  if (store.kind === 'session()') return session({ sessions, follow: store.follow ?? false })
+  if (store.kind === 'session()') return session({ sessions, follow: store.follow })
   const { registerMetrics } = await importPackage<typeof import('@sojourn/region/admin')>('@sojourn/region/admin')
   const { register }: typeof import('prom-client') = require('prom-client')
   registerMetrics(sessions, register)

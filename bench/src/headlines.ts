@@ -7,11 +7,9 @@ interface HeadlineGroup {
   readonly suite: SuiteName
   /** The suite's column for Redis. */
   readonly redis: string
-  /** The suite's rows, by their names in the summary, with Sojourn's column if that is not the usual one. */
-  readonly rows: { readonly [name: string]: string | readonly [row: string, column: string] }
+  /** The suite's rows, by their names in the summary. */
+  readonly rows: { readonly [name: string]: string }
 }
-
-const STALE_READS = 'users who alternate regions: stale reads'
 
 const GROUPS: readonly HeadlineGroup[] = [
   {
@@ -21,8 +19,7 @@ const GROUPS: readonly HeadlineGroup[] = [
     rows: {
       "median write, far from Redis's primary": 'second region: median request',
       'failed writes in a partitioned region': 'second region, while it is cut off: failed requests',
-      'stale reads of alternating users, with `follow`': [STALE_READS, 'Sojourn, `follow`'],
-      'stale reads of alternating users, without it': STALE_READS,
+      'stale reads of alternating users': 'users who alternate regions: stale reads',
     },
   },
   {
@@ -64,10 +61,9 @@ const README_GROUPS = GROUPS.filter(({ suite }) => suite === 'regions' || suite 
 const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]): string => {
   const lines = groups.flatMap(({ title, suite, redis, rows }) => [
     [`**${title}**`, '', ''],
-    ...Object.entries(rows).map(([name, source]) => {
-      const [rowName, sojourn] = typeof source === 'string' ? [source, 'Sojourn'] : source
+    ...Object.entries(rows).map(([name, rowName]) => {
       const row = findRow(results, suite, rowName)
-      return [name, ...[sojourn, redis].map((column) => showValue(row, column))]
+      return [name, ...['Sojourn', redis].map((column) => showValue(row, column))]
     }),
   ])
   const { plan, machine } = results[0]!

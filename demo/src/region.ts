@@ -47,11 +47,13 @@ const follow = (replica: Replica): (() => void) => {
   }
   replica.on('link', linkChanged)
   const from = (origin: string) => (origin === 'local' ? 'here' : `in ${origin}`)
-  // Prints a part of the key, because the id would let readers of the log into the session.
-  replica.on('created', ({ key, origin }) => log(`session ${key.slice(0, 8)} began ${from(origin)}`))
-  replica.on('elevated', ({ key, origin }) => log(`session ${key.slice(0, 8)} has a new login ${from(origin)}`))
-  replica.on('ended', ({ key, origin, reason }) => log(`session ${key.slice(0, 8)} ended ${from(origin)} (${reason})`))
-  replica.on('expired', ({ key }) => log(`session ${key.slice(0, 8)} expired`))
+  // Prints a part of the handle, because the id would let readers of the log into the session.
+  replica.on('created', ({ handle, origin }) => log(`session ${handle.slice(0, 8)} began ${from(origin)}`))
+  replica.on('elevated', ({ handle, origin }) => log(`session ${handle.slice(0, 8)} has a new login ${from(origin)}`))
+  replica.on('ended', ({ handle, origin, reason }) =>
+    log(`session ${handle.slice(0, 8)} ended ${from(origin)} (${reason})`),
+  )
+  replica.on('expired', ({ handle }) => log(`session ${handle.slice(0, 8)} expired`))
   replica.on('fault', ({ code, message }) => log(`fault ${code}: ${message}`))
   return () => void replica.off('link', linkChanged)
 }

@@ -1,33 +1,35 @@
-/** An Express app that shares its sessions with other apps, through the server of its region. */
-import { randomBytes } from 'node:crypto'
+/** A shop with express-session, whose sessions are in the server of its region. Other apps can share them. */
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import express from 'express'
 import session from 'express-session'
 import { connect, SojournStore } from 'sojourn'
+import { devicesRouter } from 'sojourn/devices'
+import { checkOrigin } from 'sojourn/identity'
+import { isProduct } from './catalog.js'
+import { renderShop } from './page.js'
 
-const isProduction = process.env.NODE_ENV === 'production'
+const { SOJOURN_URL = 'ws://127.0.0.1:7401', SOJOURN_TOKEN, COOKIE_SECRET, NODE_ENV } = process.env
+const isProduction = NODE_ENV === 'production'
 
-/** Without the variable, a random secret lets you try the app. It is valid until the process ends. */
-const secretOf = (name) => {
-  const secret = process.env[name]
-  if (!secret && isProduction) throw new Error(`Set ${name} to 32 random characters or more, the same in all regions`)
-  return secret || randomBytes(32).toString('hex')
-}
-
-const sessions = await connect({
-  urls: [process.env.SOJOURN_URL ?? 'ws://127.0.0.1:7401'], // nearest first: add the server of the next region
-  token: process.env.SOJOURN_TOKEN,
+// List the nearest server first, and then that of the next region.
+const sessions = await connect({ urls: [SOJOURN_URL], token: SOJOURN_TOKEN })
+const store = new SojournStore({
+  sessions,
+  subject: (session) => session.user,
+  // Overlapping requests keep each other's products, and their quantities add up.
+  merge: ['/cart'],
+  counters: ['/cart/*'],
 })
-
-// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
-const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
 
 const app = express()
 // A proxy in front terminates TLS. Without this line, express-session does not send secure cookies.
 if (isProduction) app.set('trust proxy', 1)
+app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
 app.use(
   session({
-    secret: secretOf('COOKIE_SECRET'),
-    store: new SojournStore({ sessions, ...merging }),
+    store,
+    secret: COOKIE_SECRET,
     resave: false,
     saveUninitialized: false,
     rolling: true, // every request renews the cookie, even one that only reads
@@ -35,23 +37,60 @@ app.use(
   }),
 )
 
-app.get('/', (req, res) => {
-  req.session.views = (req.session.views ?? 0) + 1
-  res.json({ cart: req.session.cart ?? [], views: req.session.views })
+// express-session does not check where a form comes from. Only the shop's own pages may post.
+app.use((req, _res, next) => {
+  checkOrigin(req, { withoutOrigin: 'allow' })
+  next()
 })
 
-app.post('/cart/:item', (req, res) => {
-  const { item } = req.params
-  req.session.cart ??= []
-  const line = req.session.cart.find((line) => line.item === item)
-  if (line) line.quantity += 1
-  else req.session.cart.push({ item, quantity: 1 })
-  res.json({ cart: req.session.cart })
+/** Calls a method of the session, and waits for it. express-session would otherwise respond while it still saves. */
+const call = ({ session }, method) => promisify(session[method]).call(session)
+
+app.get('/', async (req, res) => {
+  // Start a visitor's session with the page. Otherwise, the first clicks in two tabs would each start one.
+  if (!req.session.cart) {
+    req.session.cart = {}
+    await call(req, 'save')
+  }
+  res.set('cache-control', 'private, no-store') // so that the Back button shows no account after a logout
+  res.send(renderShop(req.session))
 })
 
-app.post('/logout', (req, res, next) => {
-  req.session.destroy((error) => (error ? next(error) : res.json({})))
+app.param('product', (_req, res, next, id) => (isProduct(id) ? next() : res.sendStatus(404)))
+
+app.post('/cart/:product', async (req, res) => {
+  const { product } = req.params
+  req.session.cart ??= {}
+  req.session.cart[product] = (req.session.cart[product] ?? 0) + 1
+  await call(req, 'save')
+  res.redirect(303, '/')
 })
+
+app.post('/cart/:product/remove', async (req, res) => {
+  delete req.session.cart?.[req.params.product]
+  await call(req, 'save')
+  res.redirect(303, '/')
+})
+
+app.post('/login', express.urlencoded(), async (req, res) => {
+  const user = typeof req.body?.user === 'string' ? req.body.user.trim() : ''
+  if (user === '' || user.length > 40) return res.status(400).send('Enter a name of up to 40 characters.')
+  // Check the password here: this shop believes everybody.
+
+  // A visitor keeps the cart, but a second user must not get that of the first.
+  const { user: previousUser = user, cart = {} } = req.session
+  await call(req, 'regenerate')
+  Object.assign(req.session, { user, cart: previousUser === user ? cart : {} })
+  await call(req, 'save')
+  res.redirect(303, '/')
+})
+
+app.post('/logout', async (req, res) => {
+  await call(req, 'destroy')
+  res.clearCookie('connect.sid').redirect(303, '/')
+})
+
+app.use('/devices', devicesRouter({ sessions }))
 
 const server = app.listen(process.env.PORT ?? 3000, (error) => {
   if (error) throw error

@@ -1,40 +1,70 @@
-/** An Express app in one region. */
+/** A shop on Express, in one region. */
 import cluster from 'node:cluster'
 import net from 'node:net'
+import { fileURLToPath } from 'node:url'
 import express from 'express'
 import { openRegion } from 'sojourn'
+import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
+import { isProduct } from './catalog.js'
+import { renderShop } from './page.js'
 
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
 
-// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
-const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
+const sessions = await openRegion({ region: 'eu', location: './data/eu', secret: process.env.SOJOURN_SECRET })
 
-const sessions = await openRegion({ region: 'eu', location: './data/eu' })
 const app = express()
-app.use(session({ sessions, ...merging, cookie: { url: APP_URL } }))
+app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
+app.use(
+  session({
+    sessions,
+    cookie: { url: APP_URL },
+    signed: true,
+    subject: (session) => session.user,
+    // Overlapping requests keep each other's products, and their quantities add up.
+    merge: ['/cart'],
+    counters: ['/cart/*'],
+    cacheControl: 'private, no-store', // so that the Back button shows no account after a logout
+  }),
+)
 
-app.get('/', ({ session }, res) => {
-  session.views = (session.views ?? 0) + 1
-  res.json({ cart: session.cart ?? [], views: session.views })
+app.get('/', (req, res) => {
+  // Start a visitor's session with the page. Otherwise, the first clicks in two tabs would each start one.
+  req.session.cart ??= {}
+  res.send(renderShop(req.session))
 })
 
-app.post('/cart/:item', ({ session, params }, res) => {
-  const { item } = params
-  session.cart ??= []
-  const line = session.cart.find((line) => line.item === item)
-  if (line) line.quantity += 1
-  else session.cart.push({ item, quantity: 1 })
-  res.json({ cart: session.cart })
+app.param('product', (_req, res, next, id) => (isProduct(id) ? next() : res.sendStatus(404)))
+
+app.post('/cart/:product', ({ session, params: { product } }, res) => {
+  session.cart ??= {}
+  session.cart[product] = (session.cart[product] ?? 0) + 1
+  res.redirect(303, '/')
 })
 
-app.delete('/cart/:item', ({ session, params }, res) => {
-  session.cart = (session.cart ?? []).filter((line) => line.item !== params.item)
-  res.json({ cart: session.cart })
+app.post('/cart/:product/remove', ({ session, params: { product } }, res) => {
+  delete session.cart?.[product]
+  res.redirect(303, '/')
 })
 
-app.post('/logout', ({ session }, res) => session.destroy().then(() => res.json({})))
+app.post('/login', express.urlencoded(), async (req, res) => {
+  const user = typeof req.body?.user === 'string' ? req.body.user.trim() : ''
+  if (user === '' || user.length > 40) return res.status(400).send('Enter a name of up to 40 characters.')
+  // Check the password here: this shop believes everybody.
+
+  // A visitor keeps the cart, but a second user must not get that of the first.
+  if (req.session.user && req.session.user !== user) await req.session.regenerate()
+  req.session.user = user
+  res.redirect(303, '/')
+})
+
+app.post('/logout', async (req, res) => {
+  await req.session.destroy()
+  res.redirect(303, '/')
+})
+
+app.use('/devices', devicesRouter({ sessions }))
 
 const server = app.listen(PORT)
 server.once('listening', () => console.log(`eu http://localhost:${server.address().port}`))

@@ -1,5 +1,5 @@
+import { openRegion } from 'sojourn'
 import { session } from 'sojourn/next'
-import { openRegion } from 'sojourn/region'
 
 // In production, set these. A `postgres://` address needs the package pg.
 const { APP_URL = 'http://localhost:3000', DATABASE_URL = './data/eu', SOJOURN_SECRET, HOST } = process.env
@@ -7,7 +7,11 @@ const { APP_URL = 'http://localhost:3000', DATABASE_URL = './data/eu', SOJOURN_S
 export const { getSession, proxy, sessions } = session({
   sessions: () =>
     openRegion({ region: 'eu', location: DATABASE_URL, secret: SOJOURN_SECRET, processes: { host: HOST } }),
-  merge: ['/cart'], // also joins two carts that requests begin at the same time
   cookie: { url: APP_URL },
-  signed: SOJOURN_SECRET !== undefined,
+  signed: true,
+  subject: (session) => session.user,
+  // Overlapping requests keep each other's products, and their quantities add up.
+  merge: ['/cart'],
+  counters: ['/cart/*'],
+  cacheControl: 'private, no-store', // so that the Back button shows no account after a logout
 })

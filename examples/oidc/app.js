@@ -1,20 +1,22 @@
-/** An app whose users log in at an OpenID provider. A logout there ends the session of that device, and its socket. */
+/** A shop whose users log in at an OpenID provider. A logout there ends the session of that device, and its socket. */
 import cluster from 'node:cluster'
 import net from 'node:net'
 import { fileURLToPath } from 'node:url'
 import express from 'express'
 import * as oidc from 'openid-client'
 import { endSignal, isSojournError, openRegion, withLock } from 'sojourn'
+import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
 import { WebSocketServer } from 'ws'
+import { isProduct } from './catalog.js'
+import { renderShop } from './page.js'
 
 // The defaults match provider.js.
 const { APP_URL = 'http://localhost:3000', PORT = 3000, ISSUER = 'http://127.0.0.1:3001' } = process.env
 const { CLIENT_ID = 'shop', CLIENT_SECRET = 'the secret of the shop' } = process.env
 // For several regions: REGION=eu LINK_PORT=7101 PEERS='{"us":"ws://127.0.0.1:7102"}', and the reverse.
 const { REGION = 'eu', LINK_PORT, PEERS = '{}', SOJOURN_SECRET } = process.env
-if (!SOJOURN_SECRET) throw new Error('Set SOJOURN_SECRET to 32 random characters, the same in all regions')
 
 const isLocal = new URL(ISSUER).hostname === '127.0.0.1'
 const provider = await oidc.discovery(new URL(ISSUER), CLIENT_ID, {}, oidc.ClientSecretBasic(CLIENT_SECRET), {
@@ -33,8 +35,13 @@ const sessions = await openRegion({
 const middleware = session({
   sessions,
   cookie: { url: APP_URL },
+  signed: true,
   subject: (session) => session.claims?.sub,
   auth: (session) => session.claims, // sid, acr, amr and iat
+  // Overlapping requests keep each other's products and open logins, and their quantities add up.
+  merge: ['/cart', '/logins'],
+  counters: ['/cart/*'],
+  cacheControl: 'private, no-store', // so that the Back button shows no account after a logout
 })
 
 /** Tokens are refreshed half a minute early, so that none expires on its way. */
@@ -56,7 +63,7 @@ const accessToken = async (session) => {
 }
 
 const app = express()
-app.get('/', (_req, res) => res.sendFile(fileURLToPath(new URL('index.html', import.meta.url))))
+app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
 
 // The provider calls one region, and the logout reaches all. After a failure, it can send the token again.
 app.post('/backchannel-logout', express.urlencoded(), async (req, res) => {
@@ -65,6 +72,25 @@ app.post('/backchannel-logout', express.urlencoded(), async (req, res) => {
 })
 
 app.use(middleware)
+
+app.get('/', (req, res) => {
+  // Start a visitor's session with the page. Otherwise, the first clicks in two tabs would each start one.
+  req.session.cart ??= {}
+  res.send(renderShop(req.session))
+})
+
+app.param('product', (_req, res, next, id) => (isProduct(id) ? next() : res.sendStatus(404)))
+
+app.post('/cart/:product', ({ session, params: { product } }, res) => {
+  session.cart ??= {}
+  session.cart[product] = (session.cart[product] ?? 0) + 1
+  res.redirect(303, '/')
+})
+
+app.post('/cart/:product/remove', ({ session, params: { product } }, res) => {
+  delete session.cart?.[product]
+  res.redirect(303, '/')
+})
 
 const MAX_OPEN_LOGINS = 5
 
@@ -85,17 +111,33 @@ app.get('/login', async ({ session, query }, res) => {
   res.redirect(url.href)
 })
 
-app.get('/callback', async ({ session, query, originalUrl }, res) => {
+app.get('/callback', async (req, res) => {
+  const { session, query, originalUrl } = req
   const index = session.logins?.findIndex(({ state }) => state === query.state) ?? -1
   if (index < 0) return res.redirect('/')
   const [{ state, verifier }] = session.logins.splice(index, 1)
   if (query.error === 'access_denied') return res.redirect('/') // the user has cancelled
   const checks = { expectedState: state, pkceCodeVerifier: verifier }
   const response = await oidc.authorizationCodeGrant(provider, new URL(originalUrl, APP_URL), checks)
-  session.claims = response.claims() // the login: the session gets a new id
-  session.tokens = tokensOf(response)
+  const claims = response.claims()
+  // A visitor keeps the cart, but a second user must not get that of the first.
+  if (session.claims && session.claims.sub !== claims.sub) await session.regenerate()
+  req.session.claims = claims // the login: the session gets a new id
+  req.session.tokens = tokensOf(response)
   res.redirect('/')
 })
+
+// The provider asks the user first, and then calls /backchannel-logout.
+const providerLogoutUrl = oidc.buildEndSessionUrl(provider, { post_logout_redirect_uri: `${APP_URL}/` }).href
+app.get('/provider-logout', (_req, res) => res.redirect(providerLogoutUrl))
+
+// End the session here first, so that the logout holds even if the provider is down.
+app.post('/logout', async ({ session }, res) => {
+  await session.destroy()
+  res.redirect(303, providerLogoutUrl)
+})
+
+app.use('/devices', devicesRouter({ sessions }))
 
 app.use(({ session }, res, next) => (session.claims ? next() : res.status(401).json({ error: 'log in' })))
 
@@ -103,8 +145,6 @@ app.get('/api/profile', async ({ session }, res) => {
   const profile = await oidc.fetchUserInfo(provider, await accessToken(session), session.claims.sub)
   res.json({ user: profile.sub, acr: session.claims.acr, region: REGION, worker: process.pid })
 })
-
-app.get('/logout', (_req, res) => res.redirect(oidc.buildEndSessionUrl(provider).href)) // it asks the user first
 
 app.use(async (error, { session }, res, next) => {
   if (isSojournError(error, 'TOKEN_INVALID')) return res.status(400).json({ error: 'invalid_request' })
@@ -126,13 +166,13 @@ sockets.on('connection', (socket, req) => {
   socket.on('error', console.error)
   const refuse = () => socket.close(4401, 'log in')
   // Pages of any site can open a socket.
-  if (req.headers.origin !== new URL(APP_URL).origin) return refuse()
+  if (req.headers.origin !== new URL(APP_URL).origin) return socket.close(4403, 'another site')
   middleware(req, {}, (error) => {
     if (error) return socket.close(1013, 'try again')
     const ended = endSignal(req.session)
     if (ended.aborted || !req.session.claims) return refuse()
     ended.addEventListener('abort', refuse)
-    socket.send(`Logged in as ${req.session.claims.sub}`)
+    socket.send(`Connected as ${req.session.claims.sub}`)
   })
 })
 

@@ -1,12 +1,21 @@
 /** An OpenID provider for development. It asks for no password, and ends a login whose refresh token is used twice. */
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { fileURLToPath } from 'node:url'
 import express from 'express'
 import Provider from 'oidc-provider'
 
 const { APP_URL = 'http://localhost:3000', ISSUER = 'http://127.0.0.1:3001' } = process.env
 const HOUR = 3600
 
-const page = (body) => `<!doctype html><title>Provider</title><link rel="icon" href="data:,">${body}`
+const page = (body) => `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>Provider</title>
+<link rel="icon" href="data:,">
+<link rel="stylesheet" href="/shop.css">
+<main><h1>OpenID provider</h1><section>${body}</section></main>
+</html>`
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
 
 const provider = new Provider(ISSUER, {
@@ -16,6 +25,7 @@ const provider = new Provider(ISSUER, {
       client_secret: 'the secret of the shop',
       grant_types: ['authorization_code', 'refresh_token'],
       redirect_uris: [`${APP_URL}/callback`],
+      post_logout_redirect_uris: [`${APP_URL}/`],
       backchannel_logout_uri: `${APP_URL}/backchannel-logout`,
       backchannel_logout_session_required: true, // for the claim `sid`
     },
@@ -46,7 +56,8 @@ const provider = new Provider(ISSUER, {
     backchannelLogout: { enabled: true },
     rpInitiatedLogout: {
       logoutSource(ctx, form) {
-        ctx.body = page(`${form}<button form="op.logoutForm" name="logout" value="yes">Log out</button>`)
+        ctx.body = page(`${form}<p class="row"><span>Log out at the provider?</span>
+          <button form="op.logoutForm" name="logout" value="yes">Log out</button></p>`)
       },
       postLogoutSuccessSource(ctx) {
         ctx.body = page('You are logged out')
@@ -63,13 +74,19 @@ provider.on('grant.error', (_ctx, error) => console.log(`refused ${error.error_d
 provider.on('backchannel.error', (_ctx, error) => console.log(`the logout failed: ${error.message}`))
 
 const app = express()
+app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
 app.get('/interaction/:uid', (_req, res) => {
   const buttons = '<button>Log in</button><button name="cancel" value="yes" formnovalidate>Cancel</button>'
-  res.send(page(`<form method="post"><label>Name <input name="name" required></label>${buttons}</form>`))
+  res.send(
+    page(
+      `<form class="row" method="post"><label>Name <input name="name" required maxlength="40"></label>${buttons}</form>`,
+    ),
+  )
 })
 app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
-  if (req.body.cancel) return provider.interactionFinished(req, res, { error: 'access_denied' })
-  const accountId = req.body.name
+  if (req.body?.cancel) return provider.interactionFinished(req, res, { error: 'access_denied' })
+  const accountId = req.body?.name
+  if (typeof accountId !== 'string' || accountId === '') return res.status(400).send('Enter a name.')
   const grant = new provider.Grant({ accountId, clientId: 'shop' })
   grant.addOIDCScope('openid')
   const { params } = await provider.interactionDetails(req, res)

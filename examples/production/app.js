@@ -26,7 +26,10 @@ app.use(express.json(), session({ sessions, signed: true, subject: (session) => 
 const show = ({ session }, res) => res.json({ user: session.user ?? null, cart: session.cart ?? [] })
 
 app.get('/', show)
-app.post('/login', (req, res) => {
+app.post('/login', async (req, res) => {
+  if (!req.body?.user) return res.sendStatus(400)
+  // A second user must not get the data of the first.
+  if (req.session.user && req.session.user !== req.body.user) await req.session.regenerate()
   req.session.user = req.body.user // Check the password first!
   show(req, res)
 })

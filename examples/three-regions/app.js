@@ -1,56 +1,30 @@
-/** Three regions in one process, for a first look. Each has a store, an Express app, and links to the other two. */
-import { randomBytes } from 'node:crypto'
-import express from 'express'
-import session from 'express-session'
-import { openRegion, SojournStore } from 'sojourn'
+/** Three regions in one process, for a first look. Each has a store, a shop, and links to the other two. */
+import { once } from 'node:events'
+import { openRegion } from 'sojourn'
+import { createShop } from './shop.js'
 
 const REGIONS = ['eu', 'us', 'ap']
-// On separate machines, give all regions the same secrets.
-const linkSecret = randomBytes(32).toString('hex')
-const cookieSecret = randomBytes(32).toString('hex')
+// All regions need the same secret, and it must outlast a restart: the keys of the cookies follow from it.
+const secret = process.env.SOJOURN_SECRET
 
 const regions = await Promise.all(
-  REGIONS.map((region) =>
-    openRegion({ region, location: `./data/${region}`, listen: { port: 0 }, secret: linkSecret }),
-  ),
+  REGIONS.map((region) => openRegion({ region, location: `./data/${region}`, listen: { port: 0 }, secret })),
 )
 for (const sessions of regions)
   for (const { region, address } of regions)
     if (region !== sessions.region) sessions.addPeer(region, `ws://127.0.0.1:${address.port}`)
 
-// Requests at the same time keep each other's items, even the first ones, and their quantities and views add up.
-const merging = { merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }
-
-const shop = (sessions) => {
-  const app = express()
-  const store = new SojournStore({ sessions, ...merging })
-  app.use(session({ store, secret: cookieSecret, resave: false, saveUninitialized: false }))
-  app.get('/', (req, res) => {
-    req.session.views = (req.session.views ?? 0) + 1
-    res.json({ region: sessions.region, cart: req.session.cart ?? [], views: req.session.views })
-  })
-  app.post('/cart/:item', (req, res) => {
-    const { item } = req.params
-    req.session.cart ??= []
-    const line = req.session.cart.find((line) => line.item === item)
-    if (line) line.quantity += 1
-    else req.session.cart.push({ item, quantity: 1 })
-    res.json({ region: sessions.region, cart: req.session.cart })
-  })
-  app.post('/logout', (req, res, next) => {
-    req.session.destroy((error) => (error ? next(error) : res.json({ region: sessions.region })))
-  })
-  return app
-}
-
+// A browser sends the cookie of localhost to every port, as it would send that of your domain to every region.
 const firstPort = Number(process.env.PORT ?? 3001)
-const servers = regions.map((sessions, index) => {
-  const server = shop(sessions).listen(firstPort && firstPort + index, (error) => {
-    if (error) throw error
-    console.log(`${sessions.region} http://localhost:${server.address().port}`)
-  })
-  return server
-})
+const urls = new Map()
+const servers = []
+for (const [index, sessions] of regions.entries()) {
+  const server = createShop(sessions, urls).listen(firstPort && firstPort + index)
+  await once(server, 'listening')
+  servers.push(server)
+  urls.set(sessions.region, `http://localhost:${server.address().port}`)
+}
+for (const [region, url] of urls) console.log(region, url)
 
 const stop = async () => {
   for (const sessions of regions) sessions.drain()

@@ -2,7 +2,6 @@
  * Gathers the files that Docsify shows as the manual's site: the README, docs/ and a few files that they link to.
  * The site has one folder, so this also changes the links between them (ADR 113).
  */
-import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -22,9 +21,6 @@ const FOLDERS = [
   RULES,
   'docs/pictures',
 ]
-/** A warning of versions 0.5.0 to 0.7.0 names this file, which only links to the page in docs/integrations. */
-const FORMER_PATH = 'docs/guide/fleet.md'
-
 /**
  * The files outside those folders that the site shows, with their names there. The search leaves them out, so that it
  * leads to the manual's pages. The Dockerfile must copy them.
@@ -50,8 +46,8 @@ const read = (path) => readFileSync(join(ROOT, path))
 const listFiles = () => [
   'README.md',
   ...Object.keys(APPENDICES),
-  ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter(
-    (path) => INCLUDED.test(path) && path !== FORMER_PATH,
+  ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter((path) =>
+    INCLUDED.test(path),
   ),
 ]
 
@@ -68,11 +64,11 @@ const markdownOf = (path) => (path.endsWith('.md') ? `${read(path)}` : `# ${path
 /** The repository has no public address, so a link to a file outside the site becomes text that names its path. */
 const mentionOf = (text, path) => (path.endsWith(text.replaceAll('`', '')) ? `\`${path}\`` : `${text} (\`${path}\`)`)
 
-/** Adapts the Markdown of the page at `path`. */
+/** Adapts the Markdown of the page at `path`. A comment that begins with `on the site:` has text for the site alone. */
 const forSite = (markdown, path, files) => {
   const resolve = (file) => (file ? posix.join(posix.dirname(path), file) : path)
   return markdown
-    .replace(/^<!--.*-->$/gm, '')
+    .replace(/^<!--(?: on the site: (.*) |.*)-->$/gm, '$1')
     .replace(/^```console$/gm, '```shell-session')
     .replace(/^.* src(?:set)?="([^"]+)".*\n/gm, (line, file) =>
       files.includes(resolve(file)) ? line.replace(file, siteNameOf(resolve(file))) : '',
@@ -111,10 +107,9 @@ export const manualFiles = () => {
   const files = listFiles()
   const pages = files.filter(isPage)
   const searchedRoutes = pages.filter((path) => !(path in APPENDICES || path.startsWith(RULES))).map(routeOf)
-  const hash = createHash('sha256').update(pages.map(read).join()).digest('hex')
   return {
     name: 'manual-files',
-    config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), searchedRoutes, hash } } }),
+    config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), searchedRoutes } } }),
     generateBundle() {
       this.emitFile({ type: 'asset', fileName: '_sidebar.md', source: sidebarOf(files) })
       for (const path of files) {

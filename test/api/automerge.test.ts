@@ -106,17 +106,15 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
     expect(await merge()).toEqual({ cart: [{ name: 'green tea', quantity: 2 }] })
   })
 
-  it('drops the edit of an object that was replaced or deleted, also in a later merge', async () => {
+  it('drops the edit of an object that was replaced or deleted', async () => {
     const data = { address: { city: 'Rome', street: 'Via Appia' }, gift: { text: 'hi' }, step: 1 }
     const { edit, update, merge } = await exported(data, ['/address', '/gift/text', '/step'])
     await update((draft) => Object.assign(draft, { address: { city: 'Oslo', street: 'Storgata' } }))
     await update((draft) => delete draft.gift)
-    for (const step of [2, 3]) {
-      edit((draft) => Object.assign(draft.address, { street: `Via ${step}` }))
-      edit((draft) => Object.assign(draft.gift, { text: `hi ${step}` }))
-      edit((draft) => Object.assign(draft, { step }))
-      expect(await merge()).toEqual({ address: { city: 'Oslo', street: 'Storgata' }, step })
-    }
+    edit((draft) => Object.assign(draft.address, { street: 'Via Giulia' }))
+    edit((draft) => Object.assign(draft.gift, { text: 'ho' }))
+    edit((draft) => Object.assign(draft, { step: 2 }))
+    expect(await merge()).toEqual({ address: { city: 'Oslo', street: 'Storgata' }, step: 2 })
   })
 
   it('writes an assigned object or array whole, and merges one that was changed in place', async () => {
@@ -252,11 +250,16 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
     expect(Object.keys(data.cart)).toEqual(['tea', 'cup', 'jam'])
   })
 
-  it('merges the export of an empty session, and more lists than a call can name', async () => {
-    const { edit, update, merge } = await exported({}, ['/lists'])
+  it('merges the export of an empty session', async () => {
+    const { edit, merge } = await exported({}, ['/cart'])
+    edit((draft) => Object.assign(draft, { cart: ['tea'] }))
+    expect(await merge()).toEqual({ cart: ['tea'] })
+  })
+
+  it('merges more lists than a call can name', async () => {
     const names = Array.from({ length: 65 }, (_, index) => `list ${index}`)
-    edit((draft) => Object.assign(draft, { lists: Object.fromEntries(names.map((name) => [name, []])) }))
-    await merge()
+    const lists = Object.fromEntries(names.map((name) => [name, []]))
+    const { edit, update, merge } = await exported({ lists }, ['/lists'])
     await update((draft) => draft.lists['list 64'].push('milk'))
     edit((draft) => names.map((name) => draft.lists[name].push('jam')))
     expect((await merge()).lists['list 64']).toEqual(['milk', 'jam'])
@@ -292,17 +295,6 @@ describe('[AM-3] the option only of mergeDocument', () => {
     expect(await merge()).toEqual({ user: { name: 'Eve', isBanned: true }, shop: { theme: 'dark' } })
   })
 
-  it('does not bring back a part of an object that the document has created, and the session has deleted', async () => {
-    const { edit, update, merge } = await exported({}, ['/address/city', '/address/street'])
-    edit((draft) => Object.assign(draft, { address: { hint: 'ignored' } }))
-    await merge()
-    edit((draft) => Object.assign(draft.address, { city: 'Rome', street: 'Via Appia' }))
-    expect(await merge()).toEqual({ address: { city: 'Rome', street: 'Via Appia' } })
-    await update((draft) => delete draft.address)
-    edit((draft) => Object.assign(draft.address, { street: 'Via Giulia' }))
-    expect(await merge()).toEqual({})
-  })
-
   it('holds for an export that has shown more', async () => {
     const { sessions, id, merge } = await exported({ role: 'guest', cart: [] }, ['/cart'])
     const document = await editedExport(sessions, id, (draft) => Object.assign(draft, { role: 'admin', cart: ['tea'] }))
@@ -310,23 +302,22 @@ describe('[AM-3] the option only of mergeDocument', () => {
   })
 })
 
-describe('[AM-4] repeated and later merges', () => {
+describe('[AM-4] one export takes one merge', () => {
   const addJam: Edit = (draft) => {
     draft.cart.push('jam')
     draft.views.increment(1)
   }
 
-  it('applies each change once, whichever state of the document it gets', async () => {
+  it('changes nothing at a repeat, and refuses further edits', async () => {
     const { edit, merge, sessions, id, document } = await exported({ cart: [], views: 0 }, ['/*'], ['/views'])
     const first = edit(addJam)
     const fork = A.change(reloaded(first), addJam)
     const second = edit(addJam)
-    expect(await merge(first)).toEqual({ cart: ['jam'], views: 1 })
     expect(await merge(second)).toEqual({ cart: ['jam', 'jam'], views: 2 })
     const { written } = (await sessions.get(id))!
     for (const repeated of [document, first, reloaded(second)]) await merge(repeated)
+    for (const later of [fork, edit(addJam)]) await refuses(merge(later), 'DOCUMENT_OUTDATED')
     expect((await sessions.get(id))?.written).toBe(written)
-    expect(await merge(fork)).toEqual({ cart: ['jam', 'jam', 'jam'], views: 3 })
   })
 
   it('applies overlapping merges once each', async () => {
@@ -346,138 +337,21 @@ describe('[AM-4] repeated and later merges', () => {
     expect((await mergeDocument(sessions, rotated.id, document, { only: ['/*'] })).data).toEqual({ cart: [] })
   })
 
-  it('edits and removes an item that the document has added, after the session has changed it', async () => {
-    const { edit, update, merge } = await exported({ cart: [] }, ['/cart'])
-    edit((draft) => draft.cart.push({ name: 'tea', quantity: new A.Counter(1) }, { name: 'jam', quantity: 1 }))
-    await merge()
-    await update((draft) => Object.assign(draft.cart[0], { quantity: 3 }))
-    await update((draft) => Object.assign(draft.cart[1], { quantity: 3 }))
-    edit((draft) => draft.cart[0].quantity.increment(1))
-    edit((draft) => draft.cart.pop())
-    expect(await merge()).toEqual({ cart: [{ name: 'tea', quantity: 4 }] })
-  })
-
-  it.each<[string, object, object]>([
-    ['the same texts', { product: 17, size: 'M' }, { product: 19, size: 'M' }],
-    ['the same id and other texts', { productId: 17, size: 'M' }, { productId: 17, size: 'L' }],
-  ])('does not take an item with %s for one that the document has added', async (_, added, other) => {
+  it('refuses a later edit of an added item, which could reach a variant that has taken its place', async () => {
     const { edit, update, merge, sessions, id } = await exported({ cart: [] }, ['/cart'])
-    edit((draft) => draft.cart.push(added))
+    edit((draft) => draft.cart.push({ productId: 7 }))
     await merge()
-    await update((draft) => draft.cart.pop())
-    await update((draft) => draft.cart.push(other))
-    edit((draft) => draft.cart.push('jam'))
-    expect(await merge()).toEqual({ cart: [other, 'jam'] })
-    edit((draft) => draft.cart.shift())
-    await refuses(merge(), 'DOCUMENT_OUTDATED')
-    expect((await sessions.get(id))?.data).toEqual({ cart: [other, 'jam'] })
-  })
-
-  it.each([
-    ['its own id', { id: 7, state: 'new' }, { state: 'reserved', price: '4.50' }],
-    ["a product's id", { productId: 7, size: 'M' }, { price: '4.50', offerId: 1 }],
-  ])('finds an added item by %s, after the session has changed it', async (_, added, changes) => {
-    const { edit, update, outcome } = await exported({ cart: [] }, ['/cart'])
-    edit((draft) => draft.cart.push(added))
-    await outcome()
-    await update((draft) => Object.assign(draft.cart[0], changes))
+    await update((draft) => draft.cart.splice(0, 1, { productId: 7, size: 'L' }))
     edit((draft) => Object.assign(draft.cart[0], { quantity: 2 }))
-    expect(await outcome()).toEqual({ data: { cart: [{ ...added, ...changes, quantity: 2 }] }, dropped: [] })
-  })
-
-  it("keeps a request's new text if the document removes an equal exported one", async () => {
-    const { edit, update, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
-    edit((draft) => draft.cart.push('milk'))
-    await merge()
-    await update((draft) => draft.cart.shift())
-    await update((draft) => draft.cart.push('tea'))
-    edit((draft) => draft.cart.shift())
-    expect((await merge()).cart).toEqual(['jam', 'milk', 'tea'])
-  })
-
-  it('takes an added item for removed if no stored item has its id', async () => {
-    const { edit, update, outcome } = await exported({ cart: [] }, ['/cart'])
-    edit((draft) => draft.cart.push({ productId: 17, size: 'M' }))
-    await outcome()
-    await update((draft) => draft.cart.splice(0, 1, { productId: 19, size: 'M' }))
-    const data = { cart: [{ productId: 19, size: 'M' }] }
-    edit((draft) => Object.assign(draft.cart[0], { size: 'L' }))
-    expect(await outcome()).toEqual({ data, dropped: ['/cart/0/size'] })
-    edit((draft) => draft.cart.pop())
-    expect(await outcome()).toEqual({ data, dropped: [] })
-  })
-
-  it('edits one of two equal items that the document has added, until the session changes one of them', async () => {
-    const { edit, update, merge } = await exported({ rows: [] }, ['/rows'], [], { session: { merge: ['/rows'] } })
-    edit((draft) => draft.rows.push({ id: 1, count: 0 }, { id: 1, count: 0 }))
-    await merge()
-    edit((draft) => draft.rows[1].count++)
-    expect((await merge()).rows).toMatchObject([{ count: 0 }, { count: 1 }])
-    await update((draft) => draft.rows[0].count++)
-    edit((draft) => draft.rows.shift())
     await refuses(merge(), 'DOCUMENT_OUTDATED')
-  })
-
-  it('removes a string that the document has removed and added again', async () => {
-    const { edit, merge } = await exported({ cart: ['tea'] }, ['/cart'])
-    for (const cart of [[], ['tea'], []]) {
-      edit((draft) => draft.cart.splice(0, 1, ...cart))
-      expect(await merge()).toEqual({ cart })
-    }
-  })
-
-  it('removes a string that the document has overwritten and assigned again', async () => {
-    const { edit, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
-    edit((draft) => Object.assign(draft.cart, { 1: 'tea' }))
-    await merge()
-    edit((draft) => {
-      draft.cart.shift()
-      draft.cart[0] = 'jam'
-    })
-    expect(await merge()).toEqual({ cart: ['jam'] })
-    edit((draft) => draft.cart.pop())
-    expect(await merge()).toEqual({ cart: [] })
-  })
-
-  it('removes a text that the document has edited in place, and back', async () => {
-    const { edit, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
-    edit((draft) => {
-      A.updateText(draft, ['cart', 0], 'mate')
-      draft.cart.push('bun')
-    })
-    await merge()
-    edit((draft) => A.updateText(draft, ['cart', 0], 'tea'))
-    await merge()
-    edit((draft) => draft.cart.shift())
-    expect(await merge()).toEqual({ cart: ['jam', 'bun'] })
+    expect((await sessions.get(id))?.data).toEqual({ cart: [{ productId: 7, size: 'L' }] })
   })
 
   it('stores a text that the document has edited in place, and a request has removed', async () => {
-    const { edit, update, merge, outcome } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
+    const { edit, update, outcome } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
     await update((draft) => draft.cart.shift())
     edit((draft) => A.updateText(draft, ['cart', 0], 'green tea'))
     expect(await outcome()).toEqual({ data: { cart: ['green tea', 'jam'] }, dropped: [] })
-    edit((draft) => draft.cart.shift())
-    expect(await merge()).toEqual({ cart: ['jam'] })
-  })
-
-  it('overwrites an item that the document has assigned its own value, and a request another one', async () => {
-    const { edit, update, merge } = await exported({ cart: ['tea', 'jam'] }, ['/cart'])
-    edit((draft) => Object.assign(draft.cart, { 0: 'tea' }))
-    await merge()
-    await update((draft) => Object.assign(draft.cart, { 0: 'mate' }))
-    edit((draft) => Object.assign(draft.cart, { 0: 'coffee' }))
-    expect(await merge()).toEqual({ cart: ['coffee', 'jam'] })
-  })
-
-  it('does not take an item with more fields for an added one without an id', async () => {
-    const { edit, update, merge } = await exported({ cart: [] }, ['/cart'])
-    edit((draft) => draft.cart.push({ product: 'tea', quantity: 1 }))
-    await merge()
-    await update((draft) => draft.cart.pop())
-    await update((draft) => draft.cart.push({ product: 'tea', quantity: 1, size: 'L' }))
-    edit((draft) => draft.cart.pop())
-    await expect(merge()).rejects.toMatchObject({ code: 'DOCUMENT_OUTDATED' })
   })
 
   it('knows the merges of other regions, even if both have merged during a partition', async () => {
@@ -671,7 +545,8 @@ describe('[AM-6] the dropped edits of a merge', () => {
     const like: Edit = (draft) => draft.likes.count.increment(1)
     const liked = await mergeAfter(edit(like), () => sessions.increment(id, '/views', 1))
     expect([liked.data.likes, liked.dropped]).toEqual([{ count: 1 }, []])
-    const reset = await mergeAfter(edit(like), () =>
+    const again = (await exportDocument(sessions, id, { only: ['/likes'], counters: ['/likes/count'] }))!
+    const reset = await mergeAfter(A.change(again, like), () =>
       sessions.update(id, (draft) => void set({ likes: { count: 5 } })(draft)),
     )
     expect([reset.data.likes, reset.dropped]).toEqual([{ count: 5 }, ['/likes/count']])

@@ -90,7 +90,7 @@ describe('stolen refresh tokens', () => {
     async (grace) => {
       const [eu, clock] = await openStepped()
       const reported: string[] = []
-      eu.on('reused', ({ key }) => reported.push(key))
+      eu.on('reused', ({ handle }) => reported.push(handle))
       const { id, handle } = await eu.create({})
       const [owner, thief] = [await eu.rotate(id, { grace: '10m' }), await eu.rotate(id, { grace: '10m' })]
       clock.advance(11 * 60_000)

@@ -41,14 +41,13 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
         `/${name}`,
         async ({ fields }) => {
           await all()
-          // Assigning a new cart would replace the existing one.
           Object.assign(fields.cart as object, { [name]: 1 })
           fields[name] = name
         },
       ]),
     )
     const everything: Route = ({ fields: { a, b, c, d, cart } }) => ({ a, b, c, d, cart })
-    const url = await framework(eu, { '/login': login, ...writes, '/': everything })
+    const url = await framework(eu, { '/login': login, ...writes, '/': everything }, { merge: ['/cart'] })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
     await Promise.all(['a', 'b', 'c', 'd'].map((name) => browser.json('GET', `${url}/${name}`)))

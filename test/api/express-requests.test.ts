@@ -25,7 +25,7 @@ describe('concurrent Express requests', () => {
       req.session.fields = { ...req.session.fields, [String(req.params.name)]: 1 }
       res.json({})
     }
-    const { url } = await serve(eu, { '/login': login, '/write/:name': write, '/': show })
+    const { url } = await serve(eu, { '/login': login, '/write/:name': write, '/': show }, { merge: ['/fields'] })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
     await Promise.all(['a', 'b', 'c'].map((name) => browser.json('GET', `${url}/write/${name}`)))
@@ -89,7 +89,7 @@ describe('concurrent Express requests', () => {
     const logout: RequestHandler = (req, res) => req.session.destroy(() => res.json({}))
     const routes = { '/login': login, '/write/:name': write, '/logout': logout, '/': show }
     const [eu, us] = await Promise.all(
-      [regions.eu, regions.us].map((region) => serve(region, routes, { counters: ['/views'] })),
+      [regions.eu, regions.us].map((region) => serve(region, routes, { counters: ['/views'], merge: ['/fields'] })),
     )
     const browser = new Browser()
     await browser.json('GET', `${eu!.url}/login`)

@@ -291,7 +291,7 @@ describe('rotate', () => {
     expect(rotated.id).not.toBe(old.id)
     expect(emitted).toEqual([])
     expect(await eu.get(old.id)).toBeUndefined()
-    expect(emitted).toEqual([['reused', { handle: old.handle, key: old.handle, origin: 'local' }]])
+    expect(emitted).toEqual([['reused', { handle: old.handle, origin: 'local' }]])
     expect(await eu.get(rotated.id)).toMatchObject({ data: { n: 1 } })
     expect(await eu.count()).toBe(1)
   })
@@ -331,7 +331,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toBeDefined()
     expect(await eu.get(id)).toBeUndefined()
     await until(() => ended.length > 0, 'the end')
-    expect(ended).toEqual([['ended', { handle, key: handle, origin: 'local', reason: 'reused' }]])
+    expect(ended).toEqual([['ended', { handle, origin: 'local', reason: 'reused' }]])
     await until(async () => (await eu.get(rotated.id)) === undefined, 'the end to be seen')
   })
 })
@@ -387,7 +387,7 @@ describe('the sessions of a subject', () => {
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     expect(await eu.endHandle(one.handle, { reason: 'revoked' })).toEqual({ ended: 1, regions: { eu: 'held' } })
-    expect(ended).toEqual([['ended', { handle: one.handle, key: one.handle, origin: 'local', reason: 'revoked' }]])
+    expect(ended).toEqual([['ended', { handle: one.handle, origin: 'local', reason: 'revoked' }]])
     expect([await eu.get(one.id), (await eu.get(other.id))?.id]).toEqual([undefined, other.id])
     expect(await eu.endHandle(one.handle)).toMatchObject({ ended: 0 })
     expect(await eu.endHandle('0'.repeat(32))).toMatchObject({ ended: 0 })
@@ -437,9 +437,7 @@ describe('the limit of sessions per subject', () => {
       clock.advance(1)
     }
     await until(() => ended.length > 0, 'the oldest to be ended')
-    expect(ended).toEqual([
-      ['ended', { handle: sessions[0]!.handle, key: sessions[0]!.handle, origin: 'local', reason: 'displaced' }],
-    ])
+    expect(ended).toEqual([['ended', { handle: sessions[0]!.handle, origin: 'local', reason: 'displaced' }]])
     expect(await handlesOf(eu, 'ada')).toEqual([sessions[1]!.handle, sessions[2]!.handle])
     expect(await eu.get(sessions[0]!.id)).toBeUndefined()
   })

@@ -216,7 +216,7 @@ describe('logout by sid across regions', () => {
     expect(await us.endSubject(undefined, { sid: auth.sid, write: 'all' })).toMatchObject({ ended: 1 })
     expect(await eu.get(id)).toBeUndefined()
     await regions.settled()
-    expect(ended.map((all) => all.map(([, body]) => (body as { key: string }).key))).toEqual([[handle], [handle]])
+    expect(ended.map((all) => all.map(([, body]) => (body as { handle: string }).handle))).toEqual([[handle], [handle]])
     expect([await eu.count(), await us.count(), await eu.isLive(other.handle)]).toEqual([1, 1, true])
   })
 

@@ -23,10 +23,10 @@ describe('the events of a replica', () => {
     await us.end(id, { reason: 'revoked' })
     await regions.settled()
     const emitted = (eu: string, us: string) => [
-      ['created', { handle: key, key, origin: eu }],
-      ['updated', { handle: key, key, origin: us }],
-      ['updated', { handle: key, key, origin: eu }],
-      ['ended', { handle: key, key, origin: us, reason: 'revoked' }],
+      ['created', { handle: key, origin: eu }],
+      ['updated', { handle: key, origin: us }],
+      ['updated', { handle: key, origin: eu }],
+      ['ended', { handle: key, origin: us, reason: 'revoked' }],
     ]
     expect(atEu).toEqual(emitted('local', 'us'))
     expect(atUs).toEqual(emitted('eu', 'local'))
@@ -41,11 +41,8 @@ describe('the events of a replica', () => {
     const idle = await eu.create({}, { idleTimeout: 1 })
     const absolute = await eu.create({}, { maxLifetime: 1 })
     const expected = [
-      ['expired', { handle: sessionKey(idle.id), key: sessionKey(idle.id), origin: 'local', cause: 'idle' }],
-      [
-        'expired',
-        { handle: sessionKey(absolute.id), key: sessionKey(absolute.id), origin: 'local', cause: 'absolute' },
-      ],
+      ['expired', { handle: sessionKey(idle.id), origin: 'local', cause: 'idle' }],
+      ['expired', { handle: sessionKey(absolute.id), origin: 'local', cause: 'absolute' }],
     ]
     await until(() => atEu!.length === 2, 'the expiries in eu')
     expect(atEu).toEqual(expect.arrayContaining(expected))

@@ -15,6 +15,7 @@ describe('the status of a replica', () => {
     await eu.end(id)
     await regions.settled()
     await until(() => eu.status().links.us!.rtt !== undefined, 'a round trip')
+    await until(() => eu.status().unauthenticated?.connections === 0, 'the other handshakes to end')
     const status = eu.status()
     expect(status).toEqual({
       region: 'eu',
@@ -37,8 +38,6 @@ describe('the status of a replica', () => {
         us: {
           state: 'live',
           unacked: expect.any(Number),
-          // The former names of `unacked` and `corrupt`.
-          behind: expect.any(Number),
           lag: expect.any(Number),
           rtt: expect.any(Number),
           skew: expect.any(Number),
@@ -58,23 +57,10 @@ describe('the status of a replica', () => {
           toReceiveBytes: expect.any(Number),
           receiveLag: expect.any(Number),
           copied: 0,
-          capabilities: [
-            'digest',
-            'options',
-            'events',
-            'format',
-            'split',
-            'subjectKey',
-            'lanes',
-            'keys',
-            'vouch',
-            'delays',
-            'skipped',
-          ],
+          capabilities: [],
           differingOptions: [],
         },
       },
-      format: { current: 5, reasons: [] },
       conflicts: {},
       clock: { isTrusted: true, offBy: 0 },
       cache: { entries: 2, bytes: expect.any(Number), hits: expect.any(Number), misses: 0 },
@@ -97,13 +83,13 @@ describe('the status of a replica', () => {
         repaired: { read: 0, digest: 0, corrupt: 0 },
         conflicts: 0,
         reused: 0,
+        expired: 0,
         expiredYoung: 0,
         collected: 0,
         refusedItems: 0,
         catchUps: expect.any(Number),
         fullCatchUps: 0,
         corrupt: 0,
-        rotten: 0,
       },
     })
     expect(us.status()).toMatchObject({ sessions: 1, tombstones: 1, vector: { [status.replica]: 3 } })

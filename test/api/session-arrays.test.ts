@@ -137,7 +137,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-7] overlapping requests under %s merge their array edits exactly as a region does',
+    '[LIST-6] overlapping requests under %s merge their edits of declared arrays exactly as a region does',
     async (app) => {
       const sessions = await WAYS[way]!()
       const random = seeded(way.length + app.length)
@@ -146,15 +146,15 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
         const handlers = Array.from({ length: 3 }, () => anyHandler(random))
         const [region] = listRegions(data)
         const base = region.data
-        for (const { run } of handlers) region.write(run, {}, base)
-        const browser = await APPS[app](sessions, structuredClone(data), {})
+        for (const { run } of handlers) region.write(run, { merge: [''] }, base)
+        const browser = await APPS[app](sessions, structuredClone(data), { merge: [''] })
         const { cookie: _, ...result } = await overlap(browser, ...handlers.map(({ run }) => run))
         expect(result, handlers.map(({ name }) => name).join(' | ')).toEqual(region.data)
       }
     },
   )
 
-  it.each([{}, { merge: ['/cart'] }])(
+  it.each([{ counters: ['/cart/*/quantity'] }, { merge: ['/cart'] }])(
     '[LIST-2] a request can remove an array element after an earlier save (options: %j)',
     async (declared) => {
       const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
@@ -187,7 +187,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
 
 describe('array edits within a request', () => {
   it('[LIST-3] a request that saves an array twice keeps the edits that other requests made before and between its saves', async () => {
-    const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, {})
+    const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, { merge: ['/cart'] })
     const { session, save } = await browser()
     await overlap(browser, ({ cart }) => cart.push(line('cup')))
     session.cart.push(line('pot'))

@@ -230,10 +230,7 @@ describe('end', () => {
     const expired = await eu.create({}, { idleTimeout: '1m' })
     clock.advance(MINUTE)
     expect(await eu.end(expired.id)).toBe(false)
-    expect(emitted[0]).toEqual([
-      'ended',
-      { handle: sessionKey(id), key: sessionKey(id), origin: 'local', reason: 'revoked' },
-    ])
+    expect(emitted[0]).toEqual(['ended', { handle: sessionKey(id), origin: 'local', reason: 'revoked' }])
   })
 
   it('[API-1] `end` leaves no tombstone for an id that all regions confirm as unknown', async () => {
@@ -288,12 +285,12 @@ describe('rotate', () => {
     const [key, next] = [sessionKey(old.id), sessionKey(rotated.id)]
     expect(key === next).toBe(chosen === undefined)
     expect(emitted).toEqual([
-      ['created', { handle: key, key, origin: 'local' }],
+      ['created', { handle: key, origin: 'local' }],
       ...(chosen === undefined
-        ? [['rotated', { handle: key, key, origin: 'local' }]]
+        ? [['rotated', { handle: key, origin: 'local' }]]
         : [
-            ['created', { handle: next, key: next, origin: 'local' }],
-            ['ended', { handle: key, key, origin: 'local', reason: 'rotated' }],
+            ['created', { handle: next, origin: 'local' }],
+            ['ended', { handle: key, origin: 'local', reason: 'rotated' }],
           ]),
     ])
     await eu.touch(rotated.id)
@@ -331,18 +328,17 @@ describe('calls on all sessions', () => {
     await eu.create({}, { idleTimeout: '1m' })
     clock.advance(MINUTE)
     const listed = await all(eu)
-    expect(listed.map(({ key }) => key)).toEqual(
+    expect(listed.map(({ handle }) => handle)).toEqual(
       made
         .slice(1)
         .map(({ id }) => sessionKey(id))
         .sort(),
     )
     for (const session of listed) {
-      expect(Object.keys(session).sort()).toEqual(['createdAt', 'data', 'expiresAt', 'handle', 'key'])
+      expect(Object.keys(session).sort()).toEqual(['createdAt', 'data', 'expiresAt', 'handle'])
       const original = made[session.data.n as number]!
       expect(session).toEqual({
         handle: original.handle,
-        key: sessionKey(original.id),
         data: original.data,
         createdAt: original.createdAt,
         expiresAt: original.expiresAt,

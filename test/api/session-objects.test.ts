@@ -135,7 +135,7 @@ describe('objects in concurrent requests of one region', () => {
     ]).toContainEqual(user)
   })
 
-  it('[DOC-8] carts that concurrent requests create merge into one', async () => {
+  it('[DOC-8] declared carts that concurrent requests create merge into one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const add: RequestHandler = async (req, res) => {
@@ -143,7 +143,7 @@ describe('objects in concurrent requests of one region', () => {
       held(req).fields.cart = { [String(req.params.item)]: 1 }
       res.json({})
     }
-    const { url } = await serve(eu, { '/begin': begin, '/add/:item': add, '/': show })
+    const { url } = await serve(eu, { '/begin': begin, '/add/:item': add, '/': show }, { merge: ['/fields'] })
     const browser = new Browser()
     await browser.json('GET', `${url}/begin`)
     await Promise.all(['tea', 'milk', 'rice'].map((item) => browser.json('GET', `${url}/add/${item}`)))

@@ -79,7 +79,8 @@ test('[EXP-1] [EXP-4] a region reports each expiry once and on time, and purges 
       withRegions(['eu'], { ...OPTIONS, seed: 0 }, async (regions, { time, disks }) => {
         const all: Modelled[] = []
         const reported: string[] = []
-        const listen = (region: Replica) => region.on('expired', ({ key, cause }) => reported.push(`${key} ${cause}`))
+        const listen = (region: Replica) =>
+          region.on('expired', ({ handle, cause }) => reported.push(`${handle} ${cause}`))
         const { fullParts } = disks.get('eu')!
         let now = 0
         const pass = (seconds: number) => {
@@ -214,7 +215,8 @@ test('[EXP-1] a region reports each expiry once, also if it was down at that tim
       // The region waits for its peer's clock, so it reports nothing before the test listens.
       withRegions(['eu', 'us'], { ...OPTIONS, purgeGrace: '1m', seed: 0 }, async (regions, { time, disks }) => {
         const reported: string[] = []
-        const listen = (region: Replica) => region.on('expired', ({ key, origin }) => reported.push(`${key} ${origin}`))
+        const listen = (region: Replica) =>
+          region.on('expired', ({ handle, origin }) => reported.push(`${handle} ${origin}`))
         listen(regions.eu)
         const all = await Promise.all(
           timeouts.map((seconds) => regions.eu.create({}, { idleTimeout: seconds * SECOND })),

@@ -75,7 +75,8 @@ describe('[WEB-31] a cookie that ends with the browser', () => {
     const [first] = await cookiesIn('eu', '', (session) => Object.assign(session, { cart: 1 }).remember(false))
     await regions.settled()
     const second = await cookiesIn('us', first!.split(';')[0]!, (session) => Object.assign(session, { user: 'ada' }))
-    expect(second).toEqual(WITH_BROWSER)
+    // The second cookie has the position of the write.
+    expect(second).toEqual([...WITH_BROWSER, ...WITH_BROWSER])
     // Next.js and SvelteKit write the header themselves.
     expect(parseSetCookie(second[0]!)).not.toHaveProperty('maxAge')
   })

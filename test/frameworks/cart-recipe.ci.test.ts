@@ -16,7 +16,7 @@ import { snippetsOfPage } from '#support/pages/snippets.js'
 import { openRegions, steppedClock } from '#support/regions/region.js'
 import { ROOT } from '#support/sources.js'
 
-const PAGE = 'docs/reference/conflicts.md'
+const PAGE = 'docs/reference/cart.md'
 const RECIPE = snippetsOfPage(PAGE).find(({ mark }) => mark === 'run: cart')!.code
 
 type Mount = (options: { sessions: SessionApi; counters: string[] }) => RequestHandler
@@ -117,6 +117,8 @@ const resultsInTwoRegions = async (mount: Mount): Promise<string[]> => {
   const browsers = await Promise.all(PAIRS.map(() => visitorWithThreeTea(eu)))
   await regions.settled()
   await regions.cut('eu', 'us')
+  // Until a lost link has timed out, a followed read waits for it to return.
+  clock.advance(5_001)
   for (const [index, [first]] of PAIRS.entries()) await eu.send(browsers[index]!, REQUESTS[first]!)
   clock.advance(10)
   for (const [index, [, second]] of PAIRS.entries()) await us.send(browsers[index]!, REQUESTS[second]!)

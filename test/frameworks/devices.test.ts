@@ -5,9 +5,11 @@ import type { AddressInfo } from 'node:net'
 import { session } from '@sojourn/express'
 import type { Replica } from '@sojourn/replica'
 import express from 'express'
-import { devicesHandler, devicesRouter } from 'sojourn/devices'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { type DevicesOptions, devicesHandler, devicesRouter } from 'sojourn/devices'
+import { sessionHandler } from 'sojourn/fetch'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 import { openRegions } from '#support/regions/region.js'
 
 const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0'
@@ -100,10 +102,129 @@ describe('the devices page', () => {
     const response = await answer(new Request('https://shop.example/devices'), { id })
     expect(await response.json()).toMatchObject({ current: handle })
     const ended = await answer(new Request(`${url}?end=${handle}`, { method: 'POST', headers: PAGE }), { id })
-    expect([ended.status, ended.headers.get('location')]).toEqual([303, '?'])
+    expect([ended.status, ended.headers.get('location')]).toEqual([303, '?outcome=ended'])
   })
 
   it('the devices page answers 401 to a visitor who is not logged in', async () => {
     expect((await new Browser().request('GET', `${url}/devices`)).status).toBe(401)
+  })
+
+  it('[WEB-70] the devices page tells a browser that a request from another site has logged nobody out', async () => {
+    const { id, handle } = await sessions.create({}, { subject: 'fay' })
+    const answer = devicesHandler({ sessions })
+    const headers = { ...PAGE, 'sec-fetch-site': 'cross-site', origin: 'https://evil.example' }
+    const refused = await answer(new Request(`${url}?end=${handle}`, { method: 'POST', headers }), { id })
+    const page = await answer(new Request(url + refused.headers.get('location'), { headers: PAGE }), { id })
+    expect([page.status, await page.text()]).toEqual([200, expect.stringContaining('Nobody was logged out')])
+  })
+
+  it.each([
+    ['en', 'ltr'],
+    ['ar', 'rtl'],
+    ['he-IL', 'rtl'],
+    ['fa', 'rtl'],
+    ['pa', 'ltr'],
+    ['pa-Arab', 'rtl'],
+  ])('the devices page in the language %s has the direction %s', async (language, direction) => {
+    const page = await devicesHandler({ sessions, language })(new Request(url, { headers: PAGE }), undefined)
+    expect(await page.text()).toContain(`<html lang="${language}" dir="${direction}">`)
+  })
+
+  it('the devices page takes `sessions` as a promise or a function, which it calls once', async () => {
+    const { id, handle } = await sessions.create({}, { subject: 'gus' })
+    const open = vi.fn(async () => sessions)
+    for (const answer of [open, Promise.resolve(sessions)].map((sessions) => devicesHandler({ sessions })))
+      for (const _ of [1, 2])
+        expect(await (await answer(new Request(url), { id })).json()).toMatchObject({ current: handle })
+    expect(open).toHaveBeenCalledOnce()
+  })
+
+  it("the devices page opens no second store if it has the middleware's function as `sessions`", async () => {
+    const open = vi.fn(async () => sessions)
+    const answer = devicesHandler({ sessions: open })
+    const app = sessionHandler({ sessions: open, subject: ({ user }) => user }, async (request, session) => {
+      session.user = 'hal'
+      await session.save()
+      return answer(request, session)
+    })
+    expect((await app(new Request(url))).status).toBe(200)
+    expect(open).toHaveBeenCalledOnce()
+  })
+})
+
+describe('[WEB-70] the message after a logout', () => {
+  const URL = 'https://shop.example/devices'
+
+  /** Returns the page that a browser ends on. A query that names a device to end is posted. */
+  const pageAfter = async (query: string, session: { id: string }, options: DevicesOptions) => {
+    const request = (search: string | null, method: string) =>
+      devicesHandler(options)(new Request(URL + search, { method, headers: PAGE }), session)
+    const search = query.startsWith('?end=') ? (await request(query, 'POST')).headers.get('location') : query
+    return (await request(search, 'GET')).text()
+  }
+
+  it('a logout is confirmed only if every region has it', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    const { eu: sessions, us } = regions
+    const logIn = () => sessions.create({}, { subject: 'ada', write: 'all', timeout: '30s' })
+    const [here, phone, tablet] = [await logIn(), await logIn(), await logIn()]
+    expect(await pageAfter(`?end=${phone.handle}`, here, { sessions })).toContain('The device is logged out')
+
+    await regions.cut('eu', 'us')
+    const unseen = await us.create({}, { subject: 'ada' })
+    for (const target of [tablet.handle, 'others'])
+      expect(await pageAfter(`?end=${target}`, here, { sessions })).toContain('may still be logged in')
+    const page = await pageAfter(`?end=${unseen.handle}`, here, { sessions })
+    expect(page).toContain('Nobody was logged out')
+    expect(page).toContain('action="?end=others"')
+  })
+
+  it('the page does not say that all other devices are logged out while it lists one', async () => {
+    const { sessions } = await regionOfTest()
+    const here = await sessions.create({}, { subject: 'ada' })
+    expect(await pageAfter('?end=others', here, { sessions })).toContain('All other devices are logged out')
+    await sessions.create({}, { subject: 'ada' })
+    expect(await pageAfter('?outcome=endedOthers', here, { sessions })).not.toContain('are logged out')
+  })
+
+  it('a page in another language has no untranslated link or confirmation, but keeps the warnings', async () => {
+    const { sessions } = await regionOfTest()
+    const here = await sessions.create({}, { subject: 'ada' })
+    const german = { sessions, language: 'de' }
+    expect(await pageAfter('?end=others', here, german)).not.toMatch(/<a |role="status"/)
+    expect(await pageAfter('?end=unknown', here, german)).toContain('Nobody was logged out')
+    expect(await pageAfter('?', here, { ...german, texts: { back: 'Zurück' } })).toContain('<a href="/">')
+    expect(await pageAfter('?', here, { ...german, backUrl: '/konto' })).toContain('<a href="/konto">')
+  })
+})
+
+describe('[WEB-71] the last use of a device', () => {
+  const [MINUTE, HOUR] = [60_000, 3_600_000]
+
+  /** Returns the page's words about another remembered device, which is in use this long after its recorded use. */
+  const shownAfter = async (elapsedMs: number, options?: Omit<DevicesOptions, 'sessions'>) => {
+    const { sessions, clock } = await regionOfTest()
+    const logIn = () => sessions.create({}, { subject: 'ada', idleTimeout: '20d' })
+    const [here, stolen] = [await logIn(), await logIn()]
+    clock.advance(1)
+    await sessions.touch(stolen.id)
+    clock.advance(elapsedMs)
+    await sessions.touch(stolen.id)
+    const request = new Request('https://shop.example/devices', { headers: PAGE })
+    const page = await (await devicesHandler({ sessions, ...options })(request, here)).text()
+    return page.match(/<p>.*<time.*/g)?.map((line) => line.replace(/<.*?>/g, ''))
+  }
+
+  it.each([
+    [0, '1 minute'],
+    [16.5 * MINUTE, '17 minutes'],
+    [2.5 * HOUR, '3 hours'],
+  ])('a device in use does not look idle %i ms after its recorded use', async (elapsedMs, time) => {
+    expect(await shownAfter(elapsedMs)).toEqual([`Last used between ${time} ago and now · eu`])
+  })
+
+  it('a translation without a place for the time is followed by the period', async () => {
+    const german = { language: 'de', texts: { lastUsed: 'Zuletzt benutzt' } }
+    expect(await shownAfter(16.5 * MINUTE, german)).toEqual(['Zuletzt benutzt vor 17 Minuten – jetzt · eu'])
   })
 })

@@ -6,6 +6,7 @@ import type { Response } from 'express'
 import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (response: Response) => unknown> = {
@@ -20,7 +21,7 @@ const ANSWERS: Record<string, (response: Response) => unknown> = {
 const underExpress =
   (module: string): StartApp =>
   async (sessions) => {
-    const { default: express } = await import(module)
+    const { default: express } = await import(specifierOf(module))
     const app = express()
     // Keeps the error page from being logged.
     app.set('env', 'test')
@@ -35,10 +36,7 @@ const underExpress =
     return serving(createServer(app as RequestListener).listen(0, '127.0.0.1'))
   }
 
-for (const [name, module] of [
-  ['Express 4', 'express-4'],
-  ['Express 5', 'express'],
-] as const) {
+for (const [name, module] of [...withOldVersions(['Express 4', 'express-4']), ['Express 5', 'express']] as const) {
   describeFramework(name, underExpress(module))
   describeAnswers(name, underExpress(module), { '/redirect': 302, '/stream': 200, '/throw': 409, '/large': 413 })
 }

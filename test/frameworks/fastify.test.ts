@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { answer } from './routes.mjs'
 
@@ -29,7 +30,7 @@ const ANSWERS: Record<string, (reply: FastifyReply) => unknown> = {
 const underFastify =
   (module: string): StartApp =>
   async (sessions) => {
-    const { default: fastify } = await import(module)
+    const { default: fastify } = await import(specifierOf(module))
     const app: FastifyInstance = fastify()
     await app.register(session, { sessions, ...CONTRACT_OPTIONS })
     for (const [path, special] of Object.entries(ANSWERS))
@@ -43,7 +44,7 @@ const underFastify =
   }
 
 for (const [name, start] of [
-  ['Fastify 4', underFastify('fastify-4')],
+  ...withOldVersions(['Fastify 4', underFastify('fastify-4')]),
   ['Fastify 5', underFastify('fastify')],
   ['Fastify 5 over HTTP/2', overHttp2(underFastify('fastify'))],
 ] as const) {

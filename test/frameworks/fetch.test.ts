@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { serveFetch } from '#support/adapters/fetch-server.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { openRegions } from '#support/regions/region.js'
 import { answer } from './routes.mjs'
 
@@ -21,7 +22,7 @@ const underFetch: StartApp = (sessions) =>
 const underHono =
   (module: string): StartApp =>
   async (sessions) => {
-    const { Hono } = await import(module)
+    const { Hono } = await import(specifierOf(module))
     const app = new Hono()
     app.use(session({ sessions, ...CONTRACT_OPTIONS }))
     // biome-ignore lint/suspicious/noExplicitAny: the versions have different types.
@@ -30,7 +31,7 @@ const underHono =
   }
 
 describeFramework('Fetch', underFetch)
-describeFramework('Hono 4.5', underHono('hono-4.5'))
+for (const module of withOldVersions('hono-4.5')) describeFramework('Hono 4.5', underHono(module))
 describeFramework('Hono 4', underHono('hono'))
 describeFramework('Fetch over HTTP/2', overHttp2(underFetch))
 describeFramework('Hono 4 over HTTP/2', overHttp2(underHono('hono')))
@@ -103,15 +104,14 @@ describe('sessionHandler for the Fetch API', () => {
     expect(await (await app.request('/')).text()).toBe('guest')
   })
 
-  it.each([
+  it.each<readonly [module: string, handler: string]>([
     ['hono', 'default'],
     ['hono', 'own'],
-    ['hono-4.5', 'default'],
-    ['hono-4.5', 'own'],
+    ...withOldVersions(['hono-4.5', 'default'], ['hono-4.5', 'own']),
   ])(
     '[WEB-3] with %s and its %s error handler, a failed save still sends the cookie of a logout',
     async (module, handler) => {
-      const app: Hono = new (await import(module)).Hono()
+      const app: Hono = new (await import(specifierOf(module))).Hono()
       if (handler === 'own') app.onError((_error, c) => c.text('Sorry', 500))
       app.use(session<Shop>({ sessions, cookie: { url: 'http://localhost' } })).get('/:step', async (c) => {
         c.header('set-cookie', 'theme=dark')

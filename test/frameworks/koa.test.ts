@@ -9,6 +9,7 @@ import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { answer } from './routes.mjs'
 
 const ANSWERS: Record<string, (ctx: Koa.Context) => void> = {
@@ -27,7 +28,7 @@ const ANSWERS: Record<string, (ctx: Koa.Context) => void> = {
 const underKoa =
   (module: string): StartApp =>
   async (sessions) => {
-    const { default: Framework } = await import(module)
+    const { default: Framework } = await import(specifierOf(module))
     const app: Koa = new Framework()
     app.silent = true
     app.use(async (ctx, next) => {
@@ -55,7 +56,7 @@ const underKoa =
   }
 
 for (const [name, start] of [
-  ['Koa 2', underKoa('koa-2')],
+  ...withOldVersions(['Koa 2', underKoa('koa-2')]),
   ['Koa 3', underKoa('koa')],
   ['Koa 3 over HTTP/2', overHttp2(underKoa('koa'))],
 ] as const) {

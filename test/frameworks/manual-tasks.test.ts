@@ -94,8 +94,11 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     const visitor = browser.copy()
     await send('POST /login', { user: 'ada' })
     expect([await data(), await data(visitor)]).toEqual([{ cart: ['tea'], user: 'ada' }, {}])
+    expect((await send('POST /login', {})).status).toBe(400)
+    await send('POST /login', { user: 'bob' })
+    expect(await data()).toEqual({ user: 'bob' })
     const user = browser.copy()
-    expect(await (await send('POST /logout')).json()).toEqual({ goodbye: 'ada' })
+    expect(await (await send('POST /logout')).json()).toEqual({ goodbye: 'bob' })
     expect(await data(user)).toEqual({})
   },
   'docs/reference/frameworks.md, Remember me': async ({ send }) => {
@@ -133,11 +136,6 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await data()).toEqual({})
   },
 
-  'docs/reference/conflicts.md, Change objects in place': async ({ store, overlap, data }) => {
-    await store({ user: 'ada' })
-    await overlap(['POST /cart/tea'], ['POST /cart/honey'])
-    expect((await data()).cart).toEqual({ tea: 1, honey: 1 })
-  },
   'docs/reference/conflicts.md, Count': async ({ send, overlap, data }) => {
     await send('POST /view')
     await overlap(['POST /view'], ['POST /view'])
@@ -145,28 +143,12 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     await overlap(['POST /reset'], ['POST /reset'])
     expect(await data()).toEqual({})
   },
-  'docs/reference/conflicts.md, Arrays': async ({ store, overlap, data }) => {
+  'docs/reference/conflicts.md, Objects and arrays': async ({ store, overlap, data }) => {
     await store({ user: 'ada' })
     await overlap(['POST /cart/tea'], ['POST /cart/honey'])
     await overlap(['DELETE /cart/tea'], ['POST /cart/milk'])
     expect((await data()).cart).toEqual(['honey', 'milk'])
   },
-  'docs/reference/conflicts.md, Keep fields consistent': async ({ send, overlap, data }) => {
-    await send('POST /cart/tea', { price: 1 })
-    await overlap(['POST /cart/honey', { price: 2 }], ['POST /cart/milk', { price: 4 }])
-    expect((await data()).cart).toBeOneOf([
-      { items: { tea: 1, honey: 2 }, total: 3 },
-      { items: { tea: 1, milk: 4 }, total: 5 },
-    ])
-  },
-  'docs/reference/conflicts.md, Read your writes': async ({ store, data }) => {
-    const [first, second] = [cookieOf(await store({ step: 1 })), cookieOf(await store({ step: 2 }))]
-    // The cookie carries the position of the last write.
-    expect(second).toMatch(/^sid=/)
-    expect(second.split(';')[0]).not.toBe(first.split(';')[0])
-    expect(await data()).toEqual({ step: 2 })
-  },
-
   'docs/guide/quorums.md, In a handler': async ({ send, data, store, sessions }) => {
     const [connected, partitioned, lagging] = [new Browser(), new Browser(), new Browser()]
     for (const browser of [connected, partitioned, lagging]) await store({ order: 1 }, browser)

@@ -25,10 +25,10 @@ const withDescriptorsOf = (object: object): AnyData =>
 
 describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
   /** Returns a function that makes a request with a stored session. */
-  const browser = async () => {
+  const browser = async (merge: string[] = []) => {
     const { replica, url } = await opened.serve()
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
-    const middleware = new SessionMiddleware({ sessions, cookie: CONTRACT_OPTIONS.cookie })
+    const middleware = new SessionMiddleware({ sessions, cookie: CONTRACT_OPTIONS.cookie, merge })
     let cookie = ''
     const request = async (use: (session: AnyData, visit: RequestSession) => unknown) => {
       const visit = await middleware.open({ method: 'GET', headers: { cookie } })
@@ -109,7 +109,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
   })
 
   it.each([1, 2, 3])('[LIST-3] an array that is first read after %i saves still merges', async (saves) => {
-    const request = await browser()
+    const request = await browser(['/cart'])
     await request(async (session) => {
       for (let save = 0; save < saves; save++) await Object.assign(session, { views: save + 2 }).save()
       await request(({ cart }) => cart.push({ sku: 'pot' }))

@@ -94,7 +94,7 @@ const repeatUntil = async (isOver: () => boolean, action: () => Promise<void>): 
 
 const listed = async (replica: Replica): Promise<Map<string, unknown>> => {
   const found = new Map<string, unknown>()
-  for await (const { key, data } of replica.sessions()) found.set(key, data)
+  for await (const { handle, data } of replica.sessions()) found.set(handle, data)
   return found
 }
 

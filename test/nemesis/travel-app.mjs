@@ -7,9 +7,9 @@ import { SojournStore, session } from '../../packages/sojourn/dist/express.js'
 const SECRET = 'the secret of the travelling shop, which signs nothing of value'
 
 const SESSIONS = {
-  follow: (sessions) =>
-    session({ sessions, follow: true, subject: (data) => data.user, cookie: { insecureLocalhost: true } }),
-  middleware: (sessions) => session({ sessions, subject: (data) => data.user, cookie: { insecureLocalhost: true } }),
+  follow: (sessions) => session({ sessions, subject: (data) => data.user, cookie: { insecureLocalhost: true } }),
+  middleware: (sessions) =>
+    session({ sessions, follow: false, subject: (data) => data.user, cookie: { insecureLocalhost: true } }),
   store: (sessions) =>
     expressSession({ store: new SojournStore({ sessions }), secret: SECRET, resave: false, saveUninitialized: false }),
 }

@@ -66,6 +66,9 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   nextId: `${'a'.repeat(22)}.${'b'.repeat(22)}`,
   writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
   hasSuccessor: true,
+  isVisitor: true,
+  awaitsLinks: true,
+  skipsPeers: true,
   firstHandle: HANDLE,
   reopens: true,
   keptForMs: 60_000,
@@ -74,6 +77,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   shard: 3,
   ifKnown: true,
   readSet: ['/cart'],
+  uses: { readAt: `${HANDLE}.1x`, reads: ['cart'], assigns: ['isPaid'], request: 7, isStale: false, prevails: true },
   readAt: `${HANDLE}.1y`,
   dataHash: HANDLE,
   isNewId: true,
@@ -81,7 +85,6 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   mergeLogHash: HANDLE,
   waitedMs: 250,
   sender: HANDLE,
-  isUntimed: true,
   unlessAfter: `${HANDLE}.1z`,
 }
 

@@ -19,5 +19,5 @@ export const runs = (n: number): number => Math.max(1, Math.round(n * Number(SOJ
 /** False in a run that is shorter than that of `npm test`. Its few cases need not reach each rare situation. */
 export const HAS_USUAL_RUNS = Number(SOJOURN_RUNS) >= 0.2
 
-/** `npm run test:all` sets this: tests then include old versions, every engine and every seeded bug. */
+/** `npm run test:all` sets this: tests then include the previous release, every engine and every seeded bug. */
 export const EVERYTHING = ['TESTS', 'ENGINES', 'MUTATIONS'].some((name) => process.env[`SOJOURN_${name}`] === 'all')

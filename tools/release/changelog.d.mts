@@ -1,4 +1,2 @@
 /** Types of changelog.mjs, for its test. */
-export declare const noteOf: (changeset: string) => string
-export declare const released: (changelog: string, notes: readonly string[], version: string) => string
-export const increaseOf: (changesets: readonly string[]) => 'major' | 'minor' | 'patch'
+export declare const released: (changelog: string, version: string) => string

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 /** A relative path in an import, an export or an `import()` type. */
 const RELATIVE_IMPORT = /(?<=(?:from |import[ (])['"])\.[^'"]+\.c?js(?=['"])/g
 
-/** Returns the declaration files in the `exports` or `imports` of a manifest, under any condition. */
+/** Returns the declaration files in the `exports` of a manifest, under any condition. */
 const typesIn = (target) =>
   typeof target === 'string'
     ? [target].filter((path) => /\.d\.c?ts$/.test(path))
@@ -17,11 +17,11 @@ const typesIn = (target) =>
 /**
  * @param {string} lib
  * @param {readonly string[]} files all declaration files in `lib`
- * @param {{ exports: object, imports: object }} manifest the top manifest
+ * @param {{ exports: object }} manifest the top manifest
  */
-export const removeUnreachedDeclarations = (lib, files, { exports, imports }) => {
+export const removeUnreachedDeclarations = (lib, files, { exports }) => {
   const unreached = new Set(files)
-  const queue = typesIn([exports, imports]).map((path) => join(lib, path.slice('./lib/'.length)))
+  const queue = typesIn(exports).map((path) => join(lib, path.slice('./lib/'.length)))
   for (const file of queue) {
     // This passes over a file that was reached before, and over a path in a comment's example.
     if (!unreached.delete(file)) continue

@@ -5,7 +5,6 @@ export interface Manifest {
   readonly private?: boolean
   readonly keywords?: readonly string[]
   readonly exports: { readonly [entryPoint: string]: unknown }
-  readonly imports?: { readonly [specifier: string]: unknown }
   readonly bin?: { readonly [command: string]: string }
   readonly dependencies?: { readonly [name: string]: string }
   readonly peerDependencies?: { readonly [name: string]: string }

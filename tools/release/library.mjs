@@ -53,8 +53,6 @@ export const writeLibrary = async (lib) => {
     const specifierOf = (specifier, name, subpath) => {
       const entry = workspaces.get(name)?.exports[`.${subpath}`]
       if (!entry) throw new Error(`packages/${path} names ${specifier}, which no shipped workspace exports`)
-      // A path cannot choose a file by the runtime, so `imports` of the top manifest does that.
-      if (entry.worker) return `#sojourn/${name}${subpath}`
       const target = relative(dirname(path), join(name, entry.default)).replaceAll('\\', '/')
       return target.startsWith('.') ? target : `./${target}`
     }

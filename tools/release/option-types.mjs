@@ -79,7 +79,7 @@ const membersOf = (options, indent, isComplete = false) =>
       ]
     if (option.named !== undefined)
       return [...doc, `${indent}readonly ${name}${mark}: Partial<${option.named}>${orNone}`]
-    const end = mark === '' ? '}' : '} | undefined'
+    const end = `}${option.takesFalse ? ' | false' : ''}${orNone}`
     return [...doc, `${indent}readonly ${name}${mark}: {`, ...membersOf(inside, `${indent}  `), `${indent}${end}`]
   })
 
@@ -138,7 +138,7 @@ const PACKAGES = [
     imports: [
       "import type { Clock, Duration, Random, Size } from '@sojourn/core/internal'",
       "import type { Fetch } from '@sojourn/net'",
-      "import type { LinkChange } from './options.js'",
+      "import type { ConnectionChange } from './options.js'",
       "import type { Dial, TlsOptions } from './websocket.js'",
     ],
     tables: CLIENT_OPTIONS,
@@ -164,7 +164,7 @@ const PACKAGES = [
     path: 'packages/middleware/src',
     about: 'The options of sessions in web frameworks',
     imports: [
-      "import type { AnyData, Clock, Duration, Random, SessionApi } from '@sojourn/core/internal'",
+      "import type { AnyData, Clock, Duration, Random } from '@sojourn/core/internal'",
       "import type { DeviceTexts } from './devices/page.js'",
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
       "import type { FormerSessions } from './adoption/adoption.js'",

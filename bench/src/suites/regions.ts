@@ -37,7 +37,7 @@ const redis =
   }
 
 const sojourn =
-  (write: 'local' | 'majority', { follow = false } = {}): Setup =>
+  (write: 'local' | 'majority', follow?: false): Setup =>
   async (run, network) => {
     const ports = await freePorts(REGIONS.length)
     const stores = REGIONS.map(async (region, index): Promise<AppStore> => {
@@ -45,7 +45,7 @@ const sojourn =
       for (const [other, peer] of REGIONS.entries())
         if (peer !== region) peers[peer] = `ws://127.0.0.1:${await network.route(region, peer, ports[other]!)}`
       const links = { listen: { port: ports[index]! }, peers, secret: 'the same secret in all regions' }
-      const location = join(run.directory, `${follow ? 'follow' : write}-${region}`)
+      const location = join(run.directory, `${follow ?? write}-${region}`)
       return { kind: 'session()', follow, options: { region, location, ...links, consistency: { write } } }
     })
     return Promise.all(stores)
@@ -158,7 +158,7 @@ export const regions = async (run: Run): Promise<Table> => {
     'one Redis': run.hasRedis && !run.isHeadlines ? redis(false) : undefined,
     'Redis with replicas': run.hasRedis ? redis(true) : undefined,
     Sojourn: sojourn('local'),
-    'Sojourn, `follow`': sojourn('local', { follow: true }),
+    'Sojourn, `follow: false`': sojourn('local', /* follow */ false),
     'Sojourn, majority writes': run.isHeadlines ? undefined : sojourn('majority'),
   }
   const figures = await eachColumn(setups, (setup, column) => {

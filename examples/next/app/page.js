@@ -1,24 +1,87 @@
 import { Suspense } from 'react'
+import { formatPrice, linesOf, PRODUCTS, totalOf } from '../catalog.js'
 import { getSession } from '../sessions.js'
+import { add, remove } from './actions.js'
 
-const add = async (form) => {
-  'use server'
-  const session = await getSession()
-  session.cart ??= []
-  session.cart.push(form.get('item'))
-  await session.save()
+// These forms load a new page, so the browser's router keeps nothing of the previous user.
+const Account = async () => {
+  const { user } = await getSession()
+  if (user === undefined)
+    return (
+      <form className="row" method="post" action="/login">
+        <label>
+          Name <input name="user" required maxLength={40} pattern=".*\S.*" autoComplete="username" />
+        </label>
+        <button type="submit">Log in</button>
+      </form>
+    )
+  return (
+    <form className="row" method="post" action="/logout">
+      <span>
+        Logged in as <bdi>{user}</bdi>
+      </span>
+      <a href="/devices">Your devices</a>
+      <button type="submit">Log out</button>
+    </form>
+  )
 }
 
-const Cart = async () => {
-  const { cart = [] } = await getSession()
-  return <p>Cart: {cart.join(', ')}</p>
-}
-
-export default () => (
-  <form action={add}>
-    <Suspense>
-      <Cart />
-    </Suspense>
-    <input name="item" /> <button type="submit">Add</button>
+const ProductButton = ({ action, text, id, name }) => (
+  <form action={action}>
+    <input type="hidden" name="product" value={id} />
+    <button type="submit" aria-label={`${text} ${name}`}>
+      {text}
+    </button>
   </form>
 )
+
+const Cart = async () => {
+  const lines = linesOf((await getSession()).cart)
+  if (lines.length === 0) return <p>Your cart is empty.</p>
+  return (
+    <>
+      <ul>
+        {lines.map(({ id, name, cents, quantity }) => (
+          <li key={id}>
+            <span>{`${quantity} × ${name}`}</span> {formatPrice(quantity * cents)}
+            <ProductButton action={remove} text="Remove" id={id} name={name} />
+          </li>
+        ))}
+      </ul>
+      <p>
+        <strong>Total: {formatPrice(totalOf(lines))}</strong>
+      </p>
+    </>
+  )
+}
+
+export default function Shop() {
+  return (
+    <main>
+      <h1>Shop</h1>
+      <section>
+        <h2>Account</h2>
+        <Suspense>
+          <Account />
+        </Suspense>
+      </section>
+      <section>
+        <h2>Products</h2>
+        <ul>
+          {PRODUCTS.map(({ id, name, cents }) => (
+            <li key={id}>
+              <span>{name}</span> {formatPrice(cents)}
+              <ProductButton action={add} text="Add" id={id} name={name} />
+            </li>
+          ))}
+        </ul>
+      </section>
+      <section id="cart">
+        <h2>Cart</h2>
+        <Suspense>
+          <Cart />
+        </Suspense>
+      </section>
+    </main>
+  )
+}

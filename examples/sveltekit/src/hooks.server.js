@@ -1,8 +1,12 @@
+import { existsSync } from 'node:fs'
 import { register } from 'prom-client'
+import { openRegion } from 'sojourn'
 import { registerMetrics } from 'sojourn/metrics'
-import { openRegion } from 'sojourn/region'
 import { session } from 'sojourn/sveltekit'
 import { building } from '$app/env'
+
+// SvelteKit does not put .env into process.env.
+if (existsSync('.env')) process.loadEnvFile()
 
 // In production, set these. A `postgres://` address needs the package pg.
 const { APP_URL = 'http://localhost:3000', DATABASE_URL = './data/eu', SOJOURN_SECRET, HOST } = process.env
@@ -10,9 +14,13 @@ const { APP_URL = 'http://localhost:3000', DATABASE_URL = './data/eu', SOJOURN_S
 export const handle = session({
   sessions: () =>
     openRegion({ region: 'eu', location: DATABASE_URL, secret: SOJOURN_SECRET, processes: { host: HOST } }),
-  merge: ['/cart'], // also joins two carts that requests begin at the same time
   cookie: { url: APP_URL },
-  signed: SOJOURN_SECRET !== undefined,
+  signed: true,
+  subject: (session) => session.user,
+  // Overlapping requests keep each other's products, and their quantities add up.
+  merge: ['/cart'],
+  counters: ['/cart/*'],
+  cacheControl: 'private, no-store', // so that the Back button shows no account after a logout
 })
 
 /** SvelteKit calls this when the server starts. The region closes by itself after the last request. */

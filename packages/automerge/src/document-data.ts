@@ -58,7 +58,7 @@ export const originsIn = (base: readonly unknown[], next: readonly unknown[]): n
 }
 
 /** True if an element has not been assigned between two states of its list, not even its earlier value. */
-export const haveSameWrite = (base: object, from: number, next: object, index: number): boolean =>
+const haveSameWrite = (base: object, from: number, next: object, index: number): boolean =>
   sources.get(base)?.writeAt?.(from) === sources.get(next)?.writeAt?.(index)
 
 /** True if the document has inserted an item into a list. */

@@ -21,7 +21,7 @@ import {
   objectIdOf,
   originsIn,
 } from './document-data.js'
-import { checkItemsAreKnown, joinsStoredList, separateInsertions, storedIndexesOf } from './list-items.js'
+import { joinsStoredList, separateInsertions, storedIndexesOf } from './list-items.js'
 import type { DataVersions } from './selection.js'
 
 export interface DocumentEdits extends Lineage {
@@ -45,7 +45,6 @@ const MAX_COUNTER_POINTERS = 1_024
 /**
  * Also prepares the lists of `versions.base` for their insertions, unless they are `atomic`, and so written whole.
  * @param data the session's data
- * @throws DOCUMENT_OUTDATED
  */
 export const editsBetween = (versions: DataVersions, data?: object, atomic?: PointerSet): DocumentEdits => {
   const assigned: Pointer[] = []
@@ -68,10 +67,8 @@ export const editsBetween = (versions: DataVersions, data?: object, atomic?: Poi
     const isInPlace = haveSameObjectId(base, next)
     if (!isInList && (isInPlace || joinsStoredList(base, next, stored))) lists.push(pattern)
     if (isInPlace) origins.set(path, knownOrigins)
-    if (isInPlace && !(atomic && isAtOrBelow(atomic, path))) {
-      checkItemsAreKnown(items, next, path)
-      if (hasInsertion(items, next)) separateInsertions(items, next, storedItems)
-    }
+    if (hasInsertion(items, next) && !(atomic && isAtOrBelow(atomic, path)))
+      separateInsertions(items, next, storedItems)
     for (const [index, from] of matchElements(items, next, knownOrigins).entries()) {
       // A new item is written whole, even if it resembles a removed one. Its counters are then no differences.
       if (isInPlace && objectIdOf(next[index]) && knownOrigins[index] === NEW) continue

@@ -1,5 +1,5 @@
 /**
- * Compares the history of a document with a session's merge log, to find the changes that are new (ADR 138).
+ * Compares the history of a document with a session's merge log, to find out whether it has been merged (ADR 138).
  *
  * A change's *rank* is the epoch of its export, and then its depth: the length of the longest chain of changes that leads
  * to it. So a writer's changes have rising ranks, and the log needs only the latest one of each writer.
@@ -47,13 +47,6 @@ export interface DocumentHistory {
   readonly heads: Heads
   /** Each change follows its dependencies. */
   readonly changes: readonly RankedChange[]
-}
-
-export interface NewChanges {
-  /** The state of the document that the session already has. */
-  readonly mergedHeads: Heads
-  /** The entries that the merge adds to the log. Empty if no change is new. */
-  readonly entries: MergeLog
 }
 
 const refuse = (problem: string): never => {
@@ -120,22 +113,33 @@ export const historyOf = (document: Doc<unknown>, handle: SessionKey): DocumentH
 export const nextEpochOf = (log: MergeLog): number =>
   log === '' ? 0 : Number.parseInt(log.slice(0, EPOCH_DIGITS), 16) + 1
 
-/** @throws DOCUMENT_INVALID; DOCUMENT_OUTDATED if the log cannot tell whether a change was merged */
-export const newChangesOf = ({ header, exportHash, changes }: DocumentHistory, log: MergeLog): NewChanges => {
+const outdated = (problem: string, details?: { limit: number }): SojournError =>
+  new SojournError('DOCUMENT_OUTDATED', `mergeDocument: ${problem}. Start from a new export`, details)
+
+/**
+ * Returns the entries that a merge adds to the log: none if the session has all changes of the document.
+ * @throws DOCUMENT_INVALID; DOCUMENT_OUTDATED if it has only some of them, or if the log cannot tell
+ */
+export const newEntriesOf = ({ header, exportHash, changes }: DocumentHistory, log: MergeLog): MergeLog => {
   if (header.epoch > nextEpochOf(log) + MAX_EPOCH_LEAD) refuse('the document is no export that this region can know')
   const ranks = ranksIn(log)
-  const logged = changes.filter(({ writer, rank }) => rank <= (ranks.get(writer) ?? ''))
-  const merged = new Set(withAncestors(changes, [exportHash, ...logged.map((change) => change.hash)]))
-  const added = changes.filter((change) => !merged.has(change))
+  const edits = changes.filter((change) => change.hash !== exportHash)
+  const logged = edits.filter(({ writer, rank }) => rank <= (ranks.get(writer) ?? ''))
+  const merged = new Set(
+    withAncestors(
+      edits,
+      logged.map((change) => change.hash),
+    ),
+  )
+  if (merged.size === edits.length) return ''
+  // Nothing records which stored items the merged edits have become, so further edits could reach the wrong ones.
+  if (merged.size > 0) throw outdated('this export has been merged already, and has further edits')
   // A full log may have dropped entries, but none above its lowest one.
   const floor = ranks.size < MAX_MERGE_LOG_ENTRIES ? '' : [...ranks.values()].at(-1)!
-  if (added.some(({ rank }) => rank <= floor))
-    throw new SojournError(
-      'DOCUMENT_OUTDATED',
-      `mergeDocument: the session has since merged the edits of ${MAX_MERGE_LOG_ENTRIES} later writers, and no longer knows whether it has these. Start from a new export`,
+  if (edits.some(({ rank }) => rank <= floor))
+    throw outdated(
+      `the session has since merged the edits of ${MAX_MERGE_LOG_ENTRIES} later writers, and no longer knows whether it has these`,
       { limit: MAX_MERGE_LOG_ENTRIES },
     )
-  const ancestors = new Set([...merged].flatMap(({ deps }) => deps))
-  const mergedHeads = [...merged].map((change) => change.hash).filter((head) => !ancestors.has(head))
-  return { mergedHeads, entries: joinMergeLogs(added.map(({ rank, writer }) => rank + writer)) }
+  return joinMergeLogs(edits.map(({ rank, writer }) => rank + writer))
 }

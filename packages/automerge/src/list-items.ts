@@ -6,27 +6,18 @@ import {
   isContainer,
   isPlainObject,
   itemIdOf,
-  lookupKeyOf,
   matchElements,
   NEW,
-  type Pointer,
-  SojournError,
   sameValue,
   tokenFor,
   UNKNOWN_ELEMENT,
 } from '@sojourn/core/internal'
-import { fieldOf, hasCounterAt, isUnedited, originsIn } from './document-data.js'
+import { fieldOf, originsIn } from './document-data.js'
 
 type Items = readonly unknown[]
 
-/** Items that an earlier merge has added, and that cannot be told from other items of the session any more. */
-const uncertainItems = new WeakSet<object>()
-
 /** The id fields that name the item itself. Others, such as `productId`, may be shared by its variants. */
 const OWN_ID_FIELDS = ['id', 'sku', 'key', 'uuid']
-
-const pick = (item: object, isKept: (key: string, value: unknown) => boolean) =>
-  Object.fromEntries(Object.entries(item).filter(([key, value]) => isKept(key, value)))
 
 /** Returns a function that reduces an item to its id fields, if it has an id of its own that no list has twice. */
 const byUniqueId = (...lists: Items[]) => {
@@ -39,18 +30,11 @@ const byUniqueId = (...lists: Items[]) => {
   return (item: unknown) => (hasOwnId(item) && !repeatedIds.has(itemIdOf(item)) ? { id: itemIdOf(item) } : item)
 }
 
-/** Returns the part of an item that says which one it is: its id fields and texts, or without ids, all but its counters. */
-const nameOf = (item: unknown, counterKeys: ReadonlySet<string>): unknown => {
-  if (!isPlainObject(item)) return item
-  const id = itemIdOf(item)
-  return [id, pick(item, (key, value) => (id ? typeof value === 'string' : !counterKeys.has(key)))]
-}
-
 /** Removes the fields that none of `items` has from each stored item that still has an id without them. */
 const withoutNewFields = (stored: Items, items: Items): Items => {
   const keys = new Set(items.filter(isPlainObject).flatMap(Object.keys))
   return stored.map((item) => {
-    const known = isPlainObject(item) && pick(item, (key) => keys.has(key))
+    const known = isPlainObject(item) && Object.fromEntries(Object.entries(item).filter(([key]) => keys.has(key)))
     return itemIdOf(known) ? known : item
   })
 }
@@ -61,41 +45,6 @@ export const mayBeChangedIn = (stored: Items, items: Items, matches: readonly nu
   const others = withoutNewFields(stored, items).filter((item, index) => isContainer(item) && !matched.has(index))
   const ids = new Set(others.map(itemIdOf))
   return (item: unknown) => isContainer(item) && (itemIdOf(item) ? ids.has(itemIdOf(item)) : others.length > 0)
-}
-
-/**
- * Returns the index of each item that an earlier merge has added: that of an equal stored item, or else of one with its
- * name. Nothing records which element such an item has become, so this also notes where the result is uncertain.
- */
-export const findAddedItems = (stored: Items, added: Items): number[] => {
-  const counterKeysOf = (item: object) => Object.keys(item).filter((key) => hasCounterAt(item, key))
-  const counterKeys = new Set(added.filter(isPlainObject).flatMap(counterKeysOf))
-  const known = withoutNewFields(stored, added)
-  const reduce = byUniqueId(known, added)
-  const storedNames = known.map((item) => nameOf(reduce(item), counterKeys))
-  const names = added.map((item) => nameOf(reduce(item), counterKeys))
-  const byValue = matchElements(stored, added, [], /* byIds */ false)
-  const matches = matchElements(storedNames, names, byValue, /* byIds */ false)
-  const keys = [...names, ...storedNames].map((name) => lookupKeyOf(name))
-  const counts = new Map<string, number>()
-  for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1)
-  // The session has changed or removed one of several items with such a name.
-  const ambiguousKeys = new Set(keys.filter((key, index) => byValue[index] === NEW && counts.get(key)! > 2))
-  const mayBeChanged = mayBeChangedIn(stored, added, matches)
-  for (const [index, item] of added.entries())
-    if (isContainer(item) && (ambiguousKeys.has(keys[index]!) || (matches[index] === NEW && mayBeChanged(item))))
-      uncertainItems.add(item)
-  return matches
-}
-
-/** @throws DOCUMENT_OUTDATED if the document has edited or removed an item that may be another one in the session */
-export const checkItemsAreKnown = (base: Items, next: Items, path: Pointer): void => {
-  const nextItems = new Map(originsIn(base, next).map((from, index) => [from, next[index]]))
-  if (base.some((item, from) => uncertainItems.has(item as object) && !isUnedited(item, nextItems.get(from))))
-    throw new SojournError(
-      'DOCUMENT_OUTDATED',
-      `mergeDocument: the document has edited an item of ${path} that an earlier merge has added, and that the session has changed or removed since. Start from a new export`,
-    )
 }
 
 /** True if the session has another list than the one that was read. A list inside an unconverted array has no token. */

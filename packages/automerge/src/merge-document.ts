@@ -1,8 +1,8 @@
 /**
  * Merges an edited export back into its session (ADR 138).
  *
- * Automerge's operations are not replayed. A merge is one `replace`, from the state of the document that the session
- * already has to its latest one. So Sojourn's rules decide each conflict, as they do for a slow request.
+ * Automerge's operations are not replayed. A merge is one `replace`, from the exported state of the document to its
+ * latest one. So Sojourn's rules decide each conflict, as they do for a slow request.
  */
 import type { Doc } from '@automerge/automerge'
 import type { AnyData, ReplaceOptions, Session, SessionApi } from '@sojourn/core'
@@ -17,6 +17,7 @@ import {
   type MergeLogCall,
   pointerSet,
   refuseOption,
+  SKIP_PEERS,
   sessionKey,
   sessionNotFound,
   tryOrUndefined,
@@ -25,8 +26,7 @@ import {
 import { type DocumentFields, DocumentReader } from './document-data.js'
 import { type DocumentEdits, editsBetween } from './document-edits.js'
 import { droppedInFields } from './dropped-edits.js'
-import { type DocumentHistory, historyOf, type NewChanges, newChangesOf } from './history.js'
-import { identify } from './identities.js'
+import { type DocumentHistory, historyOf, newEntriesOf } from './history.js'
 import { MERGE_TABLE, type MergeDocumentOptions } from './options.js'
 import { type DataVersions, graft, selectionOf } from './selection.js'
 
@@ -61,19 +61,11 @@ const atomicOf = (sessions: object): readonly string[] =>
 
 type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
 
-/** Returns the state of the document that the session already has, with its identities, and the latest one. */
-const versionsOf = (
-  document: Doc<unknown>,
-  history: DocumentHistory,
-  { mergedHeads }: NewChanges,
-  stored: DocumentFields,
-): DataVersions => {
+/** Returns the exported state of the document, with its identities, and the latest one. */
+const versionsOf = (document: Doc<unknown>, history: DocumentHistory, stored: DocumentFields): DataVersions => {
   const reader = new DocumentReader(document, stored)
-  const exported = reader.dataAt([history.exportHash])
-  identifyAll(exported, history.header.tokens, 'json')
-  const isFirstMerge = mergedHeads.every((head) => head === history.exportHash)
-  const base = isFirstMerge ? exported : reader.dataAt(mergedHeads)
-  if (!isFirstMerge) identify(base, exported, stored)
+  const base = reader.dataAt([history.exportHash])
+  identifyAll(base, history.header.tokens, 'json')
   return { base, next: reader.dataAt(history.heads) }
 }
 
@@ -99,22 +91,22 @@ const merge = async (
 ): Promise<MergedSession> => {
   // The log is read first, so that the data includes every merge that it lists.
   const log = await sessions.mergeLog(history.header.handle)
-  const session = (await sessions.get(id)) ?? (await sessions.get(id, ASK_PEERS_FOR_WRITE))
+  const session = (await sessions.get(id, SKIP_PEERS)) ?? (await sessions.get(id, ASK_PEERS_FOR_WRITE))
   if (session === undefined) throw sessionNotFound()
   const { data } = session
-  const changes = newChangesOf(history, log)
+  const mergedEntries = newEntriesOf(history, log)
   // This writes nothing, but waits for the quorum that an earlier merge of the same changes may have missed.
-  if (changes.entries === '') {
+  if (mergedEntries === '') {
     const { write, timeout } = options
     return withDropped(await sessions.replace(id, data, { base: data, touch: false, write, timeout }), [])
   }
   const selection = selectionOf(options.only)
-  const versions = versionsOf(document, history, changes, data)
+  const versions = versionsOf(document, history, data)
   const grafted = graft(data, versions, selection)
   const atomic = pointerSet([...(options.atomic ?? []), ...atomicOf(sessions)])
   const edits = editsBetween(grafted, data, atomic)
   const unlessAfter = isStrict ? session.written : undefined
-  const context = { mergedEntries: changes.entries, mergeLogHash: hashMergeLog(log), unlessAfter }
+  const context = { mergedEntries, mergeLogHash: hashMergeLog(log), unlessAfter }
   const replaceOptions = withContext(replaceOptionsOf(grafted.base, edits, options), context)
   const merged = await sessions.replace(id, grafted.next, replaceOptions)
   return withDropped(merged, droppedInFields({ ...versions, before: data, after: merged.data }, selection))
@@ -124,8 +116,8 @@ const hasMergeLog = (sessions: object): sessions is MergeLogCall => 'mergeLog' i
 
 /**
  * Applies the changes that a document has had since its export, and keeps those that the session has had meanwhile.
- * The result's `dropped` lists the edits that had no effect, such as those outside of `only`. Changes that this region has
- * merged before are skipped, so the call can be repeated.
+ * The result's `dropped` lists the edits that had no effect, such as those outside of `only`. One export takes one
+ * merge: repeating it changes nothing, and further edits need a new export.
  *
  * @example await mergeDocument(sessions, id, load(bytes), { only: ['/cart'] }) // load: of @automerge/automerge
  * @param sessions a region, a replica or a client

@@ -2,15 +2,7 @@
  * Applies the option `only`, to an export and to a merge. With `/profile/name`, the field `name` is *selected*, and the
  * object `profile` is only *on the way* to it: a document can neither see its other fields, nor replace or delete it.
  */
-import {
-  childOf,
-  copyIdentity,
-  isPlainObject,
-  keysOf,
-  type Pointer,
-  refuseOption,
-  tokenFor,
-} from '@sojourn/core/internal'
+import { childOf, copyIdentity, isPlainObject, keysOf, type Pointer, refuseOption } from '@sojourn/core/internal'
 import { copyCounterKeys, type DocumentFields, fieldOf, isUnedited } from './document-data.js'
 
 /** For each pointer, the keys that remain below an object. `*` stands for any key. */
@@ -62,13 +54,6 @@ const objectAt = (object: DocumentFields, key: string): DocumentFields => {
   return isPlainObject(value) ? value : {}
 }
 
-/** True if the session has had this object of a document: it was exported, or an earlier merge has created it. */
-const wasStored = (object: DocumentFields, selection: FieldSelection): boolean => {
-  if (tokenFor(object) !== undefined) return true
-  const created = graft({}, { base: {}, next: object }, selection).next
-  return Object.keys(created).length > 0
-}
-
 /**
  * Returns two states of the whole session that differ only where the document has changed a selected field. The other
  * fields are needed because an atomic object is written whole.
@@ -99,7 +84,7 @@ export const graft = (
       const grafted = graft(stored, versions, inner, childOf(path, key))
       setField(base, key, grafted.base)
       setField(next, key, grafted.next)
-    } else if ((stored === undefined || stored === null) && !wasStored(versions.base, inner)) {
+    } else if ((stored === undefined || stored === null) && !isPlainObject(was)) {
       // The object is new. One that the session has deleted must not return.
       const created = graft({}, versions, inner, childOf(path, key)).next
       if (Object.keys(created).length > 0) setField(next, key, created)

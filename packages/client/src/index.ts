@@ -79,6 +79,6 @@ export const openProcessClient = (
 
 export * from './edge.js'
 export type { ClientLimits, ClientOptions, NearCacheOptions } from './options.generated.js'
-export { CLIENT_OPTIONS, type LinkChange } from './options.js'
+export { CLIENT_OPTIONS, type ConnectionChange } from './options.js'
 export { sessionQueueError } from './shared-errors.js'
 export type { Dial, DialOptions, TlsOptions } from './websocket.js'

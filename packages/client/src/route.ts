@@ -10,7 +10,7 @@
 import { blameClockOf, type ErrorCode, parseError, SojournError, Task } from '@sojourn/core/internal'
 import { Backoff, jitteredDelay } from '@sojourn/net'
 import { Channel, type ChannelHandler } from './channel.js'
-import type { ClientSettings, LinkChange } from './options.js'
+import type { ClientSettings, ConnectionChange } from './options.js'
 import { ServerChoice } from './server-choice.js'
 
 export interface RouteHandler
@@ -330,7 +330,7 @@ export class Route {
   }
 
   /** Calls the app's `linkChanged`. Its errors are rethrown later, so that they cannot break a channel or a search. */
-  #reportLinkChange(change: LinkChange): void {
+  #reportLinkChange(change: ConnectionChange): void {
     try {
       this.#settings.linkChanged(change)
     } catch (error) {

@@ -51,7 +51,7 @@ export async function* scanAll(link: ScanLink) {
   const entries = scan<PageAnswer>(link, { type: 'scan', number: UNNUMBERED }, 'step', 'page')
   for await (const { key, createdAt, expiresAt, data } of entries) {
     const snapshot = new SessionSnapshot({ data, objects: [], createdAt, expiresAt })
-    yield { handle: key, key, data: snapshot.data, createdAt, expiresAt }
+    yield { handle: key, data: snapshot.data, createdAt, expiresAt }
   }
 }
 

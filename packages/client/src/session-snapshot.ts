@@ -12,7 +12,7 @@ interface AnsweredSession {
   readonly objects: readonly string[]
   readonly createdAt: number
   readonly expiresAt: number
-  /** The session's login and other metadata. Undefined if the server lacks the capability `identity`. */
+  /** The session's login and other metadata. Undefined in a list of all sessions. */
   readonly who?: WireLogin | undefined
 }
 
@@ -152,7 +152,6 @@ class SnapshotSession implements SessionSource {
     return this.#snapshot.expiresAt
   }
 
-  /** An older server does not send it, so the time of creation is used. */
   get lastUsedAt(): number {
     return this.#snapshot.metadata?.lastUsedAt ?? this.#snapshot.createdAt
   }

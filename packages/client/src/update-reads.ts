@@ -55,7 +55,7 @@ export class UpdateReads {
   /** Reads again, and keeps that place. */
   reread(options: ReadOptions, write: WriteUpdate): Promise<Session<object>> {
     const { batch } = contextOf(this.#options)
-    const readOptions = withContext({ timeout: this.#options.timeout, ...options }, { batch })
+    const readOptions = withContext({ timeout: this.#options.timeout, ...options }, { batch, skipsPeers: true })
     return this.#transport.reread(this.#id, readOptions, this.deadline, write)
   }
 
@@ -98,7 +98,7 @@ export class UpdateReads {
    * waiting can skip theirs. Call it right after that write was sent.
    */
   trackPriorRead(answer: Promise<Session<object>>): void {
-    // A server that gets wait times may serve this write with an older read, which would be too old for the updates that
+    // Over a socket, the server may serve this write with an older read, which would be too old for the updates that
     // were made since. It shares its reads by itself, so the client need not remember them.
     if (this.#transport.sendsWaitTimes) return
     const servesUntil = this.#now

@@ -13,6 +13,7 @@ export * from './api/call-mistakes.js'
 export * from './api/call-options.js'
 export * from './api/call-signatures.js'
 export * from './api/calls.js'
+export * from './api/field-uses.js'
 export * from './api/ignored-arguments.js'
 export * from './api/lazy-session.js'
 export * from './api/merge-log.js'
@@ -20,7 +21,7 @@ export * from './api/open-regions.js'
 export * from './api/presented-id.js'
 export * from './api/quorum.js'
 export * from './api/recent-ends.js'
-export type { ListedHandle, PatchArgument } from './api/session.js'
+export type { PatchArgument } from './api/session.js'
 export * from './api/session-id.js'
 export * from './api/session-lock.js'
 export * from './api/tracing.js'
@@ -56,7 +57,6 @@ export {
   isContainer,
   itemIdOf,
   type Lineage,
-  lookupKeyOf,
   matchElements,
   NEW,
 } from './document/lineage.js'
@@ -65,6 +65,13 @@ export { type ChangeDelta, mutate } from './document/mutate.js'
 export { type KeyOrder, sameKeys } from './document/order/key-order.js'
 export { orderAfterWrite, orderOfValue } from './document/order/written-order.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, type PointerSet } from './document/pointer.js'
+export {
+  type CommitsSinceRead,
+  changedFields,
+  type OrderedSave,
+  OverlappingSave,
+  type SaveOutcome,
+} from './document/save-order.js'
 export { tokenOfElement, tokensOf, UNKNOWN_ELEMENT } from './document/token-lists.js'
 export { asScalar, type OnCopy, sameInOrder, scalarFault } from './document/value.js'
 export { deriveView, materialize, setInView, View } from './document/view.js'
@@ -106,6 +113,7 @@ export * from './ports/platform.js'
 export * from './ports/ports.js'
 export type * from './ports/shared-storage.js'
 export * from './ports/system.js'
+export * from './previous-release.js'
 export * from './promises.js'
 export * from './record/codec.js'
 export * from './record/compact-record.js'

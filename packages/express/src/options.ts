@@ -97,7 +97,7 @@ export const readFollowOptions = settingsReader(FOLLOW_OPTIONS, 'store.follow')
 
 const LIFETIME_HINT = "The middleware's cookie.maxAge says how long a session lives"
 const MIDDLEWARE_HINT = 'It is an option of the middleware'
-const SESSIONS_HINT = 'Give `sessions`, which connect or openReplica opens'
+const SESSIONS_HINT = 'Give `sessions`, which connect or openRegion opens'
 
 const readStoreOptions = settingsReader(STORE_OPTIONS, 'SojournStore', {
   lock: 'Wrap the middleware of express-session: app.use(store.lock(session({ store, … })))',

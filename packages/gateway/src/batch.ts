@@ -3,7 +3,7 @@
  * soon as it is ready. If the request has a name, the answers to its writes are kept, so that a retry does not apply them
  * twice.
  */
-import { asUncertain, SojournError } from '@sojourn/core/internal'
+import { asUncertain, FOR_PREVIOUS_RELEASE, SojournError } from '@sojourn/core/internal'
 import { decodeBody, parseJsonBatch } from '@sojourn/net'
 import {
   CALLS_BODY,
@@ -49,7 +49,7 @@ const checkCallCount = (body: unknown, limit: number): void => {
   )
 }
 
-/** Rejects the whole body if a call needs a later version, so that the client can adapt it. @throws LINK_VERSION */
+/** Rejects the whole body if its calls need a later version. @throws LINK_VERSION */
 const checkVersion = (body: unknown, limit: number): void => {
   const { version } = (body ?? {}) as { readonly version?: unknown }
   if (typeof version !== 'number' || version <= limit) return
@@ -105,9 +105,8 @@ export class BatchCalls implements ReplyTarget {
     const maxBytes = limits.maxFrameBytes
     const lifetimes = exchange.sessions.lifetimes()
     const isImpaired = prober.seemsImpaired || undefined
-    exchange.write(
-      toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, version, isImpaired, ...lifetimes }),
-    )
+    const server = { server: serverId, region, now: now(), maxBytes, version, isImpaired }
+    exchange.write(toJsonLine({ ...server, ...lifetimes, ...FOR_PREVIOUS_RELEASE.jsonServer }))
     if (exchange.inFlight === 0) exchange.response.end()
     if (probe) void prober.answer(probe).then((result) => exchange.answer(toJsonLine({ call: calls.length, result })))
     for (const [callIndex, call] of calls.entries()) void this.#runCall(call, callIndex, batch)
@@ -161,7 +160,7 @@ export class BatchCalls implements ReplyTarget {
       if (mayHaveRunElsewhere && call.declaration.repeat === 'same server' && call.context.nextId === undefined)
         throw connectionLostError(call.declaration, 'and another server may have received it')
       const bytes = batch.bytes / batch.calls.length
-      const encodeItem = (item: object) => toJsonLine({ call: callIndex, item })
+      const encodeItem = (item: object) => toJsonLine({ call: callIndex, item: FOR_PREVIOUS_RELEASE.listItem(item) })
       const result = await exchange.perform(call, { bytes, begunIn, isFromClient: batch.isFromClient, encodeItem })
       answer = { result: resultToJson(call.declaration, result) }
     } catch (error) {

@@ -13,7 +13,7 @@ import { type Call, isAboveLocal } from '@sojourn/core/internal'
 import type { ConnectionHost } from './connection-host.js'
 
 const isWriteAfterRead = ({ context }: Call): boolean =>
-  context.unlessAfter !== undefined && context.readAt !== undefined
+  context.unlessAfter !== undefined && context.readAt !== undefined && context.uses === undefined
 
 export class ExchangeOrder {
   readonly #host: ConnectionHost

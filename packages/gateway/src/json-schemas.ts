@@ -140,12 +140,10 @@ export const VALUE_SCHEMAS: Properties = {
       firstHandle: { ...HANDLE, description: 'After a step-up: the handle with which this device logged in' },
     },
   ),
-  StoredSession: objectSchema({
-    handle: HANDLE,
-    key: { ...HANDLE, description: 'The former name of `handle`' },
-    data: schemaRef('Data'),
-    ...LIFE,
-  }),
+  StoredSession: objectSchema(
+    { handle: HANDLE, data: schemaRef('Data'), ...LIFE },
+    { key: text("In a batch, for Sojourn's own client") },
+  ),
   Receipt: objectSchema({
     ended: integer('The live sessions in this region that were ended'),
     regions: {

@@ -50,8 +50,7 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
       host: listen.host ?? '127.0.0.1',
       port: listen.port,
       protocol: CLIENT_PROTOCOL,
-      // Up to 0.7.0, `region add` compares the whole body. Unlike browsers and curl, servers send no User-Agent.
-      notice: ({ headers }) => (grants || !headers['user-agent'] ? CLIENTS_NOTICE : CLIENTS_NOTICE + CALLS_NOTICE),
+      notice: grants ? CLIENTS_NOTICE : CLIENTS_NOTICE + CALLS_NOTICE,
       // The processes of a region only use WebSockets, so their listener has no HTTP endpoint.
       requests: grants ? undefined : callRequests(host),
       name: 'clients',

@@ -24,8 +24,7 @@ export interface CookieValue {
 const STAND_IN = /^s[\da-f]{8}\./
 
 /**
- * @internal Returns the marker of a spare cookie that stands in for the session of an id. It goes before the position,
- * where earlier versions ignore it.
+ * @internal Returns the marker of a spare cookie that stands in for the session of an id. It goes before the position.
  * @example cookie.serialize(guest, { spare: true, after: standInMarker(id) })
  */
 export const standInMarker = (id: string): string => `s${sessionKey(`stand-in for ${id}`).slice(0, 8)}.`

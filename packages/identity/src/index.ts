@@ -5,6 +5,15 @@ export { isHttpLocalhost } from './cookie-checks.js'
 export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-header.js'
 export { type CookieValue, standInMarker } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
+export {
+  FOLLOW_PREFIX,
+  type FollowCookieScope,
+  followCookieName,
+  formatFollowCookie,
+  LOGGED_OUT,
+  readCookieFor,
+  readFollowCookie,
+} from './follow-cookie.js'
 export type { SecretKey, SecretKeys } from './hmac.js'
 export { type IssuerKeys, type Jwks, type LogoutKeys, readIssuerKeys } from './issuer-keys.js'
 export type { KeyHalf } from './key-half.js'

@@ -9,11 +9,11 @@ import {
   headerOf,
   isPositionToken,
   isProduction,
+  isSojournError,
   MAX_ID_CHARS,
   oldKeyCookies,
   optionTable,
   type RequestHeaders,
-  readFromPeers,
   refuseOption,
   rejectedCookies,
   resolveId,
@@ -37,6 +37,7 @@ import {
   warnIgnored,
 } from './cookie-header.js'
 import { type CookieValue, decodeCookieValue, encodeCookieValue } from './cookie-value.js'
+import { followCookieName, readFollowCookie } from './follow-cookie.js'
 import type { SecretKeys } from './hmac.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
 import { COOKIE_OPTIONS, SERIALIZE_OPTIONS } from './options.js'
@@ -224,24 +225,41 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       warnIfNotLocalhost?.(source)
       return [...readValues(source)]
     },
-    find: async (source, sessions) => firstSessionOf(cookie.readAll(source), sessions),
+    find: async (source, sessions) => firstSessionOf(cookie, source, sessions),
   }
   return cookie
 }
 
-const firstSessionOf = async <S>(values: readonly CookieValue[], sessions: FindableSessions<S>) => {
+const firstSessionOf = async <S>(cookie: SessionCookie, source: CookieSource, sessions: FindableSessions<S>) => {
+  const values = cookie.readAll(source)
+  const headers = { cookie: cookieTextOf(source) }
   for (const value of values) {
-    const session = await readSession(value, sessions)
+    const session = await readSession(
+      value,
+      readFollowCookie(headers, followCookieName(cookie.name), value.id),
+      sessions,
+    )
     if (session !== undefined) return session
   }
   if (values.length > 0) rejectedCookies.no_session++
   return undefined
 }
 
-const readSession = async <S>({ id, after }: CookieValue, sessions: FindableSessions<S>): Promise<S | undefined> => {
-  // Validate the position first, because an unsigned cookie can contain anything.
+/**
+ * Reads a cookie's session. Its position is validated first, because an unsigned cookie can contain anything.
+ * @param followed the position in the middleware's follow cookie. As there, it is waived if its region has no link
+ */
+const readSession = async <S>(
+  { id, after }: CookieValue,
+  followed: string | undefined,
+  sessions: FindableSessions<S>,
+) => {
   if (after !== undefined && isPositionToken(after)) return sessions.get(id, { after })
-  return (await sessions.get(id, {})) ?? readFromPeers((options) => sessions.get(id, options))
+  if (followed === undefined || !isPositionToken(followed)) return sessions.get(id, {})
+  return sessions.get(id, { after: followed }).catch((error: unknown) => {
+    if (!isSojournError(error, 'QUORUM_UNMET') || error.limit !== undefined) throw error
+    return sessions.get(id, {})
+  })
 }
 
 const frameworkCookie = (name: string, value: string, livesForMs: number, scope: CookieAttributes): FrameworkCookie => {

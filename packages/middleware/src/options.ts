@@ -18,7 +18,6 @@ import {
   type Random,
   refuseOption,
   required,
-  type SessionApi,
   secretOption,
   settingsReader,
   systemClock,
@@ -80,7 +79,7 @@ export const DATA_OPTIONS = {
       "{ 0(reason: 'ended' | 'away' | 'displaced' | 'late' | 'logout'): void }[0]",
       FUNCTION_RULE,
     ),
-    'Called when the changes of an answered request are dropped, to count them. Each reason is logged once',
+    'Called when the changes of an answered request are dropped, to count them. Each reason is logged once. An edit that loses to another request is a `conflict` instead',
     'none',
   ),
 }
@@ -156,10 +155,10 @@ export const MIDDLEWARE_OPTIONS = {
     'Sessions of express-session or @fastify/session, which are taken over when they are used',
     'none',
   ),
-  follow: option(
+  follow: optional(
     FLAG_RULE,
-    false,
-    'Read your writes in every region: the cookie carries the position of the last write',
+    'Read your writes in every region: a second cookie carries the position of the last write',
+    'true, except in a region without peers',
   ),
   guestsWhenAway: option(
     FLAG_RULE,
@@ -245,13 +244,7 @@ const isSupportedLanguage = (tag: string): boolean =>
   tryOrUndefined(() => Intl.RelativeTimeFormat.supportedLocalesOf(tag).length > 0) ?? false
 
 export const DEVICES_OPTIONS = {
-  sessions: required(
-    typedOption<SessionApi>('SessionApi', {
-      ...portRule('get', 'sessionsOf', 'endHandle', 'endOthers'),
-      allowed: 'an open region or a client',
-    }),
-    'An open region or a client',
-  ),
+  sessions: MIDDLEWARE_OPTIONS.sessions,
   texts: option(
     typedOption<Partial<DeviceTexts>>('Partial<DeviceTexts>', {
       allowed: `an object with some of these texts: ${Object.keys(TEXTS).join(', ')}`,
@@ -263,8 +256,9 @@ export const DEVICES_OPTIONS = {
   language: option(
     textRule('a language tag, such as de', isSupportedLanguage),
     'en',
-    'The language of the texts, which also formats times',
+    'The language of the texts. It also formats times, and chooses the direction of the page',
   ),
+  backUrl: option(textRule('an address, such as /account'), '/', 'The target of the link back to the app'),
   maxSessions: limit(100, 'Devices on the page'),
   clock: optional(
     typedOption<Clock>('Clock', { ...portRule('now'), allowed: 'a Clock of @sojourn/core' }),

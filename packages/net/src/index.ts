@@ -31,11 +31,10 @@ export {
   useSharedLookup,
   withLookupDelay,
 } from './name-lookup.js'
-export { isPublicAddress } from './public-address.js'
 export type { LinkSecrets } from './secret-keys.js'
 export { ownAddress, sourceAddress } from './source-address.js'
-export { encodingOf, readText } from './text-file.js'
-export { type CreateServer, TlsFiles, type TlsOptions } from './tls.js'
+export { readText } from './text-file.js'
+export { type CreateServer, type DialTarget, TlsFiles, type TlsOptions } from './tls.js'
 export { dialWebSocket, interceptClose, type SocketConnection, type SocketHandler } from './websocket.js'
 export { tlsFault } from './websocket-faults.js'
 export { listenForWebSockets, type RequestHandler, type WebSocketListener } from './websocket-listener.js'

@@ -2,20 +2,9 @@
  * Reads the JSON body of a request from a program in any language. `Buffer.toString` and `JSON.parse` silently change
  * the text and the numbers that they cannot represent, so such bodies are refused.
  */
-import { isUtf8 } from 'node:buffer'
 import { SojournError } from '@sojourn/core/internal'
 import { parseJson } from './http.js'
-import { encodingOf } from './text-file.js'
-
-const BYTE_ORDER_MARK = '\uFEFF'
-
-/** Returns the reason why a body is not text in UTF-8, with the remedy. */
-const encodingFault = (body: Buffer): string | undefined => {
-  if (body[0] === 0x1f && body[1] === 0x8b) return 'is compressed with gzip. Send it uncompressed'
-  if (encodingOf(body) !== 'utf-8') return 'is UTF-16. Send it as UTF-8'
-  if (!isUtf8(body)) return 'is not UTF-8. It may be Latin-1, or compressed. Send it as uncompressed UTF-8'
-  return undefined
-}
+import { decodeText } from './text-file.js'
 
 /**
  * Decodes a body, and skips its byte order mark.
@@ -23,10 +12,9 @@ const encodingFault = (body: Buffer): string | undefined => {
  * @throws FRAME_INVALID if it is not UTF-8
  */
 export const decodeBody = (body: Buffer): string => {
-  const fault = encodingFault(body)
-  if (fault) throw new SojournError('FRAME_INVALID', `the body ${fault}`)
-  const text = body.toString('utf8')
-  return text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text
+  const text = decodeText(body)
+  if (text !== undefined) return text
+  throw new SojournError('FRAME_INVALID', 'the body is not UTF-8 text. Send it as UTF-8, without compression')
 }
 
 /** A double holds every integer of up to 15 digits. */

@@ -18,6 +18,7 @@ export interface ListeningAddress {
   readonly name: string
   /** The option that the error names. */
   readonly option: string
+  /** Empty for all addresses of the machine. */
   readonly host: string
   readonly port: number
 }

@@ -1,5 +1,5 @@
 /**
- * TLS without certificates, for the option `tls.fromSecret` (ADR 142). Both sides derive a pre-shared key from the
+ * TLS without certificates, which is the default between machines (ADR 142). Both sides derive a pre-shared key from the
  * regions' secret, and TLS 1.3 authenticates them with it. Each connection still has its own key exchange, so a secret
  * that leaks later opens no recorded traffic.
  */
@@ -27,20 +27,39 @@ const keyOf = (secret: string) => ({
 })
 
 /**
- * Returns the TLS options of both sides. The dialer uses `secret`, and the listener also takes `acceptedSecret`.
- * @param option the name of `fromSecret`, for errors
+ * The ciphers that are offered to a listener which may be a proxy. OpenSSL gives up if that asks for another key
+ * exchange and chooses a suite of TLS 1.3 with another digest than our key's, so those suites are left out.
+ */
+const PROXY_CIPHERS = `${SUITE.ciphers}:TLS_CHACHA20_POLY1305_SHA256:HIGH:!aNULL:!PSK:!SRP`
+
+/** @throws INVALID_OPTION in Bun and Deno, which ignore the key, so that every handshake would fail */
+export const checkRuntime = (option: string): void => {
+  if (!hasPreSharedKeys())
+    refuseOption(
+      option,
+      'Bun and Deno have no TLS with a pre-shared key. Use Node.js, or certificates. In a network that you trust, set `tls: false`',
+    )
+}
+
+export const hasPreSharedKeys = (): boolean => (process.versions.bun ?? process.versions.deno) === undefined
+
+/**
+ * Checks the secrets of a region that has set `fromSecret`. The default takes shorter ones, too, because a link without
+ * TLS lets anybody test guesses just as well.
  * @throws INVALID_OPTION
  */
-export const secretKeysOf = ({ secret = '', acceptedSecret = secret }: LinkSecrets, option: string) => {
-  // These runtimes ignore the key, so every handshake would fail.
-  if (process.versions.bun ?? process.versions.deno)
-    refuseOption(option, 'Bun and Deno have no TLS with a pre-shared key. Use Node.js, or certificates')
+export const checkSecrets = ({ secret = '', acceptedSecret = secret }: LinkSecrets, option: string): void => {
+  checkRuntime(option)
   for (const [name, { length }] of Object.entries({ secret, acceptedSecret }))
     if (length < MIN_SECRET_CHARS)
       refuseOption(
         option,
         `needs a secret of at least ${MIN_SECRET_CHARS} characters, but ${name} has ${length}. Make one with \`openssl rand -base64 32\`. To replace one, first follow "Rotating a secret" in docs/reference/security.md`,
       )
+}
+
+/** Returns the TLS options of both sides. The dialer uses `secret`, and the listener also takes `acceptedSecret`. */
+export const secretKeysOf = (secret: string, acceptedSecret = secret) => {
   const own = keyOf(secret)
   const accepted = keyOf(acceptedSecret)
   // An unknown identity gets our key, too. TLS then fails with the alert for a wrong key, which a proxy does not send.
@@ -57,14 +76,17 @@ export const secretKeysOf = ({ secret = '', acceptedSecret = secret }: LinkSecre
       rejectUnauthorized: true,
       checkServerIdentity: () => undefined,
     },
+    /** For an address that leads to a region or to a proxy. A proxy answers with its certificate, which is checked. */
+    offering: { ciphers: PROXY_CIPHERS, isKeyOffered: true, pskCallback: () => own },
   }
 }
 
 const OTHER_SECRET = 'the other side derives its TLS key from another secret. Give all regions the same'
-const NO_TLS = 'the other side does not use TLS. Set tls.fromSecret there, too. Until then, dial it with ws://'
-const PLAIN_DIALER = 'the other side has dialed without TLS. Set tls.fromSecret there, too, and use wss:// in its peers'
+const NO_TLS =
+  'the other side does not use TLS. Upgrade it, and remove `tls: false` there. Through a proxy that needs plain HTTP, set `tls: false` here'
+const PLAIN_DIALER = 'the other side has dialed without TLS, which tls.fromSecret refuses. Use wss:// in its peers'
 const NO_KEY =
-  'the other side uses TLS with certificates. Set tls.fromSecret there, too. A proxy in between must pass TCP through, and not end TLS'
+  'the other side uses TLS with certificates. Dial it with wss:// and without tls.fromSecret, or remove them. For TLS from the secret, a proxy in between must pass TCP through'
 
 /** The causes of a failed handshake, by OpenSSL's words for them. The first that matches applies. */
 const MISMATCHES = [
@@ -87,5 +109,9 @@ export const mismatchOf = (error: Error): SojournError | undefined => {
 }
 
 /** Like {@link mismatchOf}, for a connection that was dialed with any options. */
-export const dialedMismatchOf = (error: Error, tls: object = {}): SojournError | undefined =>
-  'isFromSecret' in tls ? mismatchOf(error) : undefined
+export const dialedMismatchOf = (error: Error, tls: object = {}): SojournError | undefined => {
+  if ('isFromSecret' in tls) return mismatchOf(error)
+  // Here, a certificate is no mismatch, and its own error says more.
+  const mismatch = 'isKeyOffered' in tls ? mismatchOf(error) : undefined
+  return mismatch?.code === 'LINK_SECRET' ? mismatch : undefined
+}

@@ -1,13 +1,18 @@
-/**
- * Reads the text files that options name, such as certificates and secrets. It accepts UTF-8, and the UTF-16 that
- * Windows tools write.
- */
+/** Reads the text files that options name, such as certificates and secrets. */
 import { closeSync, openSync, readSync } from 'node:fs'
-import { formatSetting, mayBeSecret, SojournError } from '@sojourn/core/internal'
+import { formatSetting, mayBeSecret, SojournError, tryOrUndefined } from '@sojourn/core/internal'
 
 /** Larger than any bundle of CA certificates. */
 const MAX_BYTES = 16 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
+
+const utf8 = new TextDecoder('utf-8', { fatal: true })
+
+/**
+ * Decodes UTF-8, without its byte order mark. Returns undefined for other bytes.
+ * @example decodeText(Buffer.from('Zürich', 'latin1')) // undefined
+ */
+export const decodeText = (bytes: Uint8Array): string | undefined => tryOrUndefined(() => utf8.decode(bytes))
 
 /**
  * Reads a text file that an option names.
@@ -29,8 +34,9 @@ export const readText = (path: string, option: string, maxBytes = MAX_BYTES, lim
   }
   if (bytes === undefined)
     throw invalidFileError(`holds more than ${maxBytes} bytes${limit === undefined ? '' : ` (${limit})`}`)
-  // The decoder drops a byte-order mark.
-  return new TextDecoder(encodingOf(bytes)).decode(bytes)
+  const text = decodeText(bytes)
+  if (text === undefined) throw invalidFileError('is not UTF-8 text. Save it as UTF-8')
+  return text
 }
 
 /** Reads a file or pipe in chunks. Returns undefined if it has more than `maxBytes`. */
@@ -49,21 +55,4 @@ const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
   } finally {
     closeSync(file)
   }
-}
-
-/**
- * Guesses the encoding from the positions of zero bytes. In UTF-16, every other byte of ASCII text is 0: the odd ones
- * in little endian, the even ones in big endian. UTF-8 text has no zero bytes, and a secret of random bytes has few.
- * @example new TextDecoder(encodingOf(firstBytes))
- */
-export const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' => {
-  const beginning = bytes.subarray(0, 512)
-  const zeroCounts = [0, 0]
-  for (const [index, byte] of beginning.entries()) if (byte === 0) zeroCounts[index % 2]!++
-  const [evenZeros, oddZeros] = zeroCounts as [number, number]
-  const hasByteOrderMark = (first: number, second: number) =>
-    bytes[0] === first && bytes[1] === second && evenZeros + oddZeros > 0
-  if (hasByteOrderMark(0xff, 0xfe) || (evenZeros === 0 && oddZeros > beginning.length / 4)) return 'utf-16le'
-  if (hasByteOrderMark(0xfe, 0xff) || (oddZeros === 0 && evenZeros > beginning.length / 4)) return 'utf-16be'
-  return 'utf-8'
 }

@@ -1,16 +1,31 @@
 /**
  * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
- * that a renewed certificate needs no restart. Links can use keys from their secret instead (`secret-keys.ts`).
+ * that a renewed certificate needs no restart. Without certificates, links use keys from their secret (`secret-keys.ts`).
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer as createSecure } from 'node:https'
 import { createServer as createTcp, type Server as TcpServer } from 'node:net'
 import { createSecureContext, createServer as createTls, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { type ErrorCode, messageOf, quoted, SojournError, tryOrUndefined } from '@sojourn/core/internal'
+import {
+  type ErrorCode,
+  isUnencryptedRemote,
+  messageOf,
+  quoted,
+  SojournError,
+  tryOrUndefined,
+} from '@sojourn/core/internal'
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
 import { loadHttp } from './http-module.js'
-import { type LinkSecrets, mismatchOf, secretKeysOf } from './secret-keys.js'
+import { acceptPlainToo } from './optional-tls.js'
+import {
+  checkRuntime,
+  checkSecrets,
+  hasPreSharedKeys,
+  type LinkSecrets,
+  mismatchOf,
+  secretKeysOf,
+} from './secret-keys.js'
 import { readText } from './text-file.js'
 import { faultOf } from './websocket-faults.js'
 
@@ -23,8 +38,26 @@ export interface TlsSettings extends LinkSecrets {
   readonly keyFile?: string | undefined
   readonly caFile?: string | undefined
   readonly requireClientCertificate: boolean
-  /** True to use keys from the secrets, and no files. */
-  readonly fromSecret?: boolean
+  /**
+   * True to use only keys from the secrets, and false never to use them. By default, they encrypt every connection to
+   * another machine that has no certificate.
+   */
+  readonly fromSecret?: boolean | undefined
+}
+
+/** The address and the TLS options with which a connection is dialed. */
+export interface DialTarget {
+  readonly url: string
+  readonly tls: TlsOptions
+}
+
+/** Node.js's own time limit for a handshake, in milliseconds. */
+const DEFAULT_HANDSHAKE_MS = 120_000
+
+/** Turns a `ws://` address into the `wss://` address with the same port. */
+const withTls = (url: string): string => {
+  const { hostname, port, pathname, search } = new URL(url)
+  return `wss://${hostname}:${port || 80}${pathname}${search}`
 }
 
 /** @param code undefined if the connection was only cut or silent, which says nothing about certificates or keys */
@@ -83,7 +116,9 @@ export class TlsFiles {
     this.#option = option
     this.#settings = settings
     this.#ownHost = ownHost
-    this.#secretKeys = settings.fromSecret ? secretKeysOf(settings, `${option}.fromSecret`) : undefined
+    const { fromSecret, secret, acceptedSecret } = settings
+    if (fromSecret) checkSecrets(settings, `${option}.fromSecret`)
+    this.#secretKeys = secret && fromSecret !== false ? secretKeysOf(secret, acceptedSecret) : undefined
     this.#credentials = this.#read()
     this.#flaws = this.#flawsOf(this.#credentials)
   }
@@ -92,9 +127,27 @@ export class TlsFiles {
     return this.#credentials
   }
 
-  /** The options for dialing another region. */
-  get dialOptions(): TlsOptions {
-    return this.#secretKeys?.dialing ?? this.#credentials
+  /** Says how to dial another region. Only an address on this machine, or `fromSecret: false`, gives a plain connection. */
+  dialTarget(url: string): DialTarget {
+    const keys = this.#secretKeys
+    if (keys && isUnencryptedRemote(url)) return { url: withTls(url), tls: keys.dialing }
+    if (this.#settings.fromSecret) return { url, tls: keys!.dialing }
+    return { url, tls: { ...this.#credentials, ...this.#listenerKeys?.offering } }
+  }
+
+  /** @throws INVALID_OPTION if connections to this address need a key from the secret, which the runtime cannot use */
+  checkAddress(url: string | null): void {
+    if (this.#secretKeys && url !== null && isUnencryptedRemote(url)) checkRuntime(this.#option)
+  }
+
+  /**
+   * Returns true if the other processes of the region must dial this one's address with the key from the secret.
+   * @throws as {@link checkAddress}
+   */
+  needsKeyAt(url: string): boolean {
+    if (this.#credentials.cert !== undefined) return false
+    this.checkAddress(url)
+    return this.#secretKeys !== undefined && (this.#settings.fromSecret === true || isUnencryptedRemote(url))
   }
 
   /** Expiry of the first certificate of the chain, milliseconds since 1970; undefined without one. */
@@ -103,10 +156,14 @@ export class TlsFiles {
     return cert === undefined ? undefined : Date.parse(new X509Certificate(cert).validTo)
   }
 
-  /** The options for dialing another process of this region, which has the same certificate or keys. Undefined without TLS. */
-  get siblingDialOptions(): TlsOptions | undefined {
+  /**
+   * Returns the options for dialing another process of this region, which has the same certificate or keys. Undefined
+   * without TLS.
+   * @param needsKey that process's result of {@link needsKeyAt}
+   */
+  siblingDialOptions(needsKey: boolean): TlsOptions | undefined {
     const { cert } = this.#credentials
-    if (cert === undefined) return this.#secretKeys?.dialing
+    if (cert === undefined) return needsKey || this.#settings.fromSecret ? this.#secretKeys?.dialing : undefined
     const servername = firstHostOf(new X509Certificate(cert))
     return { ...this.#credentials, ...(servername !== undefined && { servername }) }
   }
@@ -144,9 +201,9 @@ export class TlsFiles {
   /** Creates an HTTPS server, or a plain HTTP server without a certificate or keys. */
   readonly createServer: CreateServer = (options, handler) => {
     if (!this.#isSecure) return loadHttp().createServer(options, handler)
-    // By default, Node.js allows two minutes for a handshake.
-    const timeout = options.headersTimeout !== undefined && { handshakeTimeout: options.headersTimeout }
-    return this.#trackServer(createSecure({ ...options, ...this.#serverOptions, ...timeout }, handler))
+    const handshakeTimeout = options.headersTimeout ?? DEFAULT_HANDSHAKE_MS
+    const server = this.#trackServer(createSecure({ ...options, ...this.#serverOptions, handshakeTimeout }, handler))
+    return this.#listenerKeys && !this.#settings.fromSecret ? acceptPlainToo(server, handshakeTimeout) : server
   }
 
   /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
@@ -157,13 +214,20 @@ export class TlsFiles {
     return server.on('tlsClientError', (_, socket) => socket.destroy())
   }
 
+  /** The keys from the secret, if they take the place of a certificate. */
+  get #listenerKeys() {
+    return this.#credentials.cert === undefined && hasPreSharedKeys() ? this.#secretKeys : undefined
+  }
+
   get #isSecure(): boolean {
-    return this.#credentials.cert !== undefined || this.#secretKeys !== undefined
+    return this.#credentials.cert !== undefined || this.#listenerKeys !== undefined
   }
 
   get #serverOptions() {
     const isMutual = this.#settings.requireClientCertificate
-    return this.#secretKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
+    return (
+      this.#listenerKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
+    )
   }
 
   #trackServer<S extends TlsServer>(server: S): S {
@@ -171,7 +235,7 @@ export class TlsFiles {
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refusalReason = socket.authorizationError as unknown as string | null | undefined
-      const mismatch = this.#secretKeys && mismatchOf(error)
+      const mismatch = this.#listenerKeys && mismatchOf(error)
       if (mismatch) this.#onHandshakeFailed(messageOf(mismatch), mismatch.code)
       else if (refusalReason)
         this.#onHandshakeFailed(`the certificate of the other side was refused: ${refusalReason}`, 'LINK_TLS')
@@ -196,7 +260,8 @@ export class TlsFiles {
     if (newFlaw) throw new SojournError('INVALID_OPTION', newFlaw.message, { option: newFlaw.option })
     this.#flaws = flaws
     this.#credentials = credentials
-    for (const server of this.#servers) server.setSecureContext(credentials)
+    // A listener with keys uses no file. A new context would lose its cipher suite.
+    if (!this.#listenerKeys) for (const server of this.#servers) server.setSecureContext(credentials)
     return true
   }
 

@@ -31,7 +31,7 @@ export interface WebSocketListenerOptions extends ListeningAddress {
   /** The subprotocol. Clients that offer only others get none. */
   readonly protocol: string
   /** The response body for requests that are not WebSocket upgrades. */
-  readonly notice: string | ((request: IncomingMessage) => string)
+  readonly notice: string
   /** Handles requests that are not upgrades. Those that it declines get the notice. Default: none. */
   readonly requests?: RequestHandler | undefined
   readonly maxFrameBytes: number
@@ -85,6 +85,12 @@ export const listenForWebSockets = async (
     )
     connection.attach(accept(connection))
   })
+  // The HTTP server does not know a connection before its first byte, or during its TLS handshake.
+  const rawSockets = new Set<Socket>()
+  http.on('connection', (rawSocket: Socket) => {
+    rawSockets.add(rawSocket)
+    rawSocket.once('close', () => rawSockets.delete(rawSocket))
+  })
   const address = await listenOn(http, options)
   if (options.isBackground) {
     http.unref()
@@ -107,6 +113,7 @@ export const listenForWebSockets = async (
       stop()
       for (const socket of server.clients) socket.terminate()
       http.closeAllConnections()
+      for (const rawSocket of rawSockets) rawSocket.destroy()
       await closed
     },
   }
@@ -141,7 +148,7 @@ const createHttpServer = (
       }
       if (requests?.answer(request, response, onAuthenticated)) return
       response.writeHead(426, { 'content-type': 'text/plain', upgrade: 'websocket' })
-      response.end(typeof notice === 'string' ? notice : notice(request))
+      response.end(notice)
     },
   )
 }

@@ -22,8 +22,8 @@ export const KEYSPACE_OPTIONS = {
   ),
   ask: option(
     PATTERNS,
-    [],
-    'Keys of sessions, which a region fetches from its peers if a read does not find them. Such a miss takes a round trip',
+    ['*'],
+    'Keys that a region fetches from its peers if a read does not find them. Such a miss takes a round trip. Locks are never fetched',
   ),
   prefixes: option(
     textsRule('beginnings of keys, such as shop:, separated by commas'),

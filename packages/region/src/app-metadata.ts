@@ -7,7 +7,7 @@ import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
 
 type Metadata = SharedStorage['notes']
 
-/** Each field is one metadata entry. Earlier versions write only `session`. */
+/** Each field is one metadata entry. A stored region may have only `session`. */
 export interface AppMetadata {
   /** The options of `session` that differ from their defaults. */
   readonly session?: RegionOptions['session']
@@ -17,7 +17,7 @@ export interface AppMetadata {
     readonly subjectKey?: string | undefined
     /** The session data that any of the sinks receives. Undefined if no events are recorded. */
     readonly eventData?: 'all' | readonly string[] | undefined
-    /** The limits that decide which sessions fit. Earlier versions do not store them. */
+    /** The limits that decide which sessions fit. */
     readonly limits?: Partial<Limits>
   }
 }

@@ -58,9 +58,7 @@ class OpenGenerationFile implements GenerationFile {
     return this.write(Uint32Array.of(this.#inode ?? 0), 0, 1, GENERATION_FILE_LENGTH)
   }
 
-  /**
-   * True if a tool has replaced the file with a copy, whose generations never change. Earlier versions write no inode.
-   */
+  /** True if a tool has replaced the file with a copy, whose generations never change. */
   get isCopy(): boolean {
     const storedInode = this.read(GENERATION_FILE_LENGTH)
     return storedInode !== undefined && storedInode !== this.#inode

@@ -19,6 +19,11 @@ import { CLIENT_PROTOCOL } from '@sojourn/wire'
 export interface ProcessSockets {
   readonly listen: ListenForSockets
   readonly dial: Dial
+  /**
+   * @internal Returns true if this process, at this address, must be dialed with TLS from the secret. The roster then
+   * lists it with `wss://`.
+   */
+  readonly needsKeyAt?: ((url: string) => boolean) | undefined
 }
 
 /** The sockets of a storage location. While a region moves, a process listens once for each location. */
@@ -31,7 +36,7 @@ export interface SharedSockets {
 /** The counters of a listener that has no unauthenticated connections. */
 export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 
-/** Avoids `URL`, which rejects an all-digit host, such as a process id of an earlier version. */
+/** Avoids `URL`, which rejects an all-digit host, as a process's id can be. */
 const hostOf = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
 
 /** @param directory holds the sockets. Its permissions keep other users out */
@@ -53,7 +58,7 @@ export const localSockets = (directory: string) => {
   return { hasPaths: false, at: () => sockets, restore }
 }
 
-/** With `tls.fromSecret`, another secret fails in TLS, before the token is checked. Callers get the same error. */
+/** With TLS from the secret, another secret fails in TLS, before the token is checked. Callers get the same error. */
 const withTokenRefusal = (handler: ConnectionHandler): ConnectionHandler =>
   interceptClose(handler, (why, code, fault) => {
     if (code === 'LINK_SECRET') handler.closed('TOKEN_REFUSED: the process has another secret')
@@ -61,12 +66,13 @@ const withTokenRefusal = (handler: ConnectionHandler): ConnectionHandler =>
   })
 
 /** @param tls the certificates or keys of links. All processes of a region have the same */
-export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => ({
+export const networkSockets = (clock: Clock, tls: TlsFiles): ProcessSockets => ({
   listen: (options, accept) =>
-    listenForWebSockets({ ...options, createServer: tls?.createServer, isBackground: true }, accept),
+    listenForWebSockets({ ...options, createServer: tls.createServer, isBackground: true }, accept),
   dial(url, handler, options) {
-    const secure = tls?.siblingDialOptions
+    const secure = tls.siblingDialOptions(url.startsWith('wss:'))
     const merged = { ...options, ...(secure && { tls: secure }), protocol: CLIENT_PROTOCOL, isBackground: true, clock }
-    return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, withTokenRefusal(handler), merged)
+    return dialWebSocket(url.replace(/^wss?:/, secure ? 'wss:' : 'ws:'), withTokenRefusal(handler), merged)
   },
+  needsKeyAt: (url) => tls.needsKeyAt(url),
 })

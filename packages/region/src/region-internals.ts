@@ -130,7 +130,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
       ],
       isRemoved: host.readiness?.isRemoved ?? (() => false),
       isMember: () => !this.#shards.leases.isStorageAway,
-      openingError: () => this.#shards.keyError ?? this.#lastingOpeningError,
+      openingError: () => this.#shards.storage.goneError ?? this.#shards.keyError ?? this.#lastingOpeningError,
       storage: () => ({
         isStorageBroken: this.#shards.all.some(({ store }) => store.isRefusingEssentials),
         pausedPeers: this.#shards.all.map(({ syncTracker }) => syncTracker.pausedPeers),
@@ -163,6 +163,8 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
 
   readonly #admit = (call: Call): unknown => {
     this.checkOpen()
+    const { goneError } = this.#shards.storage
+    if (goneError) throw goneError
     const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
     return this.#parts.placement.callTarget.allShards.dispatch(
       lacksTimeout ? call.with(this.#settings.createOptions) : call,

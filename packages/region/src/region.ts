@@ -246,6 +246,12 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     return cookieKeysOf(this.settings.replica)
   }
 
+  /** @internal False for the only region of a cluster, whose reads are never stale. */
+  get hasPeers(): boolean {
+    // An app that leaves the shards to servers does not know their peers.
+    return !this.settings.processes.runsShards || Object.keys(this.peers).length > 0
+  }
+
   get limits(): Limits {
     return this.settings.limits
   }

@@ -73,5 +73,8 @@ export const shareListeners = (sockets: ProcessSockets): SharedSockets => {
         },
       }
     }
-  return { hasPaths: true, at: (path) => ({ listen: listenAt(path), dial: sockets.dial }) }
+  return {
+    hasPaths: true,
+    at: (path) => ({ listen: listenAt(path), dial: sockets.dial, needsKeyAt: sockets.needsKeyAt }),
+  }
 }

@@ -34,6 +34,8 @@ export const newTotals = () => ({
   corrupt: 0,
   conflicts: 0,
   reused: 0,
+  /** The sessions that expired, except those that a partitioned or lagging region had used last, and may have renewed. */
+  expired: 0,
   /** The sessions that expired at an age of less than twice their idle timeout. */
   expiredYoung: 0,
   /** The records that garbage collection has deleted. */

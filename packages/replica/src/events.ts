@@ -8,16 +8,13 @@ import {
   type EndReason,
   type ErrorCode,
   FUNCTION_RULE,
-  type ListedHandle,
   type SessionKey,
 } from '@sojourn/core/internal'
 import type { LinkChange } from './peering/connecting/link-history.js'
 
 export interface SessionEvent {
-  /** The session's public name, a string. Events contain no ids, because ids are secrets. */
-  readonly handle?: ListedHandle
-  /** The former name of `handle`. */
-  readonly key: SessionKey
+  /** The session's public name. Events contain no ids, because ids are secrets. */
+  readonly handle: SessionKey
   /** `'local'`, or the region that sent the write. */
   readonly origin: string
 }

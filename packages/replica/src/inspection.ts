@@ -1,11 +1,15 @@
 /** Describes a session for operators (the CLI and the console), even after it has ended or expired. */
 import {
+  type Credentials,
   childOf,
   dataToJson,
   decodeDetails,
   type End,
   expiresAt,
   keysOf,
+  matchSecret,
+  opensUntil,
+  type SecretHash,
   type SessionKey,
 } from '@sojourn/core/internal'
 import type { Inspection } from '@sojourn/wire'
@@ -27,11 +31,23 @@ const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], pointerSoFa
 const valuesAt = (data: object, pointers: readonly string[]) =>
   Object.fromEntries(pointers.flatMap((pointer) => fieldsAt(data, keysOf(pointer))))
 
-/** Describes a session without renewing it. @param pointers the fields to include if it is live */
+/** Says if an id is current, or if a login or a rotation has replaced it. */
+const describeId = (credentials: Credentials | undefined, secret: SecretHash, now: number) => {
+  if (matchSecret(credentials, secret, now) !== 'open') return { replacedId: {} }
+  const graceEnd = opensUntil(credentials, () => secret)
+  return graceEnd === undefined ? { isCurrentId: true } : { replacedId: { opensUntil: graceEnd } }
+}
+
+/**
+ * Describes a session without renewing it.
+ * @param pointers the fields to include if it is live
+ * @param secret identifies an id to check. Unlike in a read, a replaced one does not count as reused
+ */
 export const inspectSession = async (
   { store, logins, subjects, clock }: Runtime,
   key: SessionKey,
   pointers: readonly string[],
+  secret?: SecretHash,
 ): Promise<Inspection> => {
   const reading = await store.readCommitted(key, 'scan')
   // `held` means that the store has a readable record.
@@ -50,5 +66,6 @@ export const inspectSession = async (
   const deadline = expiresAt(record)
   if (deadline <= clock.now()) return { state: 'expired', cause: causeOfExpiry(record), endedAt: deadline, ...details }
   const data = pointers.length > 0 ? valuesAt(dataToJson(store.viewOf(reading)!.data), pointers) : undefined
-  return { state: 'live', expiresAt: deadline, ...details, data }
+  const replaced = secret === undefined ? undefined : describeId(identity?.credentials, secret, clock.now())
+  return { state: 'live', expiresAt: deadline, ...details, ...replaced, data }
 }

@@ -18,6 +18,7 @@ import type { Entry, RecordRead } from '@sojourn/store'
 import type { ReplicaContext } from './context.js'
 import type { Outbox } from './outbox/outbox.js'
 import { causeOfExpiry } from './outbox/outbox-events.js'
+import type { ReplicationProgress } from './peering/sync/replication-progress.js'
 
 /** The longest sleep. It is limited because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000
@@ -32,6 +33,7 @@ const RECORDS_PER_TICK = 128
 
 interface ReaperContext extends ReplicaContext {
   readonly outbox: Pick<Outbox, 'recordExpiry' | 'purgeGate'>
+  readonly progress: Pick<ReplicationProgress, 'regionOf'>
 }
 
 export class Reaper {
@@ -150,12 +152,21 @@ export class Reaper {
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
     const { store, outbox, events, totals } = this.#context
     if (this.#isCliCommand) return void this.#unreportedExpiries.push(key)
+    if (!this.#mayBeRenewedElsewhere(record)) totals.expired++
     const expiryWrite = outbox.recordExpiry(key, entry)
     if (expiryWrite) this.#expiryWrites.add(expiryWrite)
     // If the journal refuses the event, mark the expiry as unreported again.
     expiryWrite?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
     if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) totals.expiredYoung++
-    events.emit('expired', { handle: key, key, origin: 'local', cause: causeOfExpiry(record) })
+    events.emit('expired', { handle: key, origin: 'local', cause: causeOfExpiry(record) })
+  }
+
+  /** True if a session was last used in a region whose writes do not arrive here, or arrive late. */
+  #mayBeRenewedElsewhere({ idle }: LiveRecord): boolean {
+    const { settings, links, progress } = this.#context
+    const region = progress.regionOf(idle.timestamp.actor)
+    if (region === undefined || !settings.peers.has(region)) return false
+    return !(links.get(region)?.hasCaughtUp ?? links.relayOf(region) !== undefined)
   }
 
   /** Resolves when the journal has all expiries reported so far. @throws STORE_FAILED, STORE_FENCED */

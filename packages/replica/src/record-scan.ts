@@ -39,7 +39,7 @@ export const listSessions = async function* (context: ListContext): AsyncIterabl
   for await (const [key, reading] of scanRecords(context)) {
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, clock.now())) continue
     const { createdAt } = reading.record.limit
-    yield { handle: key, key, data: store.viewOf(reading)!.data, createdAt, expiresAt: expiresAt(reading.record) }
+    yield { handle: key, data: store.viewOf(reading)!.data, createdAt, expiresAt: expiresAt(reading.record) }
   }
 }
 

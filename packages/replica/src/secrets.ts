@@ -1,12 +1,9 @@
-/** Derives the keys for cookies from a region's secret, and warns about a weak secret or unencrypted links. */
+/** Derives the keys for cookies from a region's secret, and warns about a weak secret. */
 import { hkdfSync } from 'node:crypto'
-import { isThisMachine, isUnencryptedRemote, reportUnsafe, warnOnce } from '@sojourn/core/internal'
+import { reportUnsafe, warnOnce } from '@sojourn/core/internal'
 import type { ReplicaOptions } from './options.js'
 
-type LinkOptions = Pick<
-  ReplicaOptions,
-  'secret' | 'acceptedSecret' | 'subjectKey' | 'listen' | 'peers' | 'tls' | 'ports'
->
+type LinkOptions = Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'subjectKey'>
 
 const STRONG_SECRET_CHARS = 32
 
@@ -21,32 +18,15 @@ export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Arra
 }
 
 /**
- * @internal True if the option `tls` encrypts the connections that a region accepts.
- * @example listensWithTls({ caFile: 'ca.crt' }) // false
+ * @internal Adds a weak secret to the security warning that is printed in production.
+ * @example reportWeakSecret({ secret })
  */
-export const listensWithTls = (tls: ReplicaOptions['tls']): boolean => Boolean(tls?.fromSecret || tls?.certFile)
-
-/**
- * @internal Adds a weak secret or unencrypted links to the security warning that is printed in production.
- * @example reportUnsafeLinks({ secret, peers: { us: 'ws://us.example.net:7101' } })
- */
-export const reportUnsafeLinks = (options: LinkOptions): void => {
-  const { secret, listen, peers = {}, tls, ports } = options
+export const reportWeakSecret = (options: LinkOptions): void => {
+  const { secret } = options
   warnOfWhiteSpace(options)
   if (secret !== undefined && secret.length < STRONG_SECRET_CHARS)
     reportUnsafe(
       `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotating a secret" in docs/reference/security.md`,
-    )
-  // Another transport may encrypt by itself.
-  if (ports?.transport) return
-  const urls = Object.values(peers).flatMap((url) => url || [])
-  // Peers with wss:// addresses mean that a proxy ends TLS in front of a plain listener. If a peer dials it without TLS
-  // nonetheless, that peer warns.
-  const usesTls = listensWithTls(tls) || urls.some((url) => new URL(url).protocol === 'wss:')
-  const listensUnencrypted = !usesTls && listen?.host !== undefined && !isThisMachine(listen.host)
-  if (listensUnencrypted || urls.some(isUnencryptedRemote))
-    reportUnsafe(
-      'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
     )
 }
 

@@ -21,10 +21,10 @@ export const TLS_OPTIONS = {
 }
 
 export const LINK_TLS_OPTIONS = {
-  fromSecret: option(
+  fromSecret: optional(
     FLAG_RULE,
-    false,
-    'TLS without certificates, with a key from `secret`, which needs 32 characters or more',
+    'TLS without certificates, with a key from `secret`. `true` also refuses plain connections and proxies that end TLS, and needs a secret of 32 characters. `false` turns it off',
+    'to every other machine',
   ),
   ...TLS_OPTIONS,
   bindRegion: optional(

@@ -21,9 +21,12 @@ export const regionHostResolver = ({ links }: ServerSettings): HostOf | undefine
 export const loadCertificates = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
   if (listener !== 'links') return new TlsFiles(`${listener}.tls`, settings[listener].tls, undefined, false)
   const { tls } = settings.links
-  const secretOf = (name: 'secret' | 'acceptedSecret') => (tls.fromSecret ? readSecret(settings, name) : undefined)
+  const secretOf = (name: 'secret' | 'acceptedSecret') =>
+    tls.fromSecret === false ? undefined : readSecret(settings, name)
   const secrets = { secret: secretOf('secret'), acceptedSecret: secretOf('acceptedSecret') }
-  return new TlsFiles('links.tls', { ...tls, ...secrets }, regionHostResolver(settings)?.(settings.region))
+  const files = new TlsFiles('links.tls', { ...tls, ...secrets }, regionHostResolver(settings)?.(settings.region))
+  for (const url of Object.values(settings.peers)) files.checkAddress(url)
+  return files
 }
 
 /** Loads the certificate files of all listeners. @throws INVALID_OPTION */

@@ -1,9 +1,8 @@
 /** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
 
-import { isUnencryptedRemote, memoryShortage, tryOrUndefined } from '@sojourn/core/internal'
+import { memoryShortage, tryOrUndefined } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { RESTORED_WITHOUT_PEERS } from '@sojourn/region'
-import { listensWithTls } from '@sojourn/replica'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
@@ -13,16 +12,13 @@ import type { Logger } from './log.js'
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   const { settings } = config
-  const { links, clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
-  for (const [name, { host, port, tls }] of Object.entries({ links, clients, admin, identity, redis, memcached }))
-    if (port !== undefined && !listensWithTls(tls) && !isLoopback(host))
+  const { clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
+  for (const [name, { host, port, tls }] of Object.entries({ clients, admin, identity, redis, memcached }))
+    if (port !== undefined && tls.certFile === undefined && !isLoopback(host))
       log.warn(
         { listener: name },
         'listens beyond this machine without TLS, so anyone on the network can read the traffic',
       )
-  for (const [peer, url] of Object.entries(settings.peers))
-    if (links.tls.fromSecret && url !== null && isUnencryptedRemote(url))
-      log.warn({ peer }, 'is dialed without TLS, so anyone on the network can read the traffic')
   for (const [name, { dangerouslyAllowAnyone }] of Object.entries({ clients, admin, redis, memcached }))
     if (dangerouslyAllowAnyone) log.warn({ listener: name }, 'accepts anyone without a token')
   if ([clients, redis, memcached].every(({ port }) => port === undefined))

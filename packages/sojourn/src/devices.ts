@@ -1,17 +1,9 @@
 /** The entry point `sojourn/devices`: a page on which users see their devices, and log them out. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SojournError } from '@sojourn/core'
-import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
+import { type DevicesOptions, devices } from '@sojourn/middleware'
 
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
-
-/** Returns the stored session's id and the app's origin. It avoids `session.id`, whose getter may create an id. */
-const sessionIdAndOrigin = (
-  session: RequestWithSession['session'],
-): [id: string | undefined, origin?: string | undefined] => {
-  const owner = BaseSession.ownerOf(session)
-  return owner ? [owner.id, owner.settings.cookie.origin] : [session?.id]
-}
 
 export interface RequestWithSession extends IncomingMessage {
   readonly session?: { readonly id?: string | undefined } | null
@@ -27,7 +19,7 @@ export const devicesRouter = (options: DevicesOptions) => {
   return (request: RequestWithSession, response: ServerResponse, next: (error?: unknown) => void): void => {
     if (typeof response.writeHead !== 'function')
       throw new SojournError('INVALID_OPTION', 'devicesRouter is for Express. Here, respond with devicesHandler')
-    handleRequest(request, ...sessionIdAndOrigin(request.session))
+    handleRequest(request, request.session)
       .then(({ status, headers, body }) => response.writeHead(status, headers).end(body))
       .catch(next)
   }
@@ -44,7 +36,7 @@ export const devicesHandler = (options: DevicesOptions) => {
     request: Request | IncomingMessage,
     session: { readonly id?: string | undefined } | undefined,
   ): Promise<Response> => {
-    const { status, headers, body } = await handleRequest(request, ...sessionIdAndOrigin(session))
+    const { status, headers, body } = await handleRequest(request, session)
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

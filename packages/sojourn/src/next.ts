@@ -7,6 +7,7 @@ import {
   type CacheControl,
   checkPeer,
   closeWithServer,
+  FOLLOW_PREFIX,
   headersOf,
   isBuilding,
   isPublic,
@@ -127,7 +128,14 @@ const createGetSession = (middleware: SessionMiddleware) => {
       headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) },
     }
     const setCookies = (setCookieHeaders: readonly string[]) => {
-      for (const header of setCookieHeaders) cookies.set(parseSetCookie(header))
+      for (const header of setCookieHeaders) {
+        try {
+          cookies.set(parseSetCookie(header))
+        } catch (error) {
+          // A server component cannot set cookies. Its save is stored, and must not fail only for the position.
+          if (!header.startsWith(FOLLOW_PREFIX)) throw error
+        }
+      }
     }
     const skipsLock = lockingRequests.has(headers)
     lockingRequests.add(headers)

@@ -4,6 +4,7 @@ import {
   type AppSession,
   checkPeer,
   closeWithServer,
+  inspecting,
   type MiddlewareOptions,
   type RequestSession,
   respond,
@@ -71,6 +72,49 @@ export interface CommitSessionOptions extends WriteOptions {
 const quorumOf = ({ write, timeout }: CommitSessionOptions): WriteOptions | undefined =>
   (write ?? timeout) === undefined ? undefined : { write, timeout }
 
+/** For each session of {@link routerSessionOf}: returns its data, without counting that as a read. */
+const inspectedData = new WeakMap<object, () => object>()
+
+/** Returns React Router's session object. It has a copy of the fields, so its methods report their uses. */
+const routerSessionOf = <Data, FlashData>(requestSession: RequestSession): Session<Data, FlashData> => {
+  const { uses, id } = requestSession
+  const copy = inspecting(() => router.createSession(requestSession.session as SessionData, id))
+  const flashKeyOf = (name: string) => `__flash_${name}__`
+  const noteRead = (name: string) => {
+    uses.read(name)
+    uses.read(flashKeyOf(name))
+  }
+  const session: Session = {
+    id: copy.id,
+    get data() {
+      uses.isWatched = false
+      return copy.data
+    },
+    has(name) {
+      noteRead(name)
+      return copy.has(name)
+    },
+    get(name) {
+      noteRead(name)
+      return copy.get(name)
+    },
+    set(name, value) {
+      uses.assign(name)
+      copy.set(name, value)
+    },
+    flash(name, value) {
+      uses.assign(flashKeyOf(name))
+      copy.flash(name, value)
+    },
+    unset(name) {
+      uses.assign(name)
+      copy.unset(name)
+    },
+  }
+  inspectedData.set(session, () => copy.data)
+  return session as Session<Data, FlashData>
+}
+
 /**
  * A session storage like that of `createSessionStorage`. It writes only what changed since `getSession`, so that
  * concurrent requests keep each other's changes.
@@ -79,7 +123,7 @@ const quorumOf = ({ write, timeout }: CommitSessionOptions): WriteOptions | unde
  * @throws INVALID_OPTION
  */
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware(options)
+  const middleware = new SessionMiddleware(options, undefined, { hasOneCookie: true })
   if (options.lock)
     throw new SojournError(
       'INVALID_OPTION',
@@ -108,7 +152,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       const requestSession = await middleware.open({ headers: cookie ? { cookie } : {} })
       // Renew here, because apps commit only when they have changed something.
       await requestSession.renew()
-      const session = router.createSession<Data, FlashData>(requestSession.session as Data, requestSession.id)
+      const session = routerSessionOf<Data, FlashData>(requestSession)
       requestSessions.set(session, requestSession)
       return session
     },
@@ -121,7 +165,11 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session, commit)
       if (lifetimeMs !== undefined) requestSession.remember(lifetimeMs)
       requestSession.resendCookie()
-      const cookies = await requestSession.close(session.data, /* isLate */ false, quorumOf(commit))
+      const cookies = await requestSession.close(
+        inspectedData.get(session)?.() ?? session.data,
+        /* isLate */ false,
+        quorumOf(commit),
+      )
       // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
       const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
       return oneOf(needsFullLifetime ? requestSession.lastingCookies() : cookies)

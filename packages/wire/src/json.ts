@@ -62,7 +62,7 @@ export const either = <A, B>(a: JsonShape<A>, b: JsonShape<B>, allowed: string):
 
 export const nullValue = scalarShape<null>('null', (value) => value === null)
 
-/** An optional value. Fields that are added later must be optional, as a command may query an older server. */
+/** An optional value. Fields that are added later must be optional, as a command may query the previous release. */
 export const maybe = <T>(shape: JsonShape<T>): JsonShape<T | undefined> => ({
   fault: (value) => (value === undefined ? undefined : shape.fault(value)),
 })

@@ -200,7 +200,7 @@ describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout:
     expect(await namespace.podsOf('statefulset/sojourn')).toHaveLength(3)
     /** Evaluates an expression with a client of one server. */
     const at = (pod: number, expression: string) =>
-      namespace.evaluate(`import { connect } from 'sojourn/client'
+      namespace.evaluate(`import { connect } from 'sojourn'
         const options = { token: '${secretIn('shop_token')}', connectTimeout: '10m', connection: { maxReconnectDelay: 50 } }
         const sessions = await connect({ url: 'ws://sojourn-${pod}.sojourn-peers:7401', ...options })
         process.stdout.write(String(${expression}))

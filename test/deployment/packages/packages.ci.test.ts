@@ -98,7 +98,7 @@ describe('the tarball', () => {
   })
 
   it('[PACK-1] the tarball has exactly the declarations that its entry points reach', () => {
-    const reached = new Set(JSON.stringify([manifest.exports, manifest.imports]).match(/lib\/[^"]+\.d\.c?ts/g))
+    const reached = new Set(JSON.stringify(manifest.exports).match(/lib\/[^"]+\.d\.c?ts/g))
     for (const path of reached) {
       // The compiler puts the paths of inferred types into double quotes.
       const targets = importsIn(packed(path).replaceAll('"', "'")).filter((target) => target.startsWith('.'))
@@ -134,12 +134,11 @@ describe('the tarball', () => {
   })
 
   it('[PACK-2] the code and the types refer only to files of the tarball, and to packages that it declares', () => {
-    const declared = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies, ...manifest.imports })
+    const declared = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
     const known = new Set([...paths, ...declared])
     const neededFor = (path: string, target: string): string[] => {
       if (target.startsWith('.'))
         return [posix.join(path, '..', path.endsWith('ts') ? target.replace(/js$/, 'd.ts') : target)]
-      if (target.startsWith('#')) return [target]
       return [
         ...(target.startsWith('node:') ? [] : [packageOf(target)]),
         ...(path.endsWith('ts') ? typesOf(target) : []),
@@ -171,7 +170,7 @@ describe('the tarball', () => {
     // attw reads all types again for each entry point, which only the full run has time for.
     const analysis = await checkPackage(createPackageFromTarballData(bytes), registry ? {} : { entrypoints: ['.'] })
     if (analysis.types === false) throw new Error('the package has no types')
-    // Node.js 10 knows neither `exports` nor `imports`.
+    // Node.js 10 knows no `exports`.
     expect(analysis.problems.filter((problem) => !Object.values(problem).includes('node10'))).toEqual([])
   })
 })
@@ -318,21 +317,12 @@ Promise.all([import('sojourn'), import('sojourn/express')]).then(() => inspector
     ).toEqual([])
   })
 
-  it.each(['edge-light', 'workerd', 'worker'])(
-    '[PACK-4] a bundle for %s gets the client without sockets',
-    async (runtime) => {
-      const input = join(project, `${runtime}.mjs`)
-      await writeFile(input, "export { connect } from 'sojourn/client'")
-      const { output } = await build({
-        input,
-        write: false,
-        treeshake: false,
-        external: /^node:/,
-        resolve: { conditionNames: [runtime, 'import'] },
-      })
-      expect(output[0]).toMatchObject({ imports: [], exports: ['connect'] })
-    },
-  )
+  it('[PACK-4] a bundle of the client for edge runtimes imports no module of Node.js', async () => {
+    const input = join(project, 'edge.mjs')
+    await writeFile(input, "export { connect } from 'sojourn/edge'")
+    const { output } = await build({ input, write: false, treeshake: false, external: /^node:/ })
+    expect(output[0]).toMatchObject({ imports: [], exports: ['connect'] })
+  })
 
   it('[PACK-4] webpack bundles an app that has not installed the drivers of brokers', async () => {
     const code = `import { openRegion } from 'sojourn'
@@ -366,13 +356,14 @@ process.stdin.resume()`
     expect(await run(process.execPath, command)).toMatchObject({ code: 0 })
   })
 
-  it('[PACK-4] a replica finds the parts that it loads on demand', async () => {
+  it('[PACK-4] a region finds the parts that it loads on demand', async () => {
     const code = `import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { openReplica } from 'sojourn'
-const sessions = await openReplica({ region: 'eu', location: ':memory:', archive: { to: 'file:./archive' } })
+import { openRegion } from 'sojourn'
+import { exportDocument } from 'sojourn/automerge'
+const sessions = await openRegion({ region: 'eu', location: ':memory:', archive: { to: 'file:./archive' } })
 const { id } = await sessions.create({ user: 'ada' })
-console.log((await sessions.exportDocument(id)).user + '!')
+console.log((await exportDocument(sessions, id)).user + '!')
 await sessions.end(id)
 while (!existsSync('archive')) await pause(10)
 await sessions.close()`
@@ -390,7 +381,8 @@ await sessions.close()`
 }
 Promise.all(${JSON.stringify(doors)}.map(check)).then(async () => {
   const sessions = await require('sojourn').openRegion({ region: 'eu', location: ':memory:' })
-  console.log((await sessions.create({ user: 'ada' })).data.user, sessions instanceof require('sojourn/region').Region)
+  const isOneCopy = require('sojourn').openRegion === require('sojourn/region').openRegion
+  console.log((await sessions.create({ user: 'ada' })).data.user, isOneCopy)
 })`
     const flags = ['--no-experimental-require-module', '--eval', code]
     expect(await output(process.execPath, flags, { cwd: project })).toMatch(/^ada true\s*$/)

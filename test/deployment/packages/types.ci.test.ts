@@ -7,7 +7,7 @@ import { install, ourModules } from '#support/adapters/project.js'
 import type { Files } from '#support/files.js'
 import { annotated, compileAsNewProject } from '#support/pages/compiled.js'
 import { applyDiff, emptyDirectory, filesOf, PAGES, snippetsOfPage } from '#support/pages/snippets.js'
-import { manifestOf } from '#support/processes/packages.js'
+import { ENTRY_POINTS } from '#support/pages/user-pages.js'
 
 // The project has the tarball. Other packages come from the folder above it, which links to those of this checkout.
 const parent = await emptyDirectory()
@@ -158,13 +158,13 @@ export const spy: typeof openRegion = (options) => (seen.push(options), openRegi
 export const wrap = (...args: Parameters<typeof openRegion>) => (seen.push(args[0]), openRegion(...args))
 export const extend = <O extends RegionOptions>(options: O) => openRegion(options)
 export const regions: Promise<Region>[] = seen.map(openRegion)
-export const event: ReplicaEvents['ended'][0] = { key: '', origin: 'local', reason: 'logout' }
+export const event: ReplicaEvents['ended'][0] = { handle: '', origin: 'local', reason: 'logout' }
 declare const status: Omit<RegionStatus, 'sessions' | 'expired' | 'tombstones' | 'collected'>
 export const mock: Pick<Region, 'sessions' | 'status'> = {
-  async *sessions() { yield { key: '', data: {}, createdAt: 0, expiresAt: 0 } },
+  async *sessions() { yield { handle: '', data: {}, createdAt: 0, expiresAt: 0 } },
   status: () => status,
 }
-for await (const entry of region.sessions()) console.log({ handle: entry.key, ...entry })`
+for await (const entry of region.sessions()) console.log(entry.handle)`
 
 it("[PACK-4] a region's options, handles and an error's session and status need no cast, and mocks need no new fields", async () => {
   const expiry = snippetsOfPage('docs/guide/expiry.md')[0]!.code
@@ -223,10 +223,6 @@ it.each(Object.entries(EXPRESS_APPS))("[PACK-4] the type of a request's session 
   expect(await errorsOf({ 'app.ts': `declare const session: import('express').Request['session']\n${app}` })).toBe('')
 })
 
-const ENTRY_POINTS = Object.keys(manifestOf('.').exports).flatMap((path) =>
-  path.endsWith('.json') ? [] : `sojourn${path.slice(1)}`,
-)
-
 it('[PACK-4] the published types omit internal members, and compile without skipLibCheck', async () => {
   const app = `${ENTRY_POINTS.map((name) => `import '${name}'`).join('\n')}
 import type { Client, Region, Replica } from 'sojourn'
@@ -240,13 +236,8 @@ export const kept: Members[] = ['health', 'drain', 'status', 'close']`
 
 /** A module that exports the result of each function of an entry point, and the results of that result's methods. */
 const exporterOf = async (entryPoint: string): Promise<string> => {
-  const source = readFileSync(
-    join(project, 'node_modules/sojourn/lib/sojourn/dist', `${entryPoint.split('/')[1] ?? 'index'}.d.ts`),
-    'utf8',
-  )
-  const isCurrent = (name: string) => !new RegExp(`@deprecated.*\\s+${name}\\b`).test(source)
   const functions = Object.entries(await import(entryPoint)).filter(
-    ([name, value]) => typeof value === 'function' && /^[a-z]/.test(name) && isCurrent(name),
+    ([name, value]) => typeof value === 'function' && /^[a-z]/.test(name),
   )
   return `import * as entry from '${entryPoint}'
 declare const resultOf: <R>(call: (...args: never[]) => R) => Awaited<R>

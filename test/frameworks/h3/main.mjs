@@ -1,6 +1,6 @@
 /** An app of h3 2 for the contract of frameworks. Its requests have no Node.js objects, as in a serverless function. */
 import { H3, HTTPError } from 'h3'
-import { connect } from 'sojourn/client'
+import { connect } from 'sojourn'
 import { session } from 'sojourn/nuxt'
 import { serve } from 'srvx'
 import { answer, isEnding, onDropped, respondTo } from './routes.mjs'
@@ -9,6 +9,7 @@ const options = {
   sessions: () => connect({ url: process.env.SOJOURN_URL }),
   subject: (data) => data.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
   onDropped,
 }

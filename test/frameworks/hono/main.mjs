@@ -1,7 +1,7 @@
 /** A Hono app for the contract of frameworks, with the sessions of a test. */
 import { serve } from '@hono/node-server'
 import { Hono } from 'hono'
-import { connect } from 'sojourn/client'
+import { connect } from 'sojourn'
 import { session } from 'sojourn/hono'
 import { onDropped, respondTo } from './routes.mjs'
 
@@ -9,6 +9,7 @@ const options = {
   sessions: () => connect({ url: process.env.SOJOURN_URL }),
   subject: (data) => data.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
   onDropped,
 }

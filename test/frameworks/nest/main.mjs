@@ -8,6 +8,7 @@ const options = {
   sessions: () => connect({ url: process.env.SOJOURN_URL, token: 'any' }),
   subject: (session) => session.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
 }
 const app = await createApp(answer, options, fastify && new fastify.FastifyAdapter())

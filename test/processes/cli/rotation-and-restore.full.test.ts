@@ -42,7 +42,7 @@ test('[CUT-3] [SECRET-3] after a rotation, a new region and a restore, a logout 
   eu = await open({ region: 'eu', location: euAt, peers, ...ROTATED })
   await until(() => faults.some((message) => /no link with "eu".*differ in subjectKey/.test(message)), 'the refusal')
   expect(await us.endSubject('ada')).toEqual({ ended: 0, regions: { us: 'held', eu: 'pending' } })
-  expect(await us.get(ada.id)).toBeUndefined()
+  await expect(us.get(ada.id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 
   await us.close()
   us = await open({ ...usOptions, ...ROTATED })

@@ -37,7 +37,7 @@ const heal = async (servers: Two) => {
 const HELD = { eu: 'held', us: 'held' }
 const PENDING = { eu: 'held', us: 'pending' }
 
-it('[CON-7] the session commands show the same data as the console, and can wait for a pending region', async () => {
+it('[CON-7] [CON-12] the session commands show the same data as the console, and can wait for a pending region', async () => {
   await using servers = await openServers(REGIONS, { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const client = await clientOf(eu)
@@ -47,6 +47,15 @@ it('[CON-7] the session commands show the same data as the console, and can wait
   await until(async () => /^create +[\d.]+ +0 .*MB free/ms.test((await run(eu, ['activity'])).stdout), 'the call')
   expect((await json(eu, ['history'], 0)).steps).toHaveLength(288)
   await cut(servers)
+  for (const args of [
+    ['inspect', handle.slice(0, 12)],
+    ['sessions', '--subject', ADA],
+    ['sessions', '--recent'],
+  ]) {
+    const { stdout, stderr } = await run(eu, args)
+    expect(stdout).toContain(handle)
+    expect(stderr).toContain('This is the view of eu, which is not in sync with us.')
+  }
   expect((await json(eu, ['end', '--subject', 'bob', '--wait', '10ms', '--quiet'], 1)).regions).toEqual(PENDING)
   const ending = json(eu, ['end', '--handle', handle, '--wait', '10m', '--quiet'], 0)
   await until(() => eu.log.some((line) => line.includes('"what":"handle"')), 'the end')

@@ -7,8 +7,6 @@ import { EVERYTHING } from '#support/runs.js'
 await describeProject('Hono 5', 'hono', { hono: '5.0.3', ...NODE_24 }, { endings: {} })
 
 if (EVERYTHING) {
-  describeRestart(
-    'hono',
-    await buildProject('examples/hono', { hono: '5.0.3', ...NODE_24, pg: '8.23.1' }, withCloseReport('hono')),
-  )
+  const shop = 'test/frameworks/hono-shop'
+  describeRestart(shop, await buildProject(shop, { hono: '5.0.3', ...NODE_24, pg: '8.23.1' }, withCloseReport(shop)))
 }

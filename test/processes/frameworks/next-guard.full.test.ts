@@ -11,7 +11,9 @@ const guard = typedGuard.replace(/type NextRequest, |: NextRequest/g, '')
 
 const FILES = {
   'package.json': JSON.stringify({ type: 'module', scripts: { start: 'next dev --turbopack --hostname localhost' } }),
-  // Version 15 has no `cacheComponents`.
+  '.env': 'SOJOURN_SECRET=the-secret-of-the-tests-at-its-full-length',
+  // Version 15 has neither `refresh` nor `cacheComponents`.
+  'app/page.js': 'export default () => null',
   'next.config.js': "export default { serverExternalPackages: ['sojourn', 'prom-client'] }",
   'app/[path]/route.js': `import { getSession } from '../../sessions.js'
 export const GET = () => new Response('account')
@@ -43,7 +45,7 @@ for (const [next, files] of Object.entries(VERSIONS)) {
       const statusOf = async (cookie = '') =>
         (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
       expect(await statusOf()).toBe(307)
-      const login = await fetch(`${url}/login`, { method: 'POST' })
+      const login = await fetch(`${url}/log-in`, { method: 'POST' })
       expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
     },
   )

@@ -15,5 +15,5 @@ await describeProject('Next.js 16', 'next', NEWEST, TRAITS)
 
 if (EVERYTHING) {
   await describeProject('Next.js 15', 'next', { next: '15.5.0', ...REACT }, TRAITS)
-  await describeExample('next', NEWEST, { restarts: true })
+  await describeExample('next', NEWEST)
 }

@@ -100,6 +100,8 @@ const expectSignUp = async (url: string): Promise<void> => {
   const user = { name: 'Ada', email: 'ada@example.net' }
   await browser.request('POST', `${url}/api/auth/sign-up/email`, { ...user, password: 'long enough' }, { origin: url })
   expect(await browser.json('GET', `${url}/api/auth/get-session`)).toMatchObject({ user })
+  await browser.copy().request('POST', `${url}/api/auth/sign-out`, {}, { origin: url })
+  expect(await browser.json('GET', `${url}/api/auth/get-session`)).toBeNull()
 }
 
 for (const [name, { versions, start, files }] of Object.entries(SCAFFOLDS)) {

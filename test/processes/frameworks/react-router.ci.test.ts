@@ -1,6 +1,5 @@
 /** React Router in framework mode, from the first version with middleware. */
 
-import { describeExample } from '#support/adapters/example.js'
 import { describeProject, NODE_24 } from '#support/adapters/project.js'
 import { EVERYTHING } from '#support/runs.js'
 
@@ -17,5 +16,4 @@ await describeProject('React Router 8', 'react-router', { ...versions('8.5.5'), 
 if (EVERYTHING) {
   await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), { files: FLAG_OF_7 })
   await describeProject('React Router 7', 'react-router', versions('7.18.7'), { files: FLAG_OF_7, endings })
-  await describeExample('react-router', versions('7.18.7'))
 }

@@ -5,13 +5,12 @@ import { pathToFileURL } from 'node:url'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { describeExample } from '#support/adapters/example.js'
+import { Browser } from '#support/adapters/browser.js'
 import { buildProject, install, NODE_24, startProject } from '#support/adapters/project.js'
 import { openRegions } from '#support/regions/region.js'
 import { until } from '#support/until.js'
 
-const BETTER_AUTH = { 'better-auth': '1.7.30' }
-const installed = await install('storage', { ...BETTER_AUTH, unstorage: '1.17.6' })
+const installed = await install('storage', { 'better-auth': '1.7.30', unstorage: '1.17.6' })
 
 /** Imports an installed package, which this repository does not have and whose types it does not know. */
 const load = (name: string) => import(pathToFileURL(createRequire(join(installed!, 'package.json')).resolve(name)).href)
@@ -79,22 +78,12 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
   })
 })
 
-await describeExample('astro', { astro: '7.5.1', ...NODE_24 })
+const astro = await buildProject('test/frameworks/astro', { astro: '7.5.1', ...NODE_24 })
 
-const example = await buildProject('examples/better-auth', BETTER_AUTH)
-
-it.skipIf(!example)('[EXAMPLE-1] the app in examples/better-auth signs a user up and out', async () => {
-  const { url, stop } = await startProject(example!)
+it.skipIf(!astro)('Astro shows on the next page what a form has put into the session', async () => {
+  const { url, stop } = await startProject(astro!)
   onTestFinished(stop)
-  const post = (path: string, body: object, cookie = '') =>
-    fetch(`${url}/api/auth/${path}`, {
-      method: 'POST',
-      headers: { origin: url, cookie, 'content-type': 'application/json' },
-      body: JSON.stringify(body),
-    })
-  const { cookie } = Object.fromEntries(headersOf(await post('sign-up/email', ADA)))
-  const session = async () => (await fetch(`${url}/api/auth/get-session`, { headers: { cookie: cookie! } })).json()
-  expect(await session()).toMatchObject({ user: { email: ADA.email } })
-  await post('sign-out', {}, cookie)
-  expect(await session()).toBeNull()
+  const browser = new Browser()
+  await browser.request('POST', url, new URLSearchParams({ item: 'tea' }), { origin: url })
+  expect(await (await browser.request('GET', url)).text()).toContain('Cart: tea')
 })

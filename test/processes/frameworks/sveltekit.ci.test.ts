@@ -23,5 +23,5 @@ await describeProject('SvelteKit 3', 'sveltekit', NEWEST, { endings })
 if (EVERYTHING) {
   await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, { files: OLDEST_FILES })
   await describeProject('SvelteKit 2', 'sveltekit', LAST_2, { endings })
-  await describeExample('sveltekit', NEWEST, { restarts: true })
+  await describeExample('sveltekit', NEWEST)
 }

@@ -240,8 +240,7 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
     await until(async () => (await browser.copy().json('GET', url)).cart.length === 2, 'the session to arrive')
     await eu[Symbol.asyncDispose]()
     expect(await addAt(us, 'milk')).toEqual(['tea', 'jam', 'milk'])
-    // On a busy machine, us starts so late that eu has begun alone.
-    expect([eu.output().replace(/^.*SOJOURN_BEGINS_ALONE.*\n.*trace-warnings.*\n/, ''), us.output()]).toEqual(['', ''])
+    expect([eu.output(), us.output()]).toEqual(['', ''])
   })
 })
 
@@ -260,6 +259,8 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, app) => {
     expect(await browser.json('GET', url)).toEqual({ user: 'ada', cart: { tea: 1 } })
     expect((await guest.json('GET', url)).user).toBe(null)
     expect(await browser.json('GET', `${url}/devices`)).toEqual([expect.objectContaining({ isThis: true })])
+    await browser.json('POST', `${url}/login/bob`)
+    expect(await browser.json('GET', url)).toEqual({ user: 'bob', cart: {} })
     const old = browser.copy()
     await browser.json('POST', `${url}/logout`)
     expect((await old.json('GET', url)).user).toBe(null)
@@ -274,9 +275,11 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, app) => {
     await using running = await runSnippet(snippet, { env: { ...secrets, NODE_ENV: 'production' } })
     const url = `http://localhost:${await running.port(3000)}`
     // The cookie is set only over HTTPS, which the proxy in front reports.
-    expect((await fetch(url)).headers.getSetCookie()).toEqual([])
+    const sessionCookiesOf = ({ headers }: Response) =>
+      headers.getSetCookie().filter((line) => !line.startsWith('sojourn.follow='))
+    expect(sessionCookiesOf(await fetch(url))).toEqual([])
     const response = await fetch(url, { headers: { 'x-forwarded-proto': 'https' } })
-    expect([response.status, response.headers.getSetCookie()]).toEqual([200, [expect.stringContaining('; Secure;')]])
+    expect([response.status, sessionCookiesOf(response)]).toEqual([200, [expect.stringContaining('; Secure;')]])
     await using secretless = await runSnippet(snippet, { env: { SOJOURN_SECRET, NODE_ENV: 'production' } })
     expect(await secretless.ended()).toBe(1)
     expect(secretless.output()).toContain('Set COOKIE_SECRET')

@@ -1,7 +1,7 @@
 /** PM2 in cluster mode. Its licence keeps it out of our dependencies, so the test installs it. */
 
 import { execFile } from 'node:child_process'
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -10,9 +10,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { expectFrozenWorkerDelaysNobody, writeCallerApp } from '#support/adapters/callers.js'
 import { startLoad, Visitor } from '#support/adapters/workers.js'
 import { freePort } from '#support/free-port.js'
+import { copyExample, countingShop } from '#support/pages/example-shops.js'
 import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { BARE_ENV } from '#support/processes/bare-env.js'
-import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const run = promisify(execFile)
@@ -42,6 +42,7 @@ const pm2In = async (directory: string) => {
     // It would ask the network for newer versions.
     PM2_DISCRETE_MODE: 'true',
     PM2_DISABLE_VERSION_CHECK: 'true',
+    SOJOURN_SECRET: 'the secret of the region in this test',
     COOKIE_SECRET: 'a secret of the tests, at length',
     TEST_PORT: String(port),
     SOJOURN_ADMIN_PORT: String(await freePort()),
@@ -54,9 +55,10 @@ const pm2In = async (directory: string) => {
   return { pm2, url: `http://localhost:${port}` }
 }
 
-/** Starts an app with four workers, and returns its address and the command. */
-const start = async (directory: string, app: string) => {
-  const { pm2, url } = await pm2In(directory)
+/** Starts an app with four workers, and returns the address of its page at `path`, and the command. */
+const start = async (directory: string, app: string, path = '') => {
+  const { pm2, url: origin } = await pm2In(directory)
+  const url = origin + path
   // The machine may be busy for longer than PM2 waits by default.
   const timeouts = ['--kill-timeout', '60000', '--listen-timeout', '60000']
   await pm2('start', app, '--name', 'app', '-i', '4', ...timeouts, '--node-args', `--import ${HOOKS}`)
@@ -101,8 +103,9 @@ describe('PM2 in cluster mode', () => {
   it('[PROC-2] PM2 reloads an app that closes its server, without a failed request', async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
-    await cp(join(ROOT, 'examples/express/app.js'), join(directory, 'app.mjs'))
-    const { pm2, url, pids } = await start(directory, 'app.mjs')
+    await copyExample('express', directory)
+    await writeFile(join(directory, 'app.mjs'), countingShop())
+    const { pm2, url, pids } = await start(directory, 'app.mjs', '/views')
     const { visitors, answers, stop } = startLoad(url, 6)
     await until(() => answers.length > 50, 'the load')
     await pm2('reload', 'app')

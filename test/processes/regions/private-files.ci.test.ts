@@ -69,7 +69,7 @@ describe('[SRV-5] an embedded store', () => {
 it('[SRV-5] a server writes only owner-readable files, even over files that others could read', async () => {
   const data = join(directory, 'data')
   await mkdir(data, { mode: 0o755 })
-  // Files left by a crash of an older version.
+  // Files that a crash has left.
   for (const name of ['members.json.new', 'members.json']) await writeFile(join(data, name), '', { mode: 0o644 })
   await rm(join(data, 'members.json'))
   const server = await startServer('eu', data)

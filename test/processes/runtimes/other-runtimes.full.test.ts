@@ -57,6 +57,16 @@ inEach('[TLS-5] %s has no pre-shared keys, so a start with tls.fromSecret fails'
   expect(printed).toMatch(/^INVALID_OPTION: tls\.fromSecret: .*Use Node\.js, or certificates/)
 })
 
+inEach('[TLS-8] %s fails to start instead of linking to another machine without TLS', async (runtime, ...args) => {
+  const options = { region: 'eu', location: ':memory:', secret: FROM_SECRET.secret, peers: { us: 'ws://0.0.0.0:1' } }
+  const input = `
+    import { openRegion } from 'sojourn'
+    await openRegion(${JSON.stringify(options)}).catch(({ message }) => console.log(message))`
+  const program = join(installed!, 'node_modules/.bin', runtime)
+  const printed = await output(program, ['run', ...args, '-'], { cwd: await linkedProject(), input, env: QUIET })
+  expect(printed).toMatch(/^INVALID_OPTION: tls: .*`tls: false`/)
+})
+
 const THREADS = `
 import { once } from 'node:events'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'

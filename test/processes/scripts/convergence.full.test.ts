@@ -1,4 +1,5 @@
 /** `npm run test:convergence`, as docs/guide/convergence.md shows it. */
+import { SEEDED_BUGS } from '@sojourn/sim'
 import { expect, it } from 'vitest'
 import { snippetsOfPage } from '#support/pages/snippets.js'
 import { run } from '#support/processes/program.js'
@@ -22,6 +23,14 @@ it("[SIM-4] the model's histories find the page's seeded bug, and shrink it to t
   expect(stepsIn(stdout)).toEqual(stepsIn(shown))
   expect(code).toBe(1)
 })
+
+it.each(SEEDED_BUGS.filter(({ folder }) => folder === 'requests'))(
+  '[SIM-4] the property of overlapping requests finds the bug $name',
+  async ({ name }) => {
+    const { code, stdout } = await convergence(`--only requests --seed 1 --bug ${name}`)
+    expect([code, stdout]).toEqual([1, expect.stringContaining('no order gives')])
+  },
+)
 
 it.each([
   ['--runs 0', 'Give a whole number from 1'],

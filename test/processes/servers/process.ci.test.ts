@@ -51,6 +51,17 @@ const start = async (
 const adminOf = ({ ports }: ServerProcess) => `http://127.0.0.1:${ports.admin}`
 const connectTo = ({ ports }: ServerProcess) => connect({ url: `ws://127.0.0.1:${ports.clients}`, token: APP })
 
+/** Returns a data directory with a session. An empty server with peers would not get ready without them. */
+const usedDirectory = async (): Promise<string> => {
+  const data = await directory()
+  const server = await start(data)
+  await using client = await connectTo(server)
+  await client.create({})
+  server.kill('SIGTERM')
+  await server.ended
+  return data
+}
+
 describe('[SRV-1] sojourn serve', () => {
   it('`sojourn serve` serves clients, and keeps their sessions across a restart', async () => {
     const data = await directory()
@@ -131,7 +142,7 @@ describe('[SRV-2] signals', () => {
   })
 
   it('a server that is told to stop answers the requests in flight and exits with 0', async () => {
-    const data = await directory()
+    const data = await usedDirectory()
     const server = await start(data, ['--peers', 'us=null', '--links-port', '0', '--ready-peer-wait', '1ms']).catch(
       (error: Error) => error,
     )
@@ -161,7 +172,7 @@ describe('[SRV-2] signals', () => {
     ['SIGTERM', 143],
     ['SIGINT', 130],
   ] as const)('a stopping server exits immediately on a second signal (%s), with code %i', async (signal, code) => {
-    const data = await directory()
+    const data = await usedDirectory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
       ...['--peers', 'us=null', '--links-port', '0', '--ready-peer-wait', '1ms'],
@@ -206,7 +217,7 @@ describe('[SRV-2] signals', () => {
   )
 
   it('a stopping server aborts requests in flight after shutdownTimeout, and exits with 6', async () => {
-    const data = await directory()
+    const data = await usedDirectory()
     await writeFile(join(data, 'secret'), 'a secret of the tests')
     const server = await start(data, [
       ...['--peers', 'us=null', '--links-port', '0', '--ready-peer-wait', '1ms'],
@@ -225,7 +236,7 @@ describe('[SRV-2] signals', () => {
 describe('[SRV-3] startup failures', () => {
   if (EVERYTHING)
     it('a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
-      const data = await directory()
+      const data = await usedDirectory()
       const args = ['serve', '--region', 'eu', '--admin-port', '0']
       expect(await sojourn([...args, '--fsync', 'x'])).toMatchObject({
         code: 2,

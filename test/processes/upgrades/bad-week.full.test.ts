@@ -1,20 +1,19 @@
 /**
- * The three regions of docs/guide/regions.md through a whole bad week. `pages/regions.ci.test.ts` has a short one.
+ * The three regions of docs/guide/regions.md through a whole bad week. `pages/regions.full.test.ts` has a short one.
  *
- * The week begins on 0.9.0 in a private network, with `ws://` and without standby. A deploy that changes no setting is
- * rolled back. The next one brings the guide's app, on which everything else happens.
+ * The week begins on the previous release in a private network, with `ws://` and without standby. A deploy that changes
+ * no setting is rolled back. The next one brings the guide's app, on which everything else happens.
  */
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { it } from 'vitest'
 import { BadWeek } from '#support/pages/bad-week.js'
 import { APPS, Network, OWNER, SLOTS, STANDBYS } from '#support/pages/regional-shop.js'
-import { BUILDING_MS, buildOf } from '#support/processes/earlier-build.js'
+import { BUILDING_MS, buildPreviousRelease, hasPreviousRelease } from '#support/processes/previous-release.js'
 import { mountSmall, type SmallDisk } from '#support/stores/small-disk.js'
 
-/** The commit of 0.9.0. */
-const RELEASE = '2b5dcebc'
 const TIMEOUT_MS = BUILDING_MS + 2_400_000
 
+const hasRelease = await hasPreviousRelease()
 const smallDisk = mountSmall(128 * 2 ** 20)
 
 /** The guide's app during the switch to TLS, in which it dials only these regions with `wss://`. */
@@ -23,8 +22,7 @@ const dialingSecurely = (regions: string[]) => ({
 })
 
 const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
-  const urlOf = await buildOf(RELEASE, ['sojourn'])
-  const release = { app: APPS.plain, modules: fileURLToPath(new URL('../../../node_modules', urlOf('sojourn'))) }
+  const release = { app: APPS.plain, modules: join(await buildPreviousRelease(), 'node_modules') }
   const week = new BadWeek(await Network.create())
   const eu = await week.addMachine('eu', release)
   const us = await week.addMachine('us', release)
@@ -32,7 +30,7 @@ const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
   await Promise.all([eu, us, ap].map((machine) => machine.start()))
   await week.route([eu, us, ap])
   week.startTraffic()
-  await week.check('the start on 0.9.0')
+  await week.check('the start on the previous release')
 
   await week.deploy([[eu], [us, ap]], { app: APPS.plain })
   await week.deploy([[eu, us], [ap]], release)
@@ -54,7 +52,11 @@ const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
 
 const TITLE = '[WEEK-1] three embedded regions survive a deploy, its rollback, hangs, kills, a backup and new machines'
 
-it.skipIf(!smallDisk)(`${TITLE}, and a restart on a full disk`, () => liveThroughWeek(smallDisk), TIMEOUT_MS)
+it.skipIf(!hasRelease || !smallDisk)(
+  `${TITLE}, and a restart on a full disk`,
+  () => liveThroughWeek(smallDisk),
+  TIMEOUT_MS,
+)
 
 // Only some users may mount a small disk.
-if (!smallDisk) it(TITLE, () => liveThroughWeek(), TIMEOUT_MS)
+if (!smallDisk) it.skipIf(!hasRelease)(TITLE, () => liveThroughWeek(), TIMEOUT_MS)

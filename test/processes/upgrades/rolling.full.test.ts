@@ -1,210 +1,203 @@
 /**
- * A rolling upgrade and rollback of three server processes. The "older" build is this one, limited to the older
- * protocol versions.
+ * A cluster rolls from a real build of the previous release to this one, and back.
+ *
+ *   eu   two servers on one directory, with a socket client and a `fetch` client
+ *   us   two instances of an app on one directory
+ *   ap   two instances of an app on PostgreSQL
  */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Client } from '@sojourn/client'
-import type { ReplicaStatus } from '@sojourn/replica'
-import { CLIENT_DIALECT, LINK_DIALECT } from '@sojourn/wire'
-import { afterEach, expect, it } from 'vitest'
-import { type ServerProcess, startServerProcess } from '#support/processes/sojourn-process.js'
-import { openProxy, type TcpProxy } from '#support/regions/proxy.js'
+import type { RegionStatus, Session } from 'sojourn'
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { AppOfRelease } from '#support/processes/app-of-release.js'
+import { BUILDING_MS, buildPreviousRelease, hasPreviousRelease } from '#support/processes/previous-release.js'
+import { output } from '#support/processes/program.js'
+import { binOf, type ServerProcess, startServerProcess } from '#support/processes/sojourn-process.js'
+import { UpgradeTraffic } from '#support/processes/upgrade-traffic.js'
 import { SECRET } from '#support/regions/region.js'
-import { Opened } from '#support/regions/serve.js'
+import { closeOpened, temporary } from '#support/regions/replica.js'
+import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
+import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
-const REGIONS = ['eu', 'us', 'ap'] as const
-type Region = (typeof REGIONS)[number]
-type Build = 'older' | 'newer'
-const TOKEN = 'a-client-token-of-the-tests'
-const OLDER = ['--links-max-version', '1', '--clients-max-version', '1']
-const HELD = ['--max-format', '4']
+const SHARDS = 4
+const TOKEN = 'a-token-of-the-tests'
 
-const opened = new Opened()
-afterEach(() => opened.close())
+/** The port of each region's links. */
+type LinkPorts = { readonly [region: string]: number }
 
-class Cluster {
-  readonly #data: string
-  readonly #servers = new Map<Region, ServerProcess>()
-  readonly #links = new Map<Region, TcpProxy>()
-  readonly #clients = new Map<Region, TcpProxy>()
+const peersOf = (region: string, links: LinkPorts) =>
+  Object.entries(links).flatMap(([name, port]) => (name === region ? [] : [[name, `ws://127.0.0.1:${port}`] as const]))
 
-  private constructor(data: string) {
-    this.#data = data
+const appIn = (name: string, region: string, links: LinkPorts, more: object): AppOfRelease => {
+  const place = {
+    listen: { host: '127.0.0.1', port: links[region] },
+    peers: Object.fromEntries(peersOf(region, links)),
   }
+  return new AppOfRelease(name, [
+    'sojourn',
+    'openRegion',
+    { region, secret: SECRET, shards: SHARDS, ...place, ...more },
+  ])
+}
 
-  static async open(build: Build): Promise<Cluster> {
-    const data = await mkdtemp(join(tmpdir(), 'sojourn-upgrade-'))
-    opened.add({ close: () => rm(data, { recursive: true, force: true }) })
-    const cluster = new Cluster(data)
-    for (const region of REGIONS)
-      for (const [kind, proxies] of [['links', cluster.#links] as const, ['clients', cluster.#clients] as const])
-        proxies.set(
-          region,
-          opened.add(
-            await openProxy(() => {
-              const port = cluster.#servers.get(region)?.ports[kind]
-              return port === undefined ? undefined : { host: '127.0.0.1', port }
-            }),
-          ),
-        )
-    await Promise.all(REGIONS.map((region) => cluster.start(region, build)))
-    return cluster
+/** A server of eu, which keeps its ports when it restarts. */
+const serverIn = async (name: string, data: string, links: LinkPorts) => {
+  const [clients, admin] = [await freePort(), await freePort()]
+  const peers = peersOf('eu', links).map((peer) => peer.join('='))
+  const flags = {
+    region: 'eu',
+    data,
+    shards: SHARDS,
+    peers,
+    'links-port': links.eu,
+    'clients-port': clients,
+    'admin-port': admin,
   }
-
-  urlOf(region: Region): string {
-    return this.#clients.get(region)!.url
-  }
-
-  async start(region: Region, build: Build): Promise<void> {
-    const peers = REGIONS.filter((other) => other !== region).map((other) => `${other}=${this.#links.get(other)!.url}`)
-    const ports = ['links', 'clients', 'admin'].flatMap((listener) => [`--${listener}-port`, '0'])
-    const quick = ['--links-heartbeat', '50ms', '--links-max-reconnect-delay', '100ms', '--ready-peer-wait', '500ms']
-    const places = ['--region', region, '--data', join(this.#data, region), '--peers', peers.join(',')]
-    const server = await startServerProcess([...places, ...ports, ...quick, ...(build === 'older' ? OLDER : HELD)], {
-      SOJOURN_SECRET: SECRET,
-      SOJOURN_TOKENS: `app:write:${TOKEN}`,
-    })
-    this.#servers.set(region, server)
-    opened.add({
-      close: () => {
-        server.kill('SIGKILL')
-        return server.ended
-      },
-    })
-  }
-
-  async replace(region: Region, build: Build): Promise<void> {
-    const server = this.#servers.get(region)!
-    server.kill('SIGTERM')
-    expect((await server.ended).code).toBe(0)
-    this.#servers.delete(region)
-    await this.start(region, build)
-  }
-
-  async status(region: Region): Promise<ReplicaStatus> {
-    const response = await fetch(`http://127.0.0.1:${this.#servers.get(region)!.ports.admin}/status`)
-    return ((await response.json()) as { replica: ReplicaStatus }).replica
-  }
-
-  /** Resolves when all links are live, with the protocol version of each. */
-  async versions(): Promise<{ readonly [link: string]: number }> {
-    const links: { [link: string]: number } = {}
-    for (const region of REGIONS)
-      await until(async () => {
-        const all = Object.entries((await this.status(region)).links)
-        for (const [peer, { version }] of all) links[`${region} ${peer}`] = version ?? 0
-        return all.every(([, { state }]) => state === 'live')
-      }, `the links of ${region}`)
-    return links
+  const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, `${value}`])
+  let running: ServerProcess | undefined
+  onTestFinished(async () => {
+    running?.kill('SIGKILL')
+    await running?.ended
+  })
+  return {
+    name,
+    address: `127.0.0.1:${clients}`,
+    adminUrl: `http://127.0.0.1:${admin}`,
+    async start(checkout: string) {
+      running = await startServerProcess(
+        args,
+        { SOJOURN_SECRET: SECRET, SOJOURN_TOKENS: `app:admin:${TOKEN}` },
+        checkout,
+      )
+    },
+    async stop() {
+      running!.kill('SIGTERM')
+      expect(await running!.ended).toMatchObject({ code: 0 })
+    },
   }
 }
 
-/** A client that writes without pause, and the answers it got. */
-class Writer {
-  readonly client: Client
-  readonly ids: string[] = []
-  readonly acknowledged = new Map<string, number>()
-  ended: string[] = []
-  torn: unknown[] = []
-  #isOver = false
-  readonly #work: Promise<unknown>
+const sojournOf = (checkout: string, ...args: string[]): Promise<string> =>
+  output(process.execPath, [binOf(checkout), ...args], { env: { SOJOURN_TOKEN: TOKEN, SOJOURN_SECRET: SECRET } })
 
-  constructor(client: Client) {
-    this.client = client
-    this.#work = Promise.all(Array.from({ length: 4 }, () => this.#write()))
-    this.#work.catch(() => {})
-  }
-
-  async #write(): Promise<void> {
-    while (!this.#isOver) {
-      const { id } = await this.client.create({ n: 0, pair: { a: 0, b: 0 } })
-      this.ids.push(id)
-      for (let n = 1; n <= 40 && !this.#isOver; n++) {
-        await this.client.increment(id, '/n')
-        this.acknowledged.set(id, n)
-        const { data } = await this.client.update(id, { pair: { a: n, b: n } })
-        const { a, b } = data.pair as { a: number; b: number }
-        if (a !== n || b !== n) this.torn.push(data)
-      }
-      if (this.ids.length % 3 > 0) continue
-      await this.client.end(id)
-      this.ended.push(id)
-    }
-  }
-
-  get count(): number {
-    let sum = this.ended.length
-    for (const count of this.acknowledged.values()) sum += count
-    return sum
-  }
-
-  async stop(): Promise<void> {
-    this.#isOver = true
-    await this.#work
-  }
+/** Runs the commands of one release against the admin API of a server. */
+const operate = async (checkout: string, adminUrl: string, client: AppOfRelease): Promise<void> => {
+  const sojourn = (...args: string[]) => sojournOf(checkout, ...args, '--admin', adminUrl)
+  expect((await sojourn('status')).match(/→ (us|ap)\b/g)).toHaveLength(2)
+  await Promise.all([sojourn('activity'), sojourn('history'), sojourn('backup', join(await temporary(), 'eu.backup'))])
+  const { id, handle } = await client.call<Session>('create', {}, { subject: 'ada', device: 'Laptop' })
+  expect(await sojourn('sessions', '--subject', 'ada')).toContain('Laptop')
+  expect(await sojourn('inspect', handle)).toContain('Laptop')
+  await sojourn('end', '--subject', 'ada')
+  expect(await client.call('get', id)).toBeUndefined()
 }
 
-const writersOf = async (cluster: Cluster): Promise<readonly Writer[]> =>
-  Promise.all(
-    REGIONS.map(
-      async (region) =>
-        new Writer(
-          await opened.connect({ url: cluster.urlOf(region), token: TOKEN, timeout: '2m', whenUnavailable: 'wait' }),
-        ),
-    ),
+/** A server of 0.10.0 fails a list if it closes a shard meanwhile, so this tries again. */
+const handlesAt = (client: AppOfRelease): Promise<string[]> =>
+  until(
+    () =>
+      client.call<string[]>('handles').catch((error) => {
+        if (!error.message.includes('Database is not open')) throw error
+        return undefined
+      }),
+    `a list at ${client.name}`,
   )
 
-/** Waits until every writer has made `count` more writes. */
-const more = async (writers: readonly Writer[], count: number): Promise<void> => {
-  const before = writers.map((writer) => writer.count)
-  await until(() => writers.every((writer, place) => writer.count >= before[place]! + count), 'more to be written')
-}
+/** A new region of 0.10.0 begins in store format 4, and merges lists once it has heard from all its peers. */
+const mergesLists = (app: AppOfRelease): Promise<unknown> =>
+  until(async () => {
+    const { shards } = await app.call<RegionStatus>('status')
+    return shards.every(({ process }) => process) && !JSON.stringify(shards).includes('"format":{"current":4')
+  }, `${app.name} to merge lists`)
 
-it('[UPGRADE-1] a rolling upgrade and rollback under load loses no acknowledged write and applies none partially', async () => {
-  const cluster = await Cluster.open('older')
-  expect(new Set(Object.values(await cluster.versions()))).toEqual(new Set([1]))
-  const writers = await writersOf(cluster)
-  await more(writers, 50)
-  for (const build of ['newer', 'older'] as const) {
-    for (const region of REGIONS) {
-      await cluster.replace(region, build)
-      await more(writers, 50)
-    }
-    const [links, clients] = build === 'newer' ? [LINK_DIALECT.newest, CLIENT_DIALECT.newest] : [1, 1]
-    expect(new Set(Object.values(await cluster.versions()))).toEqual(new Set([links]))
-    await until(() => writers.every(({ client }) => client.status().version === clients), 'the clients to agree')
-  }
-  // One stays at the newer build, so that the cluster is mixed at the end.
-  await cluster.replace('us', 'newer')
-  expect(await cluster.versions()).toMatchObject({ 'us eu': 1, 'us ap': 1, 'eu ap': 1 })
-  await more(writers, 50)
-  await Promise.all(writers.map((writer) => writer.stop()))
+const sharesShards = (app: AppOfRelease): Promise<unknown> =>
+  until(async () => {
+    const { shards } = await app.call<RegionStatus>('status')
+    return new Set(shards.flatMap(({ process }) => process ?? [])).size === 2
+  }, `both processes beside ${app.name} to run shards`)
 
-  const heads = await Promise.all(REGIONS.map(async (region) => [region, await cluster.status(region)] as const))
-  for (const region of REGIONS)
-    await until(async () => {
-      const { vector } = await cluster.status(region)
-      return heads.every(([other, { replica, head }]) => other === region || (vector[replica] ?? 0) >= head)
-    }, `${region} to hold what all have written`)
-  for (const writer of writers) {
-    expect(writer.torn).toEqual([])
-    const ended = new Set(writer.ended)
-    for (const id of writer.ids) {
-      const sessions = await Promise.all(writers.map(({ client }) => client.get(id)))
-      if (ended.has(id)) expect(sessions).toEqual([undefined, undefined, undefined])
-      else {
-        const [data, ...others] = sessions.map((session) => session?.data)
-        const acknowledged = writer.acknowledged.get(id) ?? 0
-        expect(data).toBeDefined()
-        for (const other of others) expect(other).toEqual(data)
-        const { n, pair } = data as { n: number; pair: { a: number; b: number } }
-        expect(n).toBeGreaterThanOrEqual(acknowledged)
-        expect(n).toBeLessThanOrEqual(acknowledged + 1)
-        expect(pair.a).toBe(pair.b)
-      }
+describe.skipIf(!(await hasPreviousRelease()) || !(await hasPostgres()))('[UPGRADE-1] the previous release', () => {
+  let previous: string
+  beforeAll(async () => {
+    previous = await buildPreviousRelease()
+  }, BUILDING_MS)
+  // The first of these hooks runs last, so the directories outlive their processes.
+  beforeEach(() => onTestFinished(closeOpened))
+
+  it('three regions, their servers and clients roll to this release and back, and lose nothing', {
+    timeout: 1_800_000,
+  }, async () => {
+    await using postgres = await PostgresServer.start()
+    const links = { eu: await freePort(), us: await freePort(), ap: await freePort() }
+    const [euData, usData] = [await temporary(), await temporary()]
+    const eu = [await serverIn('eu 1', euData, links), await serverIn('eu 2', euData, links)] as const
+    const us = [1, 2].map((n) => appIn(`us ${n}`, 'us', links, { location: usData, processes: { timeout: '1m' } }))
+    const inDatabase = { location: postgres.url, processes: { host: '127.0.0.1', lease: '30s', timeout: '1m' } }
+    const ap = [1, 2].map((n) => appIn(`ap ${n}`, 'ap', links, inDatabase))
+    const clientOver = (name: string, entryPoint: string, scheme: string) => {
+      const urls = eu.map(({ address }) => `${scheme}://${address}`)
+      const options = { urls, token: TOKEN, timeout: '1m', whenUnavailable: 'wait' }
+      return new AppOfRelease(name, [entryPoint, 'connect', options])
     }
-  }
+    const socket = clientOver('the socket client', 'sojourn', 'ws')
+    const clients = [socket, clientOver('the fetch client', 'sojourn/edge', 'http')]
+    const [firsts, seconds] = [
+      [eu[0], us[0]!, ap[0]!],
+      [eu[1], us[1]!, ap[1]!],
+    ]
+    const readers = [socket, us[0]!, ap[1]!]
+
+    for (const group of [firsts, seconds, clients]) await Promise.all(group.map((each) => each.start(previous)))
+    for (const app of [...us, ...ap]) await mergesLists(app)
+    const traffic = new UpgradeTraffic([...us, ...ap, ...clients])
+    await traffic.check(readers, 'the start')
+
+    const restart = async (processes: typeof firsts, checkout: string) => {
+      const restarts = processes.map((each) => {
+        const replace = () => each.stop().then(() => each.start(checkout))
+        return each instanceof AppOfRelease ? traffic.without(each, replace) : replace()
+      })
+      await Promise.all(restarts)
+      await traffic.check(
+        readers,
+        `the ${checkout === ROOT ? 'upgrade' : 'rollback'} of ${processes.map(({ name }) => name)}`,
+      )
+    }
+    // The clients come last in both directions, so that those of each release meet the servers of the other.
+    for (const [from, to] of [
+      [previous, ROOT],
+      [ROOT, previous],
+    ] as const) {
+      await restart(firsts, to)
+      for (const app of [...us, ...ap]) await sharesShards(app)
+      await traffic.check(readers, 'a handover of shards between the releases')
+      await sojournOf(from, 'status', '--admin', eu[0].adminUrl)
+      await restart(seconds, to)
+      await operate(from, eu[0].adminUrl, socket)
+      const { handle } = await socket.call<Session>('create', {})
+      for (const client of clients) expect(await handlesAt(client)).toContain(handle)
+      expect(await sojournOf(from, 'status', '--location', usData)).toMatch(/→ eu\b/)
+      await restart(clients, to)
+    }
+    await traffic.end(readers)
+    await sojournOf(ROOT, 'verify', '--with-peers', '--wait', '1m', '--location', usData)
+  })
+
+  it('a new region of the previous release merges lists with a region of this one', async () => {
+    const links = { eu: await freePort(), us: await freePort() }
+    const eu = appIn('eu', 'eu', links, { location: await temporary() })
+    const us = appIn('us', 'us', links, { location: await temporary() })
+    await Promise.all([eu.start(ROOT), us.start(previous)])
+    await mergesLists(us)
+    const { id } = await us.call<Session>('create', { list: ['first'] }, { write: 'all', timeout: '1m' })
+    await eu.call('isolate')
+    for (const app of [eu, us]) await app.call('append', id, app.name)
+    await eu.call('rejoin')
+    for (const app of [eu, us]) await app.call('replicated', { timeout: '1m' })
+    for (const app of [eu, us]) {
+      const { data } = await app.call<Session<{ list: string[] }>>('get', id)
+      expect(data.list.sort()).toEqual(['eu', 'first', 'us'])
+    }
+  })
 })

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { filesBelow, ROOT } from '#support/sources.js'
 
-const FOLDERS = ['.changeset', 'bench', 'demo', 'deploy', 'docs', 'examples', 'packages', 'test', 'tools']
+const FOLDERS = ['bench', 'demo', 'deploy', 'docs', 'examples', 'packages', 'test', 'tools']
 const TEXT_FILE = /\.(md|[cm]?[jt]sx?|patch|txt|ya?ml|sh)$/
 /** One number or a list of them. A comment can continue on the next line. */
 const CITATION = /\bADRs?[\s*/#]+\d+(?:(?:,| and)[\s*/#]+\d+)*/g

@@ -103,18 +103,6 @@ describe('[FACE-2] the internals of core', () => {
   })
 })
 
-describe('[FACE-2] entry points with deprecated exports', () => {
-  it.each([
-    ['region', 11],
-    ['replica', 11],
-    ['client', 5],
-  ])('sojourn/%s lists its exports, and keeps the deprecated ones', async (name, count) => {
-    expect(readSource(`packages/sojourn/src/${name}.ts`).code).not.toContain(`export * from '@sojourn/${name}'`)
-    const names = Object.keys(await import(`../../../packages/sojourn/src/${name}.ts`))
-    expect(names.filter((each) => !(each in face))).toHaveLength(count)
-  })
-})
-
 const filesOf = (folder: string) => {
   try {
     return ['.ts', '.js', '.mjs'].flatMap((ending) => filesBelow(folder, ending)).map(readSource)

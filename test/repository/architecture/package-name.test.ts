@@ -7,19 +7,7 @@ import { shippedWorkspaces } from '../../../tools/release/library.mjs'
 
 const top = manifestOf('.')
 const workspaces = shippedWorkspaces()
-const FOLDERS = [
-  '.changeset',
-  '.ci',
-  '.github',
-  'bench',
-  'demo',
-  'deploy',
-  'docs',
-  'examples',
-  'packages',
-  'test',
-  'tools',
-]
+const FOLDERS = ['.ci', '.github', 'bench', 'demo', 'deploy', 'docs', 'examples', 'packages', 'test', 'tools']
 const files = [...readdirSync(ROOT), ...FOLDERS.flatMap((folder) => filesBelow(folder, ''))]
 const manifests = files.filter((path) => path.endsWith('package.json')).map((path) => manifestOf(`${path}/..`))
 
@@ -34,7 +22,6 @@ describe('[PACK-2] the published manifest', () => {
       JSON.parse(JSON.stringify(workspaces.get(name)!.exports).replaceAll('"./dist/', `"./lib/${name}/dist/`))
     // Compared as text, because the first condition that fits wins.
     expect(JSON.stringify(top.exports, null, 1)).toBe(JSON.stringify(inLib('sojourn'), null, 1))
-    expect(JSON.stringify(top.imports)).toBe(JSON.stringify({ '#sojourn/client': inLib('client')['.'] }))
     expect([...workspaces.values()].filter(({ version }) => version !== top.version)).toEqual([])
   })
 

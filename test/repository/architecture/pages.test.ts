@@ -29,7 +29,6 @@ const LINKING = [
   ...ALL,
   'SPEC.md',
   'CHANGELOG.md',
-  '.changeset/README.md',
   'bench/details.md',
   ...filesBelow('docs/adr', '.md'),
   ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),

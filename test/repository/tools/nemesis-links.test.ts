@@ -1,4 +1,4 @@
-/** The judge, the audit and the arguments of `npm run nemesis:links`. */
+/** The judge, the audit and the arguments of `npm run nemesis -- links`. */
 import { describe, expect, it } from 'vitest'
 import type { Request } from '../../nemesis/src/app/instance.js'
 import type { ShardLinks } from '../../nemesis/src/app/probe.js'
@@ -128,7 +128,7 @@ describe('[NEM-2] the audit after a bad link', () => {
   ])('the audit finds %s', async (_, damage) => expect(await audit(damage)).toBeGreaterThan(0))
 })
 
-describe('[NEM-4] the arguments of `npm run nemesis:links`', () => {
+describe('[NEM-4] the arguments of `npm run nemesis -- links`', () => {
   const readSettings = (args: string[]) => settingsOf(readArguments(scenario, args).options)
 
   it('a run on PostgreSQL has sixteen shards, and a larger run waits longer', () => {
@@ -144,7 +144,7 @@ describe('[NEM-4] the arguments of `npm run nemesis:links`', () => {
     ['--server redis', 'give directory, postgres'],
     ['--sessions 1.5', 'give a whole number from 1'],
     ['--minutes 0', 'give a positive number'],
-  ])('`npm run nemesis:links` refuses %s', (line, reason) =>
+  ])('`npm run nemesis -- links` refuses %s', (line, reason) =>
     expect(() => readSettings(line.split(' '))).toThrow(reason),
   )
 })

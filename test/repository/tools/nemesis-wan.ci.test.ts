@@ -1,4 +1,4 @@
-/** The bandwidth of the wires in `npm run nemesis:links` and in the benchmarks. */
+/** The bandwidth of the wires in `npm run nemesis -- links` and in the benchmarks. */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'

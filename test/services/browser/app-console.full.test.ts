@@ -32,7 +32,13 @@ describe.runIf(hasChromium)('[CON-10] `sojourn console`', () => {
     await page.getByRole('link', { name: 'Sessions', exact: true }).click()
     await page.getByText('ada').first().waitFor()
 
+    await page.reload()
+    await page.getByText('ada').first().waitFor()
+
     const second = await open(link, { expectedErrors: /401/ })
     await second.getByText('It signs in once').waitFor()
+    await page.close()
+    command.kill('SIGKILL')
+    expect((await command.ended).stderr).toBe('This link signs in once. Ctrl-C stops the console.\n')
   })
 })

@@ -13,6 +13,7 @@ import type { Page } from 'playwright-core'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { expectAccessible, hasChromium, inEachFont, useChromium } from '#support/pages/chromium.js'
 import { openConsoleCluster, REGIONS } from '#support/pages/console-cluster.js'
+import { card, enter, press, search, see, visit } from '#support/pages/console-page.js'
 import { openAuthority } from '#support/regions/certificates.js'
 import { startServer, TOKENS } from '#support/regions/servers.js'
 import { openReceiver, scratchDirectory, WEBHOOK_SECRET } from '#support/services/sinks.js'
@@ -23,15 +24,6 @@ const [SESSIONS, TRAFFIC_MS] = process.env.SCREENSHOTS ? [1_500, 75_000] : [20, 
 
 const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0'
 
-const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
-const visit = (page: Page, name: string) => page.getByRole('link', { name, exact: true }).click()
-const see = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor()
-const card = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
-const enter = async (page: Page, label: string, text: string) => {
-  await page.getByLabel(label).fill(text)
-  await page.keyboard.press('Enter')
-}
-const search = (page: Page, text: string) => enter(page, 'Subject, handle or session id', text)
 /** Not the verdict, which also depends on the free disk of this machine. */
 const allLive = (page: Page) => card(page, 'Links').getByText('live', { exact: true }).nth(5).waitFor()
 
@@ -238,7 +230,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       [`connect.sid=s%3A${chosen}.${'x'.repeat(43)}`, other.handle],
       [`${'a'.repeat(22)}.${made.id.slice(23)}`, 'Unknown session'],
       [chosen, other.handle],
-      [unknown, 'Nothing found'],
+      [unknown, 'No session has this id'],
     ]
     for (const [text, shown] of cases) {
       await search(page, text)
@@ -246,7 +238,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       const visible = `${await page.content()} ${await page.getByRole('searchbox').inputValue()}`
       for (const hidden of [made.id.slice(23), chosen, unknown, 'End all']) expect(visible).not.toContain(hidden)
     }
-    for (const secret of [made.id.slice(23), chosen]) expect(sent.join()).not.toContain(secret)
+    for (const secret of [made.id.slice(23), chosen, unknown]) expect(sent.join()).not.toContain(secret)
   })
 
   it('the console lists a field with lost edits once, with the count of each region', async () => {
@@ -282,6 +274,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     const page = await signedIn()
     await visit(page, 'Sessions')
     await search(page, 'ab'.repeat(16))
+    await press(page, 'Open as a subject')
     await see(page, device)
     await expectAccessible(page)
     await search(page, 'cd'.repeat(16))
@@ -294,7 +287,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await page.getByText('Waiting for events').or(card(page, 'The latest 100 events')).waitFor()
     const us = cluster.client('us')
     const { id } = await us.create({}, { subject: 'grace', device: FIREFOX })
-    await page.getByRole('row', { name: /created us .*grace Firefox on Linux/ }).waitFor()
+    await page.getByRole('row', { name: /login us .*grace Firefox on Linux/ }).waitFor()
     await press(page, 'Pause')
     await us.end(id)
     await press(page, 'Resume')

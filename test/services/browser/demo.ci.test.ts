@@ -207,7 +207,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
 
   it("[DEMO-10] [DEMO-9] the demo shows who confirmed each write, and how the minority's write fails and spreads", async () => {
     const page = await open('Ada')
-    const latest = () => texts(page, '.confirmations li:first-child :is(.badge, .holders p)')
+    const latest = () => texts(page, '.latest li:first-child :is(.badge, .holders p)')
     await page.getByRole('link', { name: 'Quorums' }).click()
     await press(page, 'A partition')
     await runUntil(page, 'Asia is alone')
@@ -254,6 +254,56 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await press(page, ...Array(5).fill('Skip 10 s'))
     await page.locator('.countdown.empty').first().waitFor()
     expect(await countdowns()).toEqual(Array(3).fill('Collected'))
+  })
+
+  it('[DEMO-7] the demo explains a refused write, and takes a double click on a switch as one click', async () => {
+    const page = await open('Ada')
+    await press(page, 'Start over', 'Stop America')
+    await page.getByRole('button', { name: 'Log in in Asia' }).dblclick({ delay: 20 })
+    await page.getByRole('button', { name: 'Add tea in Asia' }).dblclick({ delay: 20 })
+    await runUntil(page, 'fingerprint')
+    await carts(page, 'sojourn', '2 tea', 'Stopped', '2 tea')
+    await freeze(page)
+    await press(page, 'Start America', 'Log in in America', 'refused')
+    expect(await page.locator('.why').textContent()).toMatch(/America had just started.* refused the click/)
+    await press(page, 'Add honey in Asia')
+    await page.getByRole('button', { name: '#5' }).waitFor()
+  })
+
+  it('[DEMO-7] the demo takes further clicks after an error in drawing', async () => {
+    // Drawing a link's latency fails while `failures` is positive.
+    const prepare = async (page: Page) => {
+      await page.addInitScript(fastFrames('Sojourn'))
+      await page.addInitScript(`
+        window.reportError = () => {}
+        const join = Array.prototype.join
+        Array.prototype.join = function (separator) {
+          if (separator === '–' && window.failures-- > 0) throw new Error('no ink')
+          return join.call(this, separator)
+        }`)
+    }
+    const page = await openPage(`${await servePages()}/demo/`, { prepare })
+    await page.evaluate('window.failures = 1')
+    await press(page, 'Log in in Europe', 'Add tea in Europe')
+    await carts(page, 'sojourn', '1 tea', 'Logged out', 'Logged out')
+    await page.evaluate('window.failures = Infinity')
+    await press(page, 'Add tea in Europe')
+    await page.getByText('The demo cannot be drawn: Error: no ink').waitFor()
+    await page.evaluate('window.failures = 0')
+    await press(page, 'Start over', 'Log in in Asia')
+    await carts(page, 'sojourn', 'Logged out', 'Logged out', 'Empty cart')
+  })
+
+  it('[DEMO-10] on a phone, a failed write keeps its explanation, also after later writes', async () => {
+    const page = await open('Ada', '?topic=quorums')
+    await page.setViewportSize({ width: 360, height: 740 })
+    const explanation = page.getByText('It needed 2 confirmations, and got 1').filter({ visible: true })
+    await press(page, 'A partition')
+    await runUntil(page, 'Asia is alone')
+    expect(await explanation.count()).toBe(1)
+    await press(page, 'Add tea in Europe')
+    await page.locator('.latest li:first-child').getByText('tea in Europe').waitFor()
+    expect(await explanation.count()).toBe(1)
   })
 
   it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {

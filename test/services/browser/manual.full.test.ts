@@ -24,16 +24,8 @@ const goTo = async (page: Page, hash: string) => {
 }
 
 const firstResultFor = async (page: Page, word: string) => {
-  const result = page.locator('.matching-post a').first()
-  // On the first visit, a search finds nothing until the pages are indexed.
-  await until(async () => {
-    await page.getByRole('searchbox').fill('')
-    await page.locator('.results-status:empty').waitFor({ state: 'attached' })
-    await page.getByRole('searchbox').fill(word)
-    await page.locator('.results-status:not(:empty)').waitFor()
-    return result.isVisible()
-  }, 'a result')
-  return result
+  await page.getByRole('searchbox').fill(word)
+  return page.locator('.result').first()
 }
 
 describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
@@ -55,7 +47,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       expect(await page.locator('article h1').textContent(), route).not.toBe('No such page')
       targets.add(route)
       for (const id of await valuesOf(page, 'article [id]', 'id')) targets.add(`${route}?id=${id}`)
-      links.push(...(await valuesOf(page, 'article a:not([href^=http])', 'href')))
+      links.push(...(await valuesOf(page, 'article a:not([href^=http], [href="../demo/"])', 'href')))
       // Some pages, such as the compose file, are not in the sidebar.
       for (const link of links) routes.add(link.split('?')[0]!)
       await page.evaluate('Promise.all([...document.images].map((image) => image.decode()))')
@@ -96,38 +88,14 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       convergence: 'convergence',
       Docker: 'cluster',
     }
-    // The second visit takes the index from the browser's storage, in another order.
-    for (const visit of ['first', 'second']) {
-      for (const [word, name] of Object.entries(pages))
-        expect
-          .soft(await (await firstResultFor(page, word)).getAttribute('href'), `${word}, ${visit} visit`)
-          .toMatch(`#/${name}?`)
-      await page.reload()
-    }
+    for (const [word, name] of Object.entries(pages))
+      expect.soft(await (await firstResultFor(page, word)).getAttribute('href'), word).toMatch(`#/${name}?`)
   })
 
   it('[DEMO-5] a page with tables and code is accessible in light, in dark and on a phone', async () => {
     const page = await open('/manual/#/production')
+    await (await firstResultFor(page, 'quorum')).waitFor()
     await expectAccessible(page)
-  })
-
-  it('[README-5] an address of an earlier version leads to its page and heading', async () => {
-    await awaitHeading(await open('/demo/manual.html'), 'Your first app')
-    await awaitInView(await open('/demo/manual-scaling.html#4-postgresql'), '4. PostgreSQL')
-    const page = await open('/manual/#/adopting?id=sojourn-import')
-    await awaitInView(page, 'sojourn import')
-    const moved = {
-      '#/operations?id=upgrading': 'Upgrading',
-      '#/events?id=nats': 'NATS',
-      '#/formats?id=switching-to-format-5': 'Switching to format 5',
-      '#/protocols': 'Protocols',
-      '#/?id=a-second-region': 'Add a second region',
-      '#/?id=limits': 'Limits',
-    }
-    for (const [hash, heading] of Object.entries(moved)) {
-      await goTo(page, hash)
-      await awaitHeading(page, heading)
-    }
   })
 
   it('[DEMO-5] an address that names no page says so, and fetches nothing outside the manual', async () => {

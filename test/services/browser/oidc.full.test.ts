@@ -1,13 +1,15 @@
 /** examples/oidc in Chromium: two workers, a second region, and oidc-provider with rotating refresh tokens. */
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { cp, rm, symlink, writeFile } from 'node:fs/promises'
+import { rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { install } from '#support/adapters/project.js'
 import { freePort } from '#support/free-port.js'
-import { hasChromium, useChromium } from '#support/pages/chromium.js'
+import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
+import { copyExample } from '#support/pages/example-shops.js'
+import { click, showsCart } from '#support/pages/shopping.js'
 import { emptyDirectory } from '#support/pages/snippets.js'
 import { outputOf, wholeLines } from '#support/processes/child-output.js'
 import { ROOT } from '#support/sources.js'
@@ -22,10 +24,7 @@ const copyOfExample = async (): Promise<string> => {
   const outer = await emptyDirectory()
   onTestFinished(() => rm(outer, { recursive: true }))
   const directory = join(outer, 'oidc')
-  await cp(join(ROOT, 'examples/oidc'), directory, {
-    recursive: true,
-    filter: (path) => !/\/(data|node_modules)$/.test(path),
-  })
+  await copyExample('oidc', directory)
   await symlink(join(installed as string, 'node_modules'), join(directory, 'node_modules'))
   return directory
 }
@@ -53,7 +52,7 @@ const start = async (cwd: string, file: string, env: NodeJS.ProcessEnv, listener
   return { lines, listening, stop }
 }
 
-const shows = (page: Page, status: string) => page.getByRole('status').getByText(status, { exact: true }).waitFor()
+const shows = (page: Page, status: string) => page.getByText(status, { exact: true }).waitFor()
 
 /** Opens another WebSocket in the page. Returns a function that lists the received messages and the close code. */
 const openSocket = async (page: Page, url: string) => {
@@ -64,8 +63,32 @@ const openSocket = async (page: Page, url: string) => {
   return () => seen.jsonValue() as Promise<unknown[]>
 }
 
+const goToProvider = async (page: Page, link: string, user = 'ada') => {
+  await page.getByRole('link', { name: link }).click()
+  await page.getByLabel('Name').fill(user)
+}
+
+const answer = async (page: Page, button: string, status: string) => {
+  await page.getByRole('button', { name: button }).click()
+  await shows(page, status)
+}
+
 describe.skipIf(!installed)('examples/oidc in a browser', () => {
   const open = useChromium()
+
+  /** Starts the provider and one process of the shop, and opens its page. */
+  const startShop = async (appEnv: NodeJS.ProcessEnv = {}) => {
+    const directory = await copyOfExample()
+    const ports = new Set<number>()
+    while (ports.size < 2) ports.add(await freePort())
+    const [providerPort, PORT] = [...ports].map(String)
+    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${PORT}`]
+    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
+    const provider = await start(directory, 'provider.js', env)
+    await start(directory, 'app.js', { ...env, PORT, ...appEnv })
+    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
+    return { page, provider, APP_URL }
+  }
 
   it("[EXAMPLE-1] [TURN-8] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
     const directory = await copyOfExample()
@@ -93,7 +116,7 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
       await page.getByRole('link', { name: 'Log in' }).click()
       await page.getByLabel('Name').fill('ada')
       await page.getByRole('button', { name: 'Log in' }).click()
-      await shows(page, 'Logged in as ada')
+      await shows(page, 'Connected as ada')
       return page
     }
     const [phone, laptop] = [await logIn(), await logIn()]
@@ -126,10 +149,12 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
 
     const inUs = await Promise.all(
       [phone, laptop].map(async (page) => {
-        await shows(page, 'Logged in as ada')
+        await shows(page, 'Connected as ada')
+        // The shop's page reloads at a logout, so this socket needs another tab.
+        const [tab] = await Promise.all([page.waitForEvent('popup'), page.evaluate("void window.open('/shop.css')")])
         return until(async () => {
-          const seen = await openSocket(page, `ws://localhost:${usPort}`)
-          return (await seen())[0] === 'Logged in as ada' && seen
+          const seen = await openSocket(tab, `ws://localhost:${usPort}`)
+          return (await seen())[0] === 'Connected as ada' && seen
         }, 'the login in the second region')
       }),
     )
@@ -142,8 +167,8 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     await until(async () => (await inUs[0]!()).includes(4401), 'the socket in the second region to close')
     for (const url of [APP_URL, `http://localhost:${usPort}`])
       expect([await profile(phone, url), await profile(laptop, url)]).toEqual([401, 200])
-    expect(await inUs[1]!()).toEqual(['Logged in as ada'])
-    await shows(laptop, 'Logged in as ada')
+    expect(await inUs[1]!()).toEqual(['Connected as ada'])
+    await shows(laptop, 'Connected as ada')
     await expectRefreshes(2)
 
     for (const page of [phone, laptop]) await page.context().close()
@@ -151,36 +176,19 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
   })
 
   it('[EXAMPLE-1] [LOGOUT-2] the OIDC example handles two tabs, a cancelled login, a step-up and a repeated logout', async () => {
-    const directory = await copyOfExample()
-    const ports = new Set<number>()
-    while (ports.size < 2) ports.add(await freePort())
-    const [providerPort, PORT] = [...ports].map(String)
-    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${PORT}`]
-    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
     const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/failing-logout.mjs')}`
-    const provider = await start(directory, 'provider.js', env)
-    await start(directory, 'app.js', { ...env, PORT, NODE_OPTIONS })
-    const goToProvider = async (page: Page, link: string) => {
-      await page.getByRole('link', { name: link }).click()
-      await page.getByLabel('Name').fill('ada')
-    }
-    const answer = async (page: Page, button: string, status: string) => {
-      await page.getByRole('button', { name: button }).click()
-      await shows(page, status)
-    }
-
-    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
+    const { page, provider, APP_URL } = await startShop({ NODE_OPTIONS })
     await goToProvider(page, 'Log in')
     await answer(page, 'Cancel', 'Logged out')
 
     const [secondTab] = await Promise.all([page.context().waitForEvent('page'), page.evaluate("void window.open('/')")])
     for (const tab of [page, secondTab]) await goToProvider(tab, 'Log in')
-    for (const tab of [page, secondTab]) await answer(tab, 'Log in', 'Logged in as ada')
+    for (const tab of [page, secondTab]) await answer(tab, 'Log in', 'Connected as ada')
     await secondTab.close()
 
     const profile = () => page.request.get(`${APP_URL}/api/profile`)
     await goToProvider(page, 'Add a second factor')
-    await answer(page, 'Log in', 'Logged in as ada')
+    await answer(page, 'Log in', 'Connected as ada')
     expect(await (await profile()).json()).toMatchObject({ user: 'ada', acr: 'mfa' })
 
     const [atProvider] = await Promise.all([
@@ -192,5 +200,28 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     expect((await profile()).status()).toBe(401)
     await until(() => provider.lines(/repeating/).length > 0, 'the provider to report the repetition')
     expect(provider.lines(/logout/)).toEqual(['repeating the logout after status 500'])
+  })
+
+  it('[EXAMPLE-1] the OIDC example keeps the cart of a visitor, gives it to no second user, and logs out', async () => {
+    const { page } = await startShop()
+    await click(page, 'Add Käse')
+    await showsCart(page, '1 × Käse')
+    await goToProvider(page, 'Log in')
+    await answer(page, 'Log in', 'Connected as ada')
+    await showsCart(page, '1 × Käse')
+    await expectAccessible(page)
+
+    // Somebody else is at the provider now, which therefore sends no logout for the first user.
+    await page.context().clearCookies({ domain: '127.0.0.1' })
+    await goToProvider(page, 'Add a second factor', 'bob')
+    await answer(page, 'Log in', 'Connected as bob')
+    await showsCart(page)
+
+    await page.getByRole('link', { name: 'Your devices' }).click()
+    await page.getByText('This device').waitFor()
+    await page.getByRole('link', { name: 'Back to the app' }).click()
+    await answer(page, 'Log out', 'Log out at the provider?')
+    await page.goBack()
+    await shows(page, 'Logged out')
   })
 })

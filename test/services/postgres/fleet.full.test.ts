@@ -25,7 +25,7 @@ const USER_COUNT = 8
 const PACE_MS = 250
 const SECRET = randomBytes(32).toString('base64')
 
-const SESSION_OPTIONS = "follow: true, counters: ['/clicks'], lock: (req) => req.path === '/locked', merge:"
+const SESSION_OPTIONS = "counters: ['/clicks'], lock: (req) => req.path === '/locked', merge:"
 const ROUTES = `
 app.get('/all', ({ session: { user, cart = [], clicks, locked } }, res) => res.json({ user, cart, clicks, locked }))
 app.post('/click', ({ session }, res) => res.json((session.clicks = (session.clicks ?? 0) + 1)))
@@ -178,6 +178,11 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
   it("[FLEET-3] [FLEET-10] a server names the app's options that it lacks, and is silent once it has them", async () => {
     const session = { idleTimeout: '2 hours', maxLifetime: '90d', merge: ['/b', '/a'], maxPerSubject: 5 }
     const options = { region: 'eu', session, reuse: 'end', peers: { us: null }, limits: { maxSessionBytes: 100_000 } }
+    // A region that has never stored a session would wait for its peer.
+    const first = await install(at('options'))
+    await first.app.add().then(() => first.app.ready())
+    await first.send({ method: 'POST', path: '/login', body: { user: 'ada' } })
+    await first.app.close()
     const shop = await install(at('options'), options)
     const { app, addServer, log, poll } = shop
     await app.add().then(() => app.ready())

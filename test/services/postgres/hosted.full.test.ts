@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { archiveSink } from 'sojourn/events'
+import { archiveSink } from '@sojourn/events'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { startServerProcess } from '#support/processes/sojourn-process.js'
 import { SECRET } from '#support/regions/region.js'

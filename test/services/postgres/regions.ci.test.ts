@@ -6,10 +6,13 @@ import { join } from 'node:path'
 import type { EventSink } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions, settleMove } from '@sojourn/region'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { overheard } from '#support/hostile/wire-tap.js'
 import { runSnippet, snippetsOf } from '#support/pages/snippets.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { CertificateDirectory } from '#support/regions/certificates.js'
 import { FROM_SECRET, LONG_SECRET, OTHER_SECRET } from '#support/regions/from-secret.js'
+import { openProxy } from '#support/regions/proxy.js'
 import { EVERYTHING } from '#support/runs.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { ROOT } from '#support/sources.js'
@@ -186,8 +189,25 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect((await status(`not ${LONG_SECRET}`)).stderr).toContain('the app has another secret')
 
     const impatient = { host: '127.0.0.1', timeout: '500ms' } as const
-    await using plain = await member({ tls: undefined, acceptedSecret: OTHER_SECRET, processes: impatient })
+    await using plain = await member({ tls: false, acceptedSecret: OTHER_SECRET, processes: impatient })
     await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
+  })
+
+  it('[TLS-8] the processes of a region in PostgreSQL call other machines with TLS, without an option', async () => {
+    const port = await freePort()
+    const proxy = await openProxy({ host: '127.0.0.1', port })
+    onTestFinished(() => proxy.close())
+    const recorded = proxy.record()
+    const options = { region: 'eu', location: location('default'), secret: SECRET, shards: 1 }
+    // This address leads to this machine, but is no name for it.
+    const advertise = `0.0.0.0:${new URL(proxy.url).port}`
+    await using owner = await openRegion({ ...options, processes: { host: '127.0.0.1', port, advertise } })
+    await using other = await openRegion({ ...options, processes: { host: '127.0.0.1' } })
+    const { id } = await owner.create({ text: 'the marker' })
+    expect((await other.get(id))?.data).toEqual({ text: 'the marker' })
+    const bytes = overheard(recorded())
+    expect(bytes.length).toBeGreaterThan(500)
+    expect(bytes.includes('the marker')).toBe(false)
   })
 
   it('[PROC-20] a region in PostgreSQL names the address of a process that cannot be reached', async () => {

@@ -4,18 +4,17 @@
  */
 
 import { spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { settleMove } from '@sojourn/region'
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { freePort } from '#support/free-port.js'
+import { copyExample, countingShop } from '#support/pages/example-shops.js'
 import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf, withoutNotice } from '#support/processes/child-output.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
-import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const OPENING = /^.*openRegion\(.*\n/m
@@ -24,7 +23,7 @@ const STEPS = snippetsOfPage('docs/reference/scaling.md')
   .filter((code) => OPENING.test(code))
 
 /** The example app, extended with routes for users and for the region's status. */
-const APP = `${readFileSync(join(ROOT, 'examples/express/app.js'), 'utf8').replace('...merging,', '$& subject: ({ user }) => user,')}
+const APP = `${countingShop()}
 app.post('/login/:user', ({ session, params }, res) => res.json(Object.assign(session, params).user))
 app.get('/user', ({ session }, res) => res.json(session.user ?? null))
 app.post('/end/:user', async ({ params }, res) => res.json((await sessions.endSubject(params.user)).ended))
@@ -69,7 +68,7 @@ const keepVisiting = (browser: Browser, workers: readonly Worker[]) => {
   let request: Promise<unknown> = Promise.resolve()
   const visiting = (async () => {
     while (!isOver) {
-      request = browser.json('GET', workers[views % workers.length]!.url)
+      request = browser.json('GET', `${workers[views % workers.length]!.url}/views`)
       expect(await request).toMatchObject({ views: ++views })
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
     }
@@ -94,6 +93,7 @@ it.skipIf(!(await hasPostgres()))(
     await using postgres = await PostgresServer.start()
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }))
+    await copyExample('express', directory)
     const ports: Record<string, number> = { 7101: await freePort(), 7102: await freePort() }
     const save = (step: number) =>
       writeFile(
@@ -108,7 +108,7 @@ it.skipIf(!(await hasPostgres()))(
     const [ada, bob, eve] = [new Browser(), new Browser(), new Browser()]
     for (const [name, browser] of Object.entries({ ada, bob, eve }))
       await ask(workers[0]!, `/login/${name}`, browser, 'POST')
-    await ask(workers[0]!, '/logout', eve.copy(), 'POST')
+    await eve.copy().request('POST', `${workers[0]!.url}/logout`)
     const visits = keepVisiting(ada, workers)
     workers.push(await startWorker(directory, env))
 
@@ -141,7 +141,7 @@ it.skipIf(!(await hasPostgres()))(
     )
     for (const worker of workers) printed += await worker.stop()
     expect(await Promise.all([ada, bob, eve].map((browser) => ask(us, '/user', browser)))).toEqual(['ada', 'bob', null])
-    expect(await ask(us, '/', ada)).toMatchObject({ views: views + 1 })
+    expect(await ask(us, '/views', ada)).toMatchObject({ views: views + 1 })
     expect(await ask(us, '/end/bob', undefined, 'POST')).toBe(1)
     expect(await ask(us, '/user', bob)).toBe(null)
     printed += await us.stop()

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
+import { specifierOf } from '#support/adapters/old-versions.js'
 import { has, output } from '#support/processes/program.js'
 import { type Flags, type Server, TOKENS } from '#support/regions/servers.js'
 import { redisOf, serveProtocols, serveRegions } from '#support/services/protocols.js'
@@ -35,7 +36,7 @@ const PHP_REDIS = ['session.save_handler=redis', `session.save_path="tcp://${var
 const PHP_MEMCACHED = ['session.save_handler=memcached', `session.save_path="${variable('MEMCACHED')}"`]
 const PHP_PREFIX = `memcached.sess_prefix="token=${TOKENS.write}@memc.sess.key."`
 const PHP_SASL = ['memcached.sess_sasl_username=shop', `memcached.sess_sasl_password=${TOKENS.write}`]
-const EXPRESS: App = ['node', 'app.mjs', 'ioredis']
+const EXPRESS: App = ['node', 'app.mjs', 'ioredis', specifierOf('connect-redis-8')]
 
 const FINAL = { 'keyspace.final': '*' }
 

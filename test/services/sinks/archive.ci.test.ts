@@ -1,7 +1,8 @@
 /** The archive of ended sessions, on real PostgreSQL and MongoDB servers. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { archiveSink, openArchive } from 'sojourn/events'
+import { archiveSink } from '@sojourn/events'
+import { openArchive } from 'sojourn/events'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { archiveCases, endOn } from '#support/services/archive-cases.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'

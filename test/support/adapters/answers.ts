@@ -47,7 +47,7 @@ export const describeAnswers = (name: string, start: StartApp, answers: Record<s
       async (path, status) => {
         for (const method of path.startsWith('/login') ? ['HEAD', 'GET'] : ['GET']) {
           const response = await fetch(app.url + path, { method, redirect: 'manual' })
-          const cookies = response.headers.getSetCookie()
+          const cookies = response.headers.getSetCookie().filter((line) => !line.startsWith('follow.'))
           expect([response.status, cookies.length]).toEqual([status, path.startsWith('/large') ? 0 : 1])
           if (path.startsWith('/large')) return
           const [cookie = ''] = cookies[0]!.split(';')

@@ -18,7 +18,7 @@ export class Browser {
     redirect: 'follow' | 'manual' = 'follow',
   ): Promise<Response> {
     const cookie = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ')
-    const isJson = body && !(body instanceof FormData)
+    const isJson = body && !(body instanceof FormData || body instanceof URLSearchParams)
     const headers = { ...more, ...(cookie && { cookie }), ...(isJson && { 'content-type': 'application/json' }) }
     const response = await fetch(url, {
       method,

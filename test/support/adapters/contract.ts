@@ -11,6 +11,7 @@ import { expectMaxAge } from './max-age.js'
 export const CONTRACT_OPTIONS = {
   subject: (session: { user?: string }) => session.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
 }
 

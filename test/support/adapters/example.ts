@@ -1,31 +1,22 @@
-/** The examples for frameworks that must be installed. Each has a page with a form that adds to the cart. */
-import { describe, expect, it } from 'vitest'
+/** The examples for frameworks that must be installed. */
+import { describe, it, onTestFinished } from 'vitest'
+import { hasChromium, useChromium } from '../pages/chromium.js'
+import { goShopping } from '../pages/shopping.js'
 import { buildProject, startProject, type Versions } from './project.js'
 import { describeRestart, withCloseReport } from './restart.js'
 
 /** @param versions those of the framework */
-export const describeExample = async (folder: string, versions: Versions, { restarts = false } = {}): Promise<void> => {
-  const project = await buildProject(
-    `examples/${folder}`,
-    { ...versions, ...(restarts && { pg: '8.23.1' }) },
-    restarts ? withCloseReport(folder) : {},
-  )
-  if (restarts) describeRestart(folder, project)
-  describe.skipIf(!project)(`[EXAMPLE-1] examples/${folder}`, () => {
-    it('the example shows on the next page what its form added', async () => {
+export const describeExample = async (name: 'next' | 'sveltekit', versions: Versions): Promise<void> => {
+  const folder = `examples/${name}` as const
+  const project = await buildProject(folder, { ...versions, pg: '8.23.1' }, withCloseReport(folder))
+  describeRestart(folder, project)
+  describe.skipIf(!project || !hasChromium)('the example in a browser', () => {
+    const open = useChromium()
+
+    it(`[EXAMPLE-1] ${folder} is a shop with a cart, logins and devices`, { timeout: 300_000 }, async () => {
       const { url, stop } = await startProject(project!)
-      try {
-        const page = await (await fetch(url)).text()
-        const body = new FormData()
-        for (const [, name] of page.matchAll(/<input type="hidden" name="([^"]+)"/g)) body.set(name!, '')
-        body.set('item', 'tea')
-        const [, action = ''] = /<form[^>]* action="([^"]*)"/.exec(page) ?? []
-        const added = await fetch(new URL(action, url), { method: 'POST', headers: { origin: url }, body })
-        const cookie = added.headers.getSetCookie().map((each) => each.split(';')[0])
-        expect(await (await fetch(url, { headers: { cookie: cookie.join('; ') } })).text()).toContain('tea')
-      } finally {
-        await stop()
-      }
+      onTestFinished(stop)
+      await goShopping(open, url)
     })
   })
 }

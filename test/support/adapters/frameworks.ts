@@ -14,6 +14,7 @@ import Koa from 'koa'
 import type koaSession from 'koa-session'
 import { onTestFinished } from 'vitest'
 import { MINUTE_MS } from './express-app.js'
+import { specifierOf, withOldVersions } from './old-versions.js'
 
 export type Fields = Record<string, unknown>
 
@@ -37,7 +38,7 @@ export type Framework = (sessions: SessionApi, routes: Record<string, Route>, op
 const MAX_AGE_MS = 60 * MINUTE_MS
 
 /** Older versions are installed under other names and have no types here. */
-const load = async (name: string) => (await import(name)).default
+const load = async (name: string) => (await import(specifierOf(name))).default
 
 export interface FastifyVersions {
   readonly fastify: string
@@ -125,7 +126,7 @@ export const FRAMEWORKS: readonly (readonly [name: string, framework: Framework]
 ]
 
 /** Other versions that are still in use. */
-export const OLDER_FRAMEWORKS: readonly (readonly [name: string, framework: Framework])[] = [
+export const OLDER_FRAMEWORKS: readonly (readonly [name: string, framework: Framework])[] = withOldVersions(
   ['@fastify/session 10.0', underFastify({ ...FASTIFY_4, session: 'fastify-session-10.0' })],
   ['@fastify/session 10.9', underFastify({ ...FASTIFY_4, session: 'fastify-session-10.9' })],
   ['@fastify/session 11.0', underFastify({ ...FASTIFY_5, session: 'fastify-session-11.0' })],
@@ -133,4 +134,4 @@ export const OLDER_FRAMEWORKS: readonly (readonly [name: string, framework: Fram
   ['koa-session 5.13', underKoa('koa-session-5.13')],
   ['koa-session 6.0', underKoa('koa-session-6.0')],
   ['koa-session 6.4', underKoa('koa-session-6.4')],
-]
+)

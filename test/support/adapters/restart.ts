@@ -1,4 +1,4 @@
-/** Follows "Going to production" in docs/reference/frameworks.md with the production build of an example. */
+/** Follows "Going to production" in docs/reference/frameworks.md with the production build of a shop. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
@@ -20,27 +20,36 @@ const USERS = 4
 const PACE_MS = 400
 const SECRET = 'the only secret of the app, at length'
 
-/** The arguments of Node.js. npm would not pass the signal on. */
-const COMMANDS: Record<string, readonly string[]> = {
-  hono: ['app.js'],
-  next: ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1'],
-  sveltekit: ['build'],
+/**
+ * The shops by their folders. Each has the arguments of Node.js, because npm would not pass the signal on, and the file
+ * that opens its region.
+ */
+const SHOPS = {
+  'test/frameworks/hono-shop': { command: ['app.js'], file: 'app.js' },
+  'examples/next': {
+    command: ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1'],
+    file: 'sessions.js',
+  },
+  'examples/sveltekit': { command: ['build'], file: 'src/hooks.server.js' },
 }
+type Folder = keyof typeof SHOPS
 
-/** Adds an item to the cart, as the example's page or API does. */
-const addItem = async (folder: string, url: string, browser: Browser, item: string): Promise<Response> => {
-  if (folder === 'hono') return browser.request('POST', `${url}/cart/${item}`)
-  const body = new FormData()
+/** Sends the form of a shop's page that adds tea to the cart. */
+const addTea = async (url: string, browser: Browser): Promise<Response> => {
   const page = await (await browser.request('GET', url)).text()
-  expect(page).toContain('<form')
-  for (const [, name, value = ''] of page.matchAll(/<input type="hidden" name="([^"]+)"(?: value="([^"]*)")?/g))
+  const form = page.match(/<form.*?<\/form>/gs)!.find((form) => form.includes('Add Tea'))!
+  const body = new FormData()
+  for (const [, name, value = ''] of form.matchAll(/<input type="hidden" name="([^"]+)"(?: value="([^"]*)")?/g))
     body.set(name!, value.replaceAll('&quot;', '"'))
-  body.set('item', item)
+  const action = new URL(/ action="([^"]*)"/.exec(form)![1]!, url).href
   // Behind a proxy, SvelteKit assumes HTTPS.
-  return browser.request('POST', url, body, { origin: url.replace('http', 'https'), 'sec-fetch-site': 'same-origin' })
+  return browser.request('POST', action, body, {
+    origin: url.replace('http', 'https'),
+    'sec-fetch-site': 'same-origin',
+  })
 }
 
-const startInstance = async (folder: string, project: string, DATABASE_URL: string) => {
+const startInstance = async (folder: Folder, project: string, DATABASE_URL: string) => {
   const PORT = String(await freePort())
   const settings = { APP_URL: 'https://shop.test', SOJOURN_SECRET: SECRET }
   const env = {
@@ -52,7 +61,7 @@ const startInstance = async (folder: string, project: string, DATABASE_URL: stri
     NEXT_TELEMETRY_DISABLED: '1',
   }
   const ownNode = join(project, 'node_modules/.bin/node')
-  const child = spawn(existsSync(ownNode) ? ownNode : process.execPath, COMMANDS[folder]!, { cwd: project, env })
+  const child = spawn(existsSync(ownNode) ? ownNode : process.execPath, SHOPS[folder].command, { cwd: project, env })
   const said = outputOf(child)
   onTestFinished(() => void child.kill('SIGKILL'))
   const url = `http://127.0.0.1:${PORT}`
@@ -72,18 +81,13 @@ const openUpload = async (url: string) => {
   return socket
 }
 
-const OPTION_FILES: Record<string, string> = { hono: 'app.js', next: 'sessions.js', sveltekit: 'src/hooks.server.js' }
-
 const DRAINED = 'the region drains'
 const CLOSED = 'the region has closed'
 
-/** Returns the file that opens the example's region, with a line of output for the start and the end of its stop. */
-export const withCloseReport = (folder: string): Record<string, string> => {
-  const file = OPTION_FILES[folder]!
-  const code = readFileSync(join(ROOT, 'examples', folder, file), 'utf8').replace(
-    '{ openRegion }',
-    '{ openRegion as open }',
-  )
+/** Returns the file that opens the shop's region, with a line of output for the start and the end of its stop. */
+export const withCloseReport = (folder: Folder): Record<string, string> => {
+  const { file } = SHOPS[folder]
+  const code = readFileSync(join(ROOT, folder, file), 'utf8').replace('{ openRegion }', '{ openRegion as open }')
   const wrapper = `async function openRegion(options) {
     const region = await open(options)
     region.probes.onClose.push(() => console.log('${CLOSED}'))
@@ -94,9 +98,9 @@ export const withCloseReport = (folder: string): Record<string, string> => {
   return { [file]: code + wrapper }
 }
 
-export const describeRestart = (folder: string, project: string | undefined): void => {
+export const describeRestart = (folder: Folder, project: string | undefined): void => {
   it.skipIf(!project || !HAS_POSTGRES)(
-    `[OPEN-2] [PROC-22] [EXAMPLE-1] [PROC-27] [OPEN-4] two instances of examples/${folder} restart under load without a failed request`,
+    `[OPEN-2] [PROC-22] [EXAMPLE-1] [PROC-27] [OPEN-4] two instances of ${folder} restart under load without a failed request`,
     async () => {
       expect(existsSync(join(project!, 'data')), 'a region that the build has opened').toBe(false)
       await using postgres = await PostgresServer.start()
@@ -109,10 +113,10 @@ export const describeRestart = (folder: string, project: string | undefined): vo
         for (let count = 0; isRestarting || count < 2; count++) {
           const { url, requests } = balanced[sentCount++ % balanced.length]!
           const visit = async () => {
-            const added = await addItem(folder, url, browser, `item-${count % 50}`)
+            const added = await addTea(url, browser)
             expect(added.status, await added.text()).toBe(200)
             const cart = await (await browser.request('GET', url)).text()
-            for (const item of [0, count % 50]) expect(cart).toContain(`item-${item}`)
+            expect(cart).toContain(`>${count + 1} × Tea<`)
           }
           const visiting = visit()
           requests.add(visiting)

@@ -37,7 +37,7 @@ export class Visitor {
         try {
           let text = ''
           for await (const chunk of response) text += chunk
-          const [cookie] = response.headers['set-cookie'] ?? []
+          const cookie = response.headers['set-cookie']?.find((line) => !line.startsWith('follow.'))
           if (cookie) {
             // The id is followed by the time of its last renewal.
             if (cookie.split(/[.;]/)[0] !== this.#cookie.split('.')[0]) this.sessions++

@@ -1,5 +1,5 @@
 /** Regions that edit the arrays of one session, with core's decisions only: no store, clock or link. */
-import type { Conflict, Data, Decision, DocumentFormat, Item, LiveRecord, View } from '@sojourn/core/internal'
+import type { Conflict, Data, Decision, Item, LiveRecord, View } from '@sojourn/core/internal'
 import {
   applyItem,
   applyRecord,
@@ -42,7 +42,6 @@ export const START = 1_800_000_000_000
 
 export class ListRegion {
   readonly actor: string
-  format: DocumentFormat = 2
   now = START
   record: LiveRecord
   bytes: Uint8Array
@@ -73,7 +72,7 @@ export class ListRegion {
       view: () => this.data,
       touch: false,
       renewal: {},
-      writer: { format: this.format, author: this.actor, actorFor: () => this.actor },
+      writer: { author: this.actor, actorFor: () => this.actor },
     })
     if ('refusal' in decided) throw decided.refusal
     this.#commit(decided)

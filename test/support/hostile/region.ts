@@ -124,7 +124,7 @@ export const MESSAGES: readonly Message[] = [
     vector: [],
     linked: [],
   },
-  { type: 'resume', epoch: 1, from: 0, linked: [] },
+  { type: 'seek', epoch: 1, from: 0, linked: [], scanned: 0, isPaused: false },
   { type: 'ask', request: 1, key: sessionKey(ID), version: undefined },
   { type: 'tell', request: 1, what: 'none', record: undefined },
   { type: 'want', keys: [sessionKey(ID)] },

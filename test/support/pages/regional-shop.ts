@@ -29,7 +29,7 @@ const onStandby = (app: string) => applyDiff(app, snippetWith(ONE_MACHINE, 'STAN
 export const APPS = {
   oneMachine: onStandby(firstApp),
   regional: onStandby(regionalApp),
-  /** For a private network, and without the options that 0.9.0 refuses. */
+  /** For a private network, and without standby. */
   plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://'),
 }
 
@@ -108,7 +108,7 @@ export class Machine {
     const { linkPort } = this.#network
     return text
       .replaceAll('/var/lib/shop', this.#disk)
-      .replace("host: '0.0.0.0', port: 7400", `host: '${this.address}', port: ${linkPort}`)
+      .replace('{ port: 7400', `{ host: '${this.address}', port: ${linkPort}`)
       .replace('.shop.example:7400', `.localhost:${linkPort}`)
   }
 

@@ -1,6 +1,8 @@
 /** A process that runs the app of the production guide, and the health checks of the guide's load balancer for it. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { withCookies } from '../../nemesis/src/app/instance.js'
 import { pause } from '../../nemesis/src/pause.js'
 import { BARE_ENV } from '../processes/bare-env.js'
 import { withoutNotice } from '../processes/child-output.js'
@@ -102,7 +104,7 @@ export class ShopInstance {
     })
     if (!response.ok) throw new Error(`status ${response.status}: ${await response.text()}`)
     const shown = (await response.json()) as Omit<Shown, 'cookie'>
-    return { ...shown, cookie: response.headers.getSetCookie()[0]?.split(';')[0] ?? cookie }
+    return { ...shown, cookie: withCookies(cookie, response.headers.getSetCookie()) }
   }
 
   /** Calls the handler that never returns. Resolves once the load balancer has noticed, and its users have given up. */

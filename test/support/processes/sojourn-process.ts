@@ -2,13 +2,17 @@
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
+import { ROOT } from '../sources.js'
 import { until } from '../until.js'
 import { BARE_ENV } from './bare-env.js'
 import { type ChildOutput, type Ended, outputOf, wholeLines } from './child-output.js'
 
-export const BIN = fileURLToPath(new URL('../../../packages/cli/bin/sojourn.js', import.meta.url))
-const BUILT = fileURLToPath(new URL('../../../packages/cli/dist/index.js', import.meta.url))
+/** The command of a checkout. */
+export const binOf = (checkout: string): string => join(checkout, 'packages/cli/bin/sojourn.js')
+
+export const BIN = binOf(ROOT)
+const BUILT = join(ROOT, 'packages/cli/dist/index.js')
 
 export interface SojournProcess extends ChildOutput {
   readonly pid: number
@@ -16,9 +20,14 @@ export interface SojournProcess extends ChildOutput {
 }
 
 /** The process gets only those variables of this environment that Node.js needs. */
-export const startSojourn = (args: readonly string[], env: NodeJS.ProcessEnv = {}, input?: string): SojournProcess => {
+export const startSojourn = (
+  args: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+  input?: string,
+  checkout = ROOT,
+): SojournProcess => {
   if (!existsSync(BUILT)) throw new Error(`${BUILT} is not there; run npm run build first`)
-  const child = spawn(process.execPath, [BIN, ...args], { env: { ...BARE_ENV, ...env } })
+  const child = spawn(process.execPath, [binOf(checkout), ...args], { env: { ...BARE_ENV, ...env } })
   const output = outputOf(child)
   child.stdin.on('error', () => {})
   child.stdin.end(input)
@@ -54,8 +63,12 @@ interface LogLine {
 }
 
 /** Runs `sojourn serve`. Resolves when it is ready. */
-export const startServerProcess = async (args: readonly string[], env: NodeJS.ProcessEnv): Promise<ServerProcess> => {
-  const child = startSojourn(['serve', ...args], env)
+export const startServerProcess = async (
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+  checkout = ROOT,
+): Promise<ServerProcess> => {
+  const child = startSojourn(['serve', ...args], env, undefined, checkout)
   let isOver = false
   void child.ended.then(() => {
     isOver = true

@@ -1,7 +1,9 @@
 /** The tests that the archive passes in every kind of database. */
 import { systemClock } from '@sojourn/core'
-import { archiveSink, type CloudEvent, type EventData, openArchive, sampleEvent } from 'sojourn/events'
+import { archiveSink } from '@sojourn/events'
+import { type CloudEvent, type EventData, openArchive } from 'sojourn/events'
 import { expect, it, onTestFinished } from 'vitest'
+import { sampleEvent } from '#support/contracts/sink-contract.js'
 import { until } from '../until.js'
 import { opened } from './sinks.js'
 

@@ -3,10 +3,8 @@ import type { SessionApi } from '@sojourn/core/internal'
 import { FailoverCluster } from '@sojourn/sim'
 
 export const ROUND_TRIP_MS = 200
-/** The client protocol of 0.8.0. */
-const LAST_UNTIMED_VERSION = 18
 
-/** Returns the apps in eu: the process that runs its shards, two other processes, and clients of two releases. */
+/** Returns the apps in eu: the process that runs its shards, two other processes, and two clients. */
 export const openQuorumApps = async (level: 'local' | 'majority', transport: 'socket' | 'fetch' = 'socket') => {
   const linkMs = ROUND_TRIP_MS / 2
   const cluster = new FailoverCluster(1, { transport, shards: 2, siblingRuns: 'none', farMs: linkMs, linkMs })
@@ -27,8 +25,6 @@ export const openQuorumApps = async (level: 'local' | 'majority', transport: 'so
     'second worker': await openWorker('eu-3'),
     client: cluster.client,
     'second client': await cluster.connect('second'),
-    'old client': await cluster.connect('old', LAST_UNTIMED_VERSION),
-    'second old client': await cluster.connect('second old', LAST_UNTIMED_VERSION),
   } satisfies Record<string, SessionApi>
   return { cluster, apps, us: cluster.server('us-1').region, [Symbol.asyncDispose]: close }
 }

@@ -1,4 +1,4 @@
-/** The properties of convergence, which `npm run test:convergence` runs and `npm run test:mutation` judges. */
+/** The properties of convergence, which `npm run test:convergence` runs. */
 
 /** The histories on real regions: by default, and if SOJOURN_RUNS is 1. */
 export const DEFAULT_RUNS = 20
@@ -18,7 +18,12 @@ export const GROUPS = [
     files: ofCore('later-write', 'objects', 'document-counter'),
   },
   { name: 'arrays', title: 'Arrays', files: ofCore('lists.ci') },
-  { name: 'overlaps', title: 'Overlapping requests', files: ofCore('overlaps.ci', 'declared-overlaps.ci') },
+  { name: 'requests', title: 'The order of overlapping requests', files: ofClusters('overlapping-requests') },
+  {
+    name: 'overlaps',
+    title: 'Overlapping writes of the session API',
+    files: ofCore('overlaps.ci', 'declared-overlaps.ci'),
+  },
   { name: 'delivery', title: 'Delivery in any order', files: ofCore('delivery') },
   { name: 'automerge', title: 'Agreement with the Automerge library', files: ofCore('document-automerge', 'change') },
   {

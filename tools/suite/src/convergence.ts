@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util'
 import { createVitest, type TestCase, type TestModule } from 'vitest/node'
 import { DEFAULT_RUNS, GROUPS, RUNS_PER_UNIT, SITUATIONS } from './convergence-plan.js'
 
-const BUGS = 'packages/sim/bugs/regions'
+const BUGS = ['packages/sim/bugs/regions', 'packages/sim/bugs/requests']
 
 const HELP = `Checks that regions converge, with random cases. docs/guide/convergence.md explains the properties.
 
@@ -15,7 +15,7 @@ const HELP = `Checks that regions converge, with random cases. docs/guide/conver
   --seed N      repeat the cases of this seed (default: a new one)
   --runs N      the histories on real regions (${DEFAULT_RUNS}). The cases of the other properties grow in proportion
   --only GROUP  one group: ${GROUPS.map(({ name }) => name).join(', ')}
-  --bug NAME    put a seeded bug of ${BUGS} into the product, to see a property fail
+  --bug NAME    put a seeded bug of ${BUGS.join(' or ')} into the product, to see a property fail
 `
 
 const wholeNumber = (flag: string, text: string, min: number, max: number): number => {
@@ -30,8 +30,8 @@ const readArguments = () => {
   })
   const groups = GROUPS.filter(({ name }) => name === (values.only ?? name))
   if (groups.length === 0) throw new Error(`--only: there is no group "${values.only}"`)
-  if (values.bug !== undefined && !existsSync(`${BUGS}/${values.bug}.patch`))
-    throw new Error(`--bug: ${BUGS} has no ${values.bug}.patch`)
+  if (values.bug !== undefined && !BUGS.some((folder) => existsSync(`${folder}/${values.bug}.patch`)))
+    throw new Error(`--bug: ${BUGS.join(' or ')} has no ${values.bug}.patch`)
   return {
     ...values,
     groups,

@@ -52,8 +52,8 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: [`${VITEST} test/load`],
   },
   processes: {
-    about: 'the command, servers, examples, pages and deployment files',
-    needs: ['redis', 'deploy-tools', 'porcupine'],
+    about: 'the command, servers, upgrades, examples, pages and deployment files',
+    needs: ['postgres', 'redis', 'deploy-tools', 'porcupine'],
     commands: [
       `${VITEST} test/processes test/deployment/files --exclude '**/processes/frameworks/**' --exclude '**/nemesis-bugs.*'`,
     ],

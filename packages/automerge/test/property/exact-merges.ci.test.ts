@@ -1,9 +1,9 @@
 /**
- * A device edits an export and merges it again and again, while requests write the session. Carts have items without
+ * A device edits an export, merges it and exports again, while requests write the session. Carts have items without
  * ids, equal items, and items that share their strings. Lists and the objects around fields may be missing or null.
  *
  * The oracle gives each item a number that Sojourn never sees. Its rule: each edit of the document is in the session or
- * in `dropped`, or the merge was refused; and no item changes that nobody has edited.
+ * in `dropped`, and no item changes that nobody has edited.
  */
 import * as A from '@automerge/automerge'
 import { exportDocument, mergeDocument } from '@sojourn/automerge'
@@ -36,10 +36,7 @@ const step = fc.oneof(
   { weight: 10, arbitrary: fc.record({ do: fc.constant('edit' as const), edit }) },
   { weight: 6, arbitrary: fc.record({ do: fc.constant('write' as const), edit, isDeclared: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('clear address' as const), to: fc.constantFrom(null, 'none') }) },
-  {
-    weight: 5,
-    arbitrary: fc.record({ do: fc.constant('merge' as const), exportsAgain: fc.nat(5).map((n) => n === 0) }),
-  },
+  { weight: 3, arbitrary: fc.record({ do: fc.constant('merge' as const) }) },
 )
 const history = fc.record({
   shape: fc.constantFrom(...(Object.keys(SHAPES) as Shape[])),
@@ -69,12 +66,10 @@ class Shop {
   readonly #id: string
   readonly #history: History
   #lastNumber = 0
-  /** The session's lines, those of the document, and those that the document had at its last export or merge. */
+  /** The session's lines, those of the document, and those that the document had at its export. */
   #stored: Line[]
   #lines: Line[] = []
   #base: Line[] = []
-  /** The numbers of the exported lines. */
-  #exported = new Set<number>()
   /** The lines that the document has assigned, each with the number of the line that it replaces. */
   #assigned = new Map<number, number>()
   #document!: A.Doc<AnyData>
@@ -99,11 +94,6 @@ class Shop {
     const counters = this.#history.hasCounters ? ['/cart/*/quantity'] : []
     this.#document = (await exportDocument(this.#sessions, this.#id, { only, counters }))!
     this.#lines = [...this.#stored]
-    this.#exported = new Set(this.#stored.map(({ number }) => number))
-    this.#markMerged()
-  }
-
-  #markMerged(): void {
     this.#base = [...this.#lines]
     this.#baseCity = this.#document.address?.city
     this.#assigned.clear()
@@ -172,32 +162,13 @@ class Shop {
     await this.#sessions.update(this.#id, (draft) => void Object.assign(draft, { address }))
   }
 
-  /** The lines of the base that the document has changed or removed. */
-  #touched(): Line[] {
-    return this.#base.filter((line) => !this.#lines.includes(line))
-  }
-
-  /** Returns false if the document cannot be used any more. */
-  async merge(): Promise<boolean> {
+  async merge(): Promise<void> {
     const before = await this.#data()
-    const addedEarlier = this.#touched().filter(({ number }) => !this.#exported.has(number))
     // New lists of numbers are joined only if the call itself declares them.
     const options = { only, merge: this.#history.shape === 'numbers' ? ['/cart'] : [] }
-    const result = await mergeDocument(this.#sessions, this.#id, this.#document, options).catch((error) => error)
-    const after = await this.#data()
-    if (result instanceof Error) {
-      // Only an item that an earlier merge has added can be in doubt, and only if a request has changed such an item.
-      const isChanged = ({ number, value }: Line) =>
-        !this.#exported.has(number) &&
-        textOf(this.#stored.find((line) => line.number === number)?.value) !== textOf(value)
-      expect(result).toMatchObject({ code: 'DOCUMENT_OUTDATED' })
-      expect([addedEarlier.length > 0, this.#base.some(isChanged), after]).toEqual([true, true, before])
-      return false
-    }
-    this.#checkCity(before, after, result.dropped)
-    const isClear = this.#checkCart(before.cart ?? [], after.cart ?? [], result.dropped, addedEarlier)
-    this.#markMerged()
-    return isClear
+    const { data, dropped = [] } = await mergeDocument(this.#sessions, this.#id, this.#document, options)
+    this.#checkCity(before, data, dropped)
+    this.#checkCart(before.cart ?? [], data.cart ?? [], dropped)
   }
 
   #checkCity(before: AnyData, after: AnyData, dropped: readonly string[]): void {
@@ -209,14 +180,8 @@ class Shop {
     if (isDropped) expect([before.address === 'none' || this.#baseCity !== undefined]).toEqual([true])
   }
 
-  /** Returns false if the oracle has lost track of the lines, because some of them are interchangeable. */
-  #checkCart(before: AnyData[], after: AnyData[], dropped: readonly string[], addedEarlier: readonly Line[]): boolean {
+  #checkCart(before: AnyData[], after: AnyData[], dropped: readonly string[]): void {
     const { expected, doubtful } = this.#expectedLines(dropped)
-    // Nothing says which element an added line has become, so a line that looks the same can stand for it.
-    const others = [...this.#stored, ...this.#base].filter(({ number }) => !this.#exported.has(number))
-    for (const { number, value } of addedEarlier)
-      if (others.some((other) => other.number !== number && nameOf(other.value) === nameOf(value)))
-        doubtful.add(nameOf(value))
     const certain = (values: AnyData[]) => sorted(values.filter((value) => !doubtful.has(nameOf(value))))
     expect(certain(after), `dropped: ${dropped}`).toEqual(certain(expected.map(({ value }) => value)))
     const old = new Map(idsOf(before).map((id, at) => [id, this.#stored[at]!.number]))
@@ -227,7 +192,6 @@ class Shop {
       const line = kept[at] ?? take((candidate) => textOf(candidate.value) === textOf(value)) ?? this.#lineOf(value)
       return { ...line, value: plain(value) }
     })
-    return doubtful.size === 0
   }
 
   /** Applies the document's edits to the stored lines, except for the dropped ones, each of which needs a reason. */
@@ -239,12 +203,8 @@ class Shop {
     // Neither an assignment nor a move restores a line that the session has removed.
     const gone = removed.filter(({ number }) => !storedLine(number))
     // A line that is removed and inserted again has moved, and keeps what a request has made of it meanwhile.
-    const candidatesFor = (line: Line) =>
-      this.#stored.filter(
-        ({ number, value }) =>
-          number === line.number || (!this.#exported.has(line.number) && nameOf(value) === nameOf(line.value)),
-      )
-    const isChanged = (line: Line) => candidatesFor(line).some(({ value }) => textOf(value) !== textOf(line.value))
+    const isChanged = ({ number, value }: Line) =>
+      this.#stored.some((line) => line.number === number && textOf(line.value) !== textOf(value))
     // Like a request, a document that assigns the value which it has read may make no edit at all.
     const isMoved = ({ number, value }: Line) =>
       removed.some(
@@ -261,7 +221,7 @@ class Shop {
       else if (!base && !isDropped) expected.push(line)
       else if (!base)
         expect(gone.some(({ value }) => this.#assigned.size > 0 || textOf(value) === textOf(line.value))).toBe(true)
-      else if (isDropped) expect(stored?.writes !== base.writes || !this.#exported.has(line.number)).toBe(true)
+      else if (isDropped) expect(stored?.writes !== base.writes).toBe(true)
       else {
         const by = this.#history.hasCounters ? (stored?.value.quantity ?? 0) - base.value.quantity : 0
         const value = { ...line.value, quantity: line.value.quantity + by }
@@ -272,7 +232,7 @@ class Shop {
   }
 }
 
-it('[AM-2] [AM-6] each edit of a document is stored, reported or refused, and no other item changes', async () => {
+it('[AM-2] [AM-6] each edit of a document is stored or reported, and no other item changes', async () => {
   const sessions = await open()
   const property = fc.asyncProperty(history, async (given) => {
     const cart = given.products?.map((number) => SHAPES[given.shape](number))
@@ -284,7 +244,7 @@ it('[AM-2] [AM-6] each edit of a document is stored, reported or refused, and no
       if (next.do === 'edit') shop.edit(next.edit)
       else if (next.do === 'write') await shop.write(next.edit, next.isDeclared)
       else if (next.do === 'clear address') await shop.clearAddress(next.to)
-      else if (!(await shop.merge()) || next.exportsAgain) await shop.export()
+      else await shop.merge().then(() => shop.export())
     await shop.merge()
   })
   await fc.assert(property, { numRuns: runs(160), unbiased: true })

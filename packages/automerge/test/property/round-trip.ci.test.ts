@@ -107,11 +107,11 @@ const write = async (
   else await sessions.update(id, (draft) => applyEdit(draft, edit, name, hasIds), { merge: only })
 }
 
-/** A merge may be refused only if lines have no ids, and the session lacks a line that the document has added at some time. */
-const hasLostAddedLine = (document: A.Doc<AnyData>, session: AnyData): boolean => {
-  const stored = new Set(session.data.cart.map(({ name }: AnyData) => name))
-  const lines = A.getHistory(document).flatMap(({ snapshot }) => snapshot.cart)
-  return lines.some(({ name }) => name.startsWith('item') && !stored.has(name))
+/** True if a document has both edits that were handed in before, and new ones. */
+const continuesAMerge = (document: A.Doc<AnyData>, handedIn: A.Doc<AnyData>): boolean => {
+  const edits = A.getChangesMetaSince(A.clone(document), []).filter(({ deps }) => deps.length > 0)
+  const known = edits.filter(({ hash }) => A.hasHeads(handedIn, [hash]))
+  return known.length > 0 && known.length < edits.length
 }
 
 it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once, and keeps its own writes', async () => {
@@ -151,12 +151,8 @@ it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once,
             () => undefined,
             (error) => error,
           )
+          expect(refusal?.code).toBe(continuesAMerge(document, handedIn) ? 'DOCUMENT_OUTDATED' : undefined)
           if (refusal === undefined) handedIn = A.merge(handedIn, A.clone(document))
-          else
-            expect([refusal.code, !hasIds && hasLostAddedLine(document, await merging.get(id))]).toEqual([
-              'DOCUMENT_OUTDATED',
-              true,
-            ])
         }
       }
     }

@@ -51,13 +51,7 @@ export const ageEncoding = (recipients: AgeRecipients): BackupEncoding => {
   let summary: BackupSummary | undefined
   return {
     async *toFileContent(source) {
-      // `header.sealed` is set if the server has encrypted the stream itself.
       const onChecked = (result: BackupSummary): void => {
-        if (result.header.sealed)
-          throw new SojournError(
-            'UNAVAILABLE',
-            'the server is older than --age-recipient, and encrypted the backup with its key ring. Update the server first',
-          )
         summary = result
       }
       for await (const chunk of recipients.encrypt(checkWhileCopying(source, onChecked))) {

@@ -75,7 +75,7 @@ export const webConsole = command({
 export const inspect = adminCommand({
   name: 'inspect',
   about: 'Show a session by its handle, or why it ended',
-  arguments: [{ name: 'handle', about: 'The handle of the session, from `sojourn sessions` or an event' }],
+  arguments: [{ name: 'handle', about: 'The handle of the session, or at least its first 12 digits' }],
   flags: {},
   example: { line: 'sojourn inspect "$HANDLE"', does: 'Show when and why the session ended or expired' },
   run: ({ args, out }, [client]) => inspectSession(client, args[0]!.trim().toLowerCase(), out),

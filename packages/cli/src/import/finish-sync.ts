@@ -109,7 +109,7 @@ export class SyncFinish {
 
   async #listCopies(): Promise<void> {
     const progress = this.#out.progress()
-    for await (const { key, data } of this.#sessions.sessions()) {
+    for await (const { handle: key, data } of this.#sessions.sessions()) {
       const marker = markerOf(data)
       this.#markers.set(key, marker)
       if (isAttached(marker) && !this.#isAfterExport(marker)) this.#missing.add(key)
@@ -209,7 +209,7 @@ export class SyncFinish {
     const idleTimeout = lifetimeMs && Math.ceil(lifetimeMs)
     const marked = this.#marked(data)
     try {
-      const found = await sessions.get(id)
+      const found = await sessions.get(id, { read: 'local' })
       if (found && !sameValue(markerOf(found.data), this.#markers.get(found.handle))) return 'existing'
       const copy = found ?? (await createCopy(sessions, marked, { id, subject, idleTimeout }))
       const isStale = this.#isStale(markerOf(copy.data), data)

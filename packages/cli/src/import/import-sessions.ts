@@ -130,7 +130,7 @@ export const importSessions = async (
       return 'imported'
     }
     // A source may be a stream, which cannot be measured in advance.
-    if (availableBytes !== undefined && !(await sessions.isLive(sessionKey(session.id)))) {
+    if (availableBytes !== undefined && !(await sessions.get(session.id, { read: 'local' }))) {
       budget.add(bytesOf(data))
       budget.check('--dry-run shows how much they need')
     }

@@ -1,13 +1,12 @@
 /**
  * The import source for JSON Lines files, with one session per line, to which any store can be exported. It accepts
- * gzip, UTF-8 and UTF-16, and the field names of common session stores.
+ * gzip, and the field names of common session stores.
  */
 import { open } from 'node:fs/promises'
 import { pipeline, Readable } from 'node:stream'
-import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
-import { formatSetting, isPlainObject, SojournError } from '@sojourn/core/internal'
-import { encodingOf, tryParseJson } from '@sojourn/net'
+import { formatSetting, isPlainObject, SojournError, tryOrUndefined } from '@sojourn/core/internal'
+import { tryParseJson } from '@sojourn/net'
 import { STANDARD_INPUT } from '../flags/flags.js'
 import { rethrowIoError } from '../terminal/counted.js'
 import type { ForeignSession, ImportSource } from './source.js'
@@ -73,7 +72,7 @@ const withoutPrefix = async function* (
 const readSessions = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<ForeignSession> {
   let lineNumber = 0
   try {
-    for await (const line of splitLines(gunzipIfNeeded(bytes))) {
+    for await (const line of splitLines(gunzipIfNeeded(bytes), name)) {
       lineNumber++
       if (line.trim() !== '') yield parseLine(line, `line ${lineNumber}`)
     }
@@ -94,15 +93,19 @@ const gunzipIfNeeded = async function* (bytes: AsyncIterable<Uint8Array>): Async
   yield* first.value[0] === GZIP_FIRST_BYTE ? pipeline(Readable.from(all()), createGunzip(), () => {}) : all()
 }
 
-/** Decodes and splits lines. The decoder drops a byte-order mark, and throws on invalid bytes. */
-const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  let decoder: TextDecoder | undefined
+/** Decodes and splits lines. The decoder drops a byte order mark. @throws INVALID_DATA */
+const splitLines = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<string> {
+  const decoder = new TextDecoder('utf-8', { fatal: true })
+  const decode = (chunk?: Uint8Array): string => {
+    const text = tryOrUndefined(() => decoder.decode(chunk, { stream: chunk !== undefined }))
+    if (text === undefined) throw new SojournError('INVALID_DATA', `${name} is not UTF-8 text. Save it as UTF-8`)
+    return text
+  }
   let partialLine = ''
   /** True if the last chunk ended in CR, so that an LF at the start of the next belongs to the same line break. */
   let endedWithCr = false
   for await (const chunk of bytes) {
-    decoder ??= new TextDecoder(encodingOf(chunk), { fatal: true })
-    const text = decoder.decode(chunk, { stream: true })
+    const text = decode(chunk)
     const lines = (endedWithCr ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/)
     endedWithCr = text.endsWith('\r')
     lines[0] = partialLine + lines[0]
@@ -111,7 +114,7 @@ const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGene
     if (partialLine.length > MAX_LINE_CHARS)
       throw new SojournError('INVALID_DATA', `the next line has more than ${MAX_LINE_CHARS} characters`)
   }
-  yield partialLine + (decoder?.decode() ?? '')
+  yield partialLine + decode()
 }
 
 const parseLine = (line: string, position: string): ForeignSession => {

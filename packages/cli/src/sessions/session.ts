@@ -1,6 +1,6 @@
 /** Implements the commands that show sessions: `sojourn get`, `touch` and `end` by id, `inspect` and `sessions`. */
 import { deviceName } from '@sojourn/core/internal'
-import { type AdminLine, type AdminRequest, explainEnd, type Inspection } from '@sojourn/wire'
+import { type AdminLine, type AdminRequest, explainEnd, type Inspection, partialViewText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
@@ -35,6 +35,13 @@ const detailsText = (session: Partial<Omit<Inspection, 'data'>> & { readonly han
   return rows.flatMap(([name, text]) => (text ? [`${name.padEnd(9)}${text}`] : [])).join('\n')
 }
 
+/** Warns if the region that answers a lookup is partitioned or lagging. */
+const warnOfPartialView = async (client: AdminClient, out: Output): Promise<void> => {
+  // The lookup has succeeded, so a failure of the status must not fail the command.
+  const warning = await client.ask('status', {}).then(partialViewText, () => undefined)
+  if (warning) out.notice(printable(warning))
+}
+
 /** Shows a session, or why it ended. Exits with 1 if the region has no readable record of it. */
 export const inspectSession = async (client: AdminClient, handle: string, out: Output): Promise<number> => {
   const session = await client.ask('inspect', { handle })
@@ -43,6 +50,7 @@ export const inspectSession = async (client: AdminClient, handle: string, out: O
     out.text(detailsText(session))
     if (session.data) out.text(JSON.stringify(session.data, undefined, 2))
   }
+  await warnOfPartialView(client, out)
   return session.state === 'unknown' || session.state === 'corrupt' ? EXIT.negative : EXIT.ok
 }
 
@@ -82,6 +90,7 @@ export const listSessions = async (client: AdminClient, subject: string, out: Ou
   const sessions: ListedSession[] = []
   for await (const session of client.askLines('sessions', { subject })) sessions.push(session)
   out.result({ sessions }, () => subjectSessionsText(sessions, out))
+  await warnOfPartialView(client, out)
   return sessions.length === 0 ? EXIT.negative : EXIT.ok
 }
 
@@ -105,5 +114,6 @@ export const listRecent = async (
   else if (isEmpty) out.text('no live sessions')
   else out.text(formatTable(['HANDLE', 'SUBJECT', 'DEVICE', 'LAST USED', 'EXPIRES', 'REGION'], rows, out.paint))
   if (!out.isJson && next !== undefined) out.notice(`For older sessions, add --before ${printable(next)}`)
+  await warnOfPartialView(client, out)
   return isEmpty ? EXIT.negative : EXIT.ok
 }

@@ -198,21 +198,24 @@ describe('[CLI-10] sojourn import', () => {
     expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
   })
 
-  it('an import reads files with gzip, UTF-16, a byte-order mark or any line ending', async () => {
+  it('an import reads files with gzip, a byte-order mark or any line ending', async () => {
     const text = 'é'.repeat(15_000) // multi-byte characters that span the chunks of the file
     const line = (id: number) => JSON.stringify({ id: `${id}`, data: { text } })
     const lines = `\ufeff${[1, 2, 3, 4, 5].map(line).join('\r\n\r\n')}\r\n`
-    for (const bytes of [lines, gzipSync(lines), Buffer.from(lines, 'utf16le'), lines.replaceAll('\n', '')]) {
+    for (const bytes of [lines, gzipSync(lines), lines.replaceAll('\n', '')]) {
       await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
       expect(await importing(bytes, eu)).toMatchObject({ code: 0, imported: 5 })
       for await (const { data } of eu.sessions()) expect(data.text === text).toBe(true)
     }
   })
 
-  it('an import refuses text in an unsupported encoding instead of storing it damaged', async () => {
-    const line = Buffer.from(JSON.stringify({ id: 'a', data: { user: 'Zoë' } }), 'latin1')
-    await expect(importing(line)).rejects.toThrow(/cannot be read after line 0 .*utf-8/)
-  })
+  it.each(['latin1', 'utf16le'] as const)(
+    'an import refuses text in %s instead of storing it damaged',
+    async (encoding) => {
+      const line = Buffer.from(JSON.stringify({ id: 'a', data: { user: 'Zoë' } }), encoding)
+      await expect(importing(line)).rejects.toThrow(/is not UTF-8 text\. Save it as UTF-8/)
+    },
+  )
 
   it.each([
     ['{"id":"a","data":{}},', 'not a complete JSON object'],

@@ -35,7 +35,7 @@ it('[RELAY-1] [CLI-12] a relayed peer passes the check and counts as up, until t
   expect((await check()).stdout).toMatch(/us → sa +relayed through eu/)
   expect(JSON.parse((await check('--json')).stdout).regions.us.replica.links.sa.state).toBe('relayed')
   expect([await hasMetric('up', 1), await hasMetric('relayed', 1), await hasMetric('stalled', 0)]).not.toContain(false)
-  // Commands of version 0.4 refuse an answer with another state.
+  // The state travels as `down`, as it does in the previous release.
   const attachment = { attachTo: { location }, showData: [], otherRegions: () => [], onError() {} }
   const { handlers } = opened.add(await AttachedRegion.attach(attachment))
   expect((await handlers.status({}, undefined as never)).replica.links.sa).toMatchObject({ state: 'down', via: 'eu' })

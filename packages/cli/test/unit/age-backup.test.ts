@@ -5,11 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { systemRandom } from '@sojourn/core/internal'
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { ringOf } from '#support/stores/encrypted.js'
-import { BackupCipher } from '../../../server/src/backup/cipher.js'
 import { checkBackup, encodeBackup } from '../../../server/src/backup/format.js'
 import { decryptIfAge, loadIdentities, loadRecipients } from '../../src/backup/age.js'
 import { ageEncoding } from '../../src/backup/backup-encoding.js'
@@ -202,13 +199,6 @@ describe('[CRYPT-8] backups with age', () => {
     const copied = pipeline(endless(), (from) => ageEncoding(recipients).toFileContent(from), disk)
     await expect(copied).rejects.toBe(full)
     await ended
-  })
-
-  it('an age backup fails if an older server sends a stream that is already encrypted', async () => {
-    const { recipients } = await keyPair()
-    const seal = await BackupCipher.create(ringOf('a'), systemRandom, ABOUT)
-    const sent = encodeBackup(ABOUT, rows(), seal)
-    await expect(all(ageEncoding(recipients).toFileContent(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 })
 

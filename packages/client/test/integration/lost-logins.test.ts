@@ -54,9 +54,9 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     return { client, loseAnswer }
   }
 
-  const openServers = async (firstVersion?: number, secondVersion?: number) => {
-    const first = await opened.serve({ region: REGION, ...(firstVersion && { maxVersion: firstVersion }) })
-    const second = await opened.serve({ on: first.replica, ...(secondVersion && { maxVersion: secondVersion }) })
+  const openServers = async () => {
+    const first = await opened.serve({ region: REGION })
+    const second = await opened.serve({ on: first.replica })
     const { id } = await first.replica.create({ cart: ['tea'] })
     return { replica: first.replica, id, ...(await connectThroughBalancer(first, second)) }
   }
@@ -97,20 +97,6 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
         expect(await region.get(session.id)).toMatchObject({ data: { cart: ['tea'] } })
       expect(regions.faults).toEqual([])
       await opened.close()
-    },
-  )
-
-  it.each([
-    [13, undefined],
-    [undefined, 13],
-  ])(
-    '[EDGE-2] [NET-20] a rotation is not repeated if one server is older (versions %s and %s)',
-    async (first, second) => {
-      const { replica, id, client, loseAnswer } = await openServers(first, second)
-      const { head } = replica.status()
-      const error = await codeOf(loseAnswer(() => CALLS['rotate with a grace'](client, id)))
-      expect(error).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
-      expect(replica.status().head).toBe(head + 1)
     },
   )
 })

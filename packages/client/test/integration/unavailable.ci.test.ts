@@ -1,5 +1,5 @@
 /** Calls while no server can be reached, and those that wait until one is back. */
-import { type Client, connect, type LinkChange } from '@sojourn/client'
+import { type Client, type ConnectionChange, connect } from '@sojourn/client'
 import { type Clock, systemClock } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
 import type { SojournError } from '@sojourn/replica'
@@ -25,7 +25,7 @@ describe('a server that is down', () => {
   it('[NET-12] while no server is reachable, calls fail at once with UNAVAILABLE and the error of each address', async () => {
     const { url, proxy, replica } = await opened.serve()
     const other = opened.add(await openProxy(() => undefined))
-    const refused: LinkChange[] = []
+    const refused: ConnectionChange[] = []
     const urls = [url, 'ws://user:secret@127.0.0.1:1/', other.url]
     const client = await opened.connect({ urls, timeout: '1m', linkChanged: (change) => refused.push(change) })
     const { id } = await client.create({ n: 0 })
@@ -92,7 +92,7 @@ describe('a server that is down', () => {
     let skippedMs = 0
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
     let onRefused = () => {}
-    const linkChanged = ({ state }: LinkChange) => state === 'refused' && onRefused()
+    const linkChanged = ({ state }: ConnectionChange) => state === 'refused' && onRefused()
     await using client = await connect({ url, timeout: '1m', linkChanged, ports: { clock } })
     await new Promise<void>((resolve) => {
       onRefused = resolve

@@ -1,5 +1,5 @@
 /** Calls on one session that overlap at a quorum, through clients and the processes of a region. */
-import { type AnyData, ASK_PEERS, type SessionApi } from '@sojourn/core/internal'
+import type { AnyData, SessionApi } from '@sojourn/core/internal'
 import type { FailoverCluster } from '@sojourn/sim'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { openQuorumApps, ROUND_TRIP_MS } from '#support/simulation/quorum-apps.js'
@@ -50,10 +50,9 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
   it.each([
     [['client']],
     [['worker']],
-    [['old client']],
     [['client', 'worker', 'owner']],
     [['client', 'second client', 'worker', 'second worker']],
-    [['old client', 'second old client', 'client', 'owner']],
+    [['second client', 'client', 'owner']],
   ] as const)('[QUO-18] the waits of overlapping calls do not add up: %j', async (senders) => {
     const { cluster, apps } = await open(level)
     for (const [name, calls] of Object.entries(STREAMS[level])) {
@@ -70,7 +69,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
     }
   })
 
-  it.each(['client', 'worker', 'old client'] as const)(
+  it.each(['client', 'worker'] as const)(
     '[QUO-18] in a partition, the logout of a %s is stored behind its updates',
     async (sender) => {
       const { cluster, apps, us } = await open(level)
@@ -198,7 +197,7 @@ it("[QUO-18] an update inside another session's function does not use a read fro
   const create = () => apps.owner.create({ n: 0 }, { write: 'all' })
   const [outer, inner] = [await create(), await create()]
   // With a cache entry, the inner update sends its write at once.
-  const client = await cluster.connect('caching', undefined, { nearCache: true })
+  const client = await cluster.connect('caching', { nearCache: true })
   await client.get(inner.id, { read: 'local' })
   cluster.network.block(cluster.app.machine, 'eu-1')
   let innerRoundTrips: Promise<number> | undefined
@@ -275,7 +274,7 @@ describe.each([
     const sessions = sender === 'owner' ? owner : apps[sender]
     const writes = [...'abcdefghij'].flatMap((id) => [sessions.update(id, count), sessions.endOthers(id + id)])
     await Promise.all(writes.map((write) => expect(write).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })))
-    expect(await owner.get((await us.create({})).id, ASK_PEERS)).toBeDefined()
+    expect(await owner.get((await us.create({})).id)).toBeDefined()
     expect(faults).toEqual([])
   })
 })

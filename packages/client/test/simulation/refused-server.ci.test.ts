@@ -196,8 +196,9 @@ it('[NET-24] a first region keeps its clients if its first peers refuse it, beca
   options.hasPeers = true
   cluster.secrets.set('eu', WRONG_SECRET)
   for (const name of ['us-1', 'ap-1', 'eu-1']) {
-    await cluster.restartServer(name)
+    // An empty region would wait for its first sync.
     await cluster.server(name).region.create({})
+    await cluster.restartServer(name)
   }
   expect(cluster.statusOf('eu-1').links.us?.lastError?.code).toBe('LINK_SECRET')
   expect(await (await newClient(cluster)).get(id)).toBeDefined()

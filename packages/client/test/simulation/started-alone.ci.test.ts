@@ -1,4 +1,4 @@
-/** An empty server without a link sends its clients away. One that has only lost its links, or restarted, keeps them. */
+/** A server that has lost its links, or has restarted without them, keeps its clients. */
 import { FailoverCluster } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
 
@@ -29,17 +29,6 @@ const regionOfNewClient = async (cluster: FailoverCluster) => {
   await client.create({})
   return client.status().region
 }
-
-it('[NET-24] a client leaves a replaced server without links, also after that has taken a login and restarted', async () => {
-  const cluster = await startPartitioned()
-  await cluster.restartServer('eu-1', { isEmpty: true })
-  await cluster.server('eu-1').region.create({})
-  expect(await regionOfNewClient(cluster)).toBe('us')
-  await cluster.restartServer('eu-1')
-  expect(await regionOfNewClient(cluster)).toBe('us')
-  expect(cluster.server('eu-1').region.unhealthyReasons()).toEqual([])
-  expect(cluster.statusOf('eu-1').impairments).toEqual(['empty'])
-})
 
 it.each([1, 4])(
   '[NET-24] a new client stays at a restarted server with a logout that no peer has (shards: %i)',
@@ -99,19 +88,10 @@ it('[NET-24] a client stays at a server that restarts with its first peers, and 
 it('[NET-24] a replaced server that has linked once keeps its clients after a restart without links', async () => {
   const cluster = await start()
   await cluster.client.create({}, { write: 'all' })
-  const heal = cluster.partition()
   await cluster.restartServer('eu-1', { isEmpty: true })
-  heal()
   await cluster.after(SETTLE_MS)
   cluster.partition()
   await cluster.restartServer('eu-1')
-  expect(await regionOfNewClient(cluster)).toBe('eu')
-})
-
-it('[NET-24] a client uses a server that has started alone if no other answers', async () => {
-  const cluster = await startPartitioned()
-  for (const name of ['us-1', 'ap-1']) cluster.kill(cluster.server(name).host)
-  await cluster.restartServer('eu-1', { isEmpty: true })
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
-import { type Clock, systemClock } from '@sojourn/core/internal'
+import { type Clock, resolveId, systemClock } from '@sojourn/core/internal'
 import { readLines, sendHttpRequest } from '@sojourn/net'
 import { Prng } from '@sojourn/sim'
 import {
@@ -234,6 +234,18 @@ describe('[CON-3] live data in the console', () => {
     expect(error).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringMatching(/us .*scope read/) })
   })
 
+  it('[CON-11] each sample has the live sessions of its own second, in all shards', async () => {
+    const { clock, advance } = manualClock()
+    const server = await start({ shards: '4' }, { clock }, await temporary())
+    const client = await clientOf(server)
+    for (let count = 0; count < 3; count++) {
+      await client.create({})
+      await advance(1_000)
+    }
+    const { samples } = await ask<Activity>(server, '/activity')
+    expect(samples.map(({ live }) => live)).toEqual([1, 2, 3].map((sessions) => ({ sessions, share: 1 })))
+  })
+
   it('the server refuses a live stream beyond its limit, until another stream closes', async () => {
     const server = await start({ 'admin.limits.maxStreams': '1' })
     const first = await send(server, 'GET', '/live', {})
@@ -293,6 +305,37 @@ describe('[CON-5] inspecting a session', () => {
     }
     expect(await created(direct)).toContain('private')
     expect(await created(inConsole)).not.toContain('private')
+  })
+
+  it.each(['1', '4'])('the first twelve digits of a handle find its session, with %s shards', async (shards) => {
+    const server = await start({ shards }, {}, await temporary())
+    const { handle } = await (await clientOf(server)).create({})
+    const inspect = (digits: string) => ask(server, '/inspect', { handle: digits })
+    expect(await inspect(handle.slice(0, 12))).toMatchObject({ state: 'live', handle })
+    expect(await inspect(handle.slice(0, 2).padEnd(12, '0'))).toEqual({ state: 'unknown' })
+    expect(await inspect(handle.slice(0, 11))).toMatchObject({ error: { code: 'INVALID_OPTION' } })
+  })
+
+  it('[CON-9] an inspection says if an id was replaced, and does not count it as reused', async () => {
+    const { clock, advance } = manualClock()
+    const server = await start({}, { clock })
+    const client = await clientOf(server)
+    const guest = await client.create({})
+    const user = await client.elevate(guest.id, { subject: 'ada' })
+    const rotated = await client.rotate(user.id, { grace: '10s' })
+    const inspectAll = () =>
+      Promise.all(
+        [guest, user, rotated].map(async ({ id, handle }) => {
+          const request = { handle, secretHash: resolveId(id).secret }
+          const { replacedId, isCurrentId } = await ask<AdminAnswer<'inspect'>>(server, '/inspect', request)
+          return replacedId ?? isCurrentId
+        }),
+      )
+    expect(await inspectAll()).toEqual([{}, { opensUntil: clock.now() + 10_000 }, true])
+    await advance(11_000)
+    expect(await inspectAll()).toEqual([{}, {}, true])
+    expect(server.status().replica.totals.reused).toBe(0)
+    expect(await client.get(rotated.id)).toBeDefined()
   })
 
   it('inspecting an ended session shows why and when it ended, but not its data', async () => {

@@ -4,7 +4,6 @@ import {
   type ClickScript,
   DELIVERIES,
   HEAL_LINKS,
-  isDelivery,
   LINKS,
   MAX_CART_LINES,
   PARTITION_ASIA,
@@ -18,11 +17,21 @@ import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { Ledger } from '../../../sim/src/shop/ledger.js'
 import { TOUR } from '../../web/demo/tour.js'
+import { arrivalsOf, whyInBlob, whyInSojourn } from '../../web/demo/wording.js'
 
 const played = async (script: ClickScript, seed = 1): Promise<ShopWorld> => {
   const world = await ShopWorld.open(seed)
   await world.play(script)
   return world
+}
+
+/** Expects that each write of a healed world has an explanation, and that none is said to be still on its way. */
+const expectSettled = ({ writes, sojourn, blob }: ShopWorld) => {
+  for (const write of writes) {
+    const verdicts = [sojourn.verdictOn(write), blob.verdictOn(write)]
+    const texts = [whyInSojourn(sojourn, write), arrivalsOf(sojourn, write), whyInBlob(blob, write)]
+    expect([...verdicts, ...texts].join(' '), JSON.stringify(write)).not.toMatch(/on its way|not yet|not reached/)
+  }
 }
 
 describe('the simulation behind the demo page', () => {
@@ -95,6 +104,16 @@ describe('the simulation behind the demo page', () => {
     expect([world.sojourn.agrees, world.blob.agrees]).toEqual([true, true])
   })
 
+  it.each<[string, ClickScript]>([
+    ['the later of two logouts', ['eu.logout', 30, 'us.logout']],
+    ['an order after a logout', [...PARTITION_ASIA, 'eu.logout', 500, 'ap.tea']],
+    ['an overwritten delivery', [...PARTITION_ASIA, 'ap.post', 30, 'eu.pickup']],
+    ['two deliveries and a logout', [...PARTITION_ASIA, 'ap.post', 30, 'eu.pickup', 500, 'us.logout']],
+    ['an order in a region that has missed a logout', ['us.stop', 'eu.logout', 500, 'us.start', 'us.tea']],
+  ])('[DEMO-7] after the links have healed, no write is still on its way: %s', async (_name, script) => {
+    expectSettled(await played(['eu.login', 500, ...script, 500, ...HEAL_LINKS, QUIET_MS]))
+  })
+
   it('[DEMO-8] choosing a lost delivery again does not undo its loss', async () => {
     const { sojourn } = await played(['eu.login', 500, 'us.post', 'ap.pickup', 500, 'us.post', 500])
     expect([sojourn.lost, sojourn.shownIn('ap').delivery?.number]).toEqual([1, 4])
@@ -116,8 +135,7 @@ describe('the simulation behind the demo page', () => {
         expect([write.action, lostTo?.action].sort()).toEqual(['pickup', 'post'])
         expect(lostTo!.at).toBeGreaterThan(write.at)
       }
-      const choices = world.writes.filter(({ action }) => isDelivery(action))
-      expect(choices.map((write) => world.sojourn.verdictOn(write))).not.toContain('on its way')
+      expectSettled(world)
     },
   )
 

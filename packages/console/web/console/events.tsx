@@ -1,12 +1,11 @@
 /** The Events page, which lists session events as they happen, with a filter and a pause button. */
-import type { CloudEvent } from '@sojourn/core'
 import { useRef, useState } from 'preact/hooks'
 import { pause, subscribe } from './api.js'
+import { LatestEvents, labelOf, MAX_EVENTS, type StreamedEvent } from './event-list.js'
 import { timeOfDay } from './format.js'
 import { useWhileVisible } from './hooks.js'
 import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Table } from './parts/blocks.js'
 
-const MAX_EVENTS = 100
 /** The interval of redraws. A busy region has thousands of events a second, so they are drawn in batches. */
 const DRAW_MS = 500
 
@@ -21,23 +20,16 @@ const FILTERS = {
 }
 type Filter = keyof typeof FILTERS
 
-/** `origin` is the region where the event happened. `region` is always the one that serves the console. */
-type StreamedEvent = CloudEvent & { readonly origin?: string }
-
-const Kind = ({ type }: Pick<CloudEvent, 'type'>) => {
-  const kind = type.split('.').at(-1)!
-  return (
-    <Badge tone={/reused|gap/.test(kind) ? 'warn' : /created|elevated/.test(kind) ? 'good' : 'muted'}>{kind}</Badge>
-  )
-}
+const Kind = ({ label }: { label: string }) => (
+  <Badge tone={/reused|gap/.test(label) ? 'warn' : /created|login/.test(label) ? 'good' : 'muted'}>{label}</Badge>
+)
 
 const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) => {
   const [events, setEvents] = useState<readonly StreamedEvent[]>()
   const [error, setError] = useState<Error>()
   const position = useRef('')
   const leftAt = useRef(0)
-  /** The latest events by id, because an event may be delivered twice. */
-  const latest = useRef(new Map<string, StreamedEvent>()).current
+  const [latest] = useState(() => new LatestEvents())
   useWhileVisible(
     async (signal) => {
       if (isPaused) return
@@ -50,11 +42,9 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
         isOpen = true
         setError(undefined)
       }
-      const received = (event: StreamedEvent) => {
-        if (latest.set(event.id, event).size > MAX_EVENTS) latest.delete(latest.keys().next().value!)
-      }
+      const received = (event: StreamedEvent) => latest.add(event)
       void subscribe(`events?types=${FILTERS[filter]}`, signal, { position, opened, received, failed: setError })
-      for (; !signal.aborted; await pause(DRAW_MS)) if (isOpen) setEvents([...latest.values()].reverse())
+      for (; !signal.aborted; await pause(DRAW_MS)) if (isOpen) setEvents(latest.newestFirst)
     },
     [isPaused],
   )
@@ -68,7 +58,7 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
           keyOf={({ id }) => id}
           columns={{
             Time: ({ time }) => timeOfDay(Date.parse(time)),
-            Event: ({ type }) => <Kind type={type} />,
+            Event: (event) => <Kind label={labelOf(event)} />,
             Region: ({ origin }) => origin,
             Reason: ({ data }) => data.reason,
             Subject: ({ data }) => data.subject && <bdi class="prose">{data.subject}</bdi>,

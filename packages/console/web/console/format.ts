@@ -1,4 +1,5 @@
 /** Formats numbers, sizes, durations and times for the console. A missing value is shown as a dash. */
+import { SHORT_HANDLE_DIGITS } from '@sojourn/wire/edge'
 
 const orDash = (format: (value: number) => string) => (value: number | null | undefined) =>
   value === undefined || value === null ? '–' : format(value)
@@ -22,6 +23,8 @@ export const bytes = scaled({ B: 1, kB: 1e3, MB: 1e6, GB: 1e9, TB: 1e12 })
 export const duration = scaled({ ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 })
 
 export const count = (value: number, noun: string): string => `${digits(value)} ${noun}${value === 1 ? '' : 's'}`
+
+export const shortHandle = (handle: string): string => handle.slice(0, SHORT_HANDLE_DIGITS)
 
 export const list = (names: readonly string[]): string => new Intl.ListFormat('en').format(names)
 

@@ -99,9 +99,9 @@ const Backup = ({ name, status }: Region) => {
     ),
     verb: 'Download',
     command: 'backup <file>',
-    async run() {
+    async run(_, signal) {
       // Check the sign-in with a cheap call first, because the page cannot see the errors of a browser download.
-      await request('receipt')
+      await request('receipt', { signal })
       const download = `sojourn-${name}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.backup`
       Object.assign(document.createElement('a'), { href: 'api/backup', download }).click()
       setFile(download)

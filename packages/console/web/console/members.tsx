@@ -7,7 +7,7 @@ import { type Region, regionState } from './health.js'
 import { Badge, Card, Table } from './parts/blocks.js'
 import { type Action, useConfirm } from './parts/confirm.js'
 
-type Change = (request: AdminRequest<'members'>) => Promise<void>
+type Change = (request: AdminRequest<'members'>, signal: AbortSignal) => Promise<void>
 
 const majorityOf = (regions: number) =>
   `A majority will be ${Math.floor(regions / 2) + 1} of ${count(regions, 'region')}.`
@@ -36,14 +36,17 @@ const addAction = (regions: number, change: Change): Action => ({
   ),
   verb: 'Add region',
   command: 'region add <region> <url>',
-  run: ({ region, url, admin }) =>
-    change({
-      call: 'add',
-      region: region!.trim(),
-      url: url!.trim() === 'null' ? null : url!.trim(),
-      admin: admin!.trim() || undefined,
-      check: true,
-    }),
+  run: ({ region, url, admin }, signal) =>
+    change(
+      {
+        call: 'add',
+        region: region!.trim(),
+        url: url!.trim() === 'null' ? null : url!.trim(),
+        admin: admin!.trim() || undefined,
+        check: true,
+      },
+      signal,
+    ),
 })
 
 const removeAction = (region: string, regions: number, change: Change): Action => ({
@@ -60,17 +63,17 @@ const removeAction = (region: string, regions: number, change: Change): Action =
   verb: 'Remove region',
   isDestructive: true,
   command: 'region remove <region>',
-  async run({ typed }) {
+  async run({ typed }, signal) {
     if (typed!.trim() !== region.trim()) throw new Error(`the name does not match ${region}`)
-    await change({ call: 'remove', region })
+    await change({ call: 'remove', region }, signal)
   },
 })
 
 export const Members = ({ regions }: { regions: readonly Region[] }) => {
   const [dialog, confirm] = useConfirm()
   const [outcome, setOutcome] = useState<{ readonly text: string; readonly missed: readonly string[] }>()
-  const change: Change = async (request) => {
-    const { notified } = await ask('POST', 'members', request)
+  const change: Change = async (request, signal) => {
+    const { notified } = await ask('POST', 'members', request, signal)
     const missed = Object.entries(notified).flatMap(([region, notice]) =>
       notice === 'notified' || region === request.region ? [] : `${region} (${notice})`,
     )

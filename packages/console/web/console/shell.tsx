@@ -1,6 +1,6 @@
 /** The frame around the console's pages: the navigation, the connection status, and routing by the URL's hash. */
 import type { ConsoleUser } from '@sojourn/wire'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import { type Cluster, useCluster } from './cluster.js'
 import { Events } from './events.js'
 import { count, sentence, timeOfDay } from './format.js'
@@ -10,6 +10,7 @@ import { Maintenance } from './maintenance.js'
 import { Overview } from './overview/overview.js'
 import { Empty, Failure } from './parts/blocks.js'
 import { Servers } from './servers.js'
+import { forgetViews } from './sessions/saved-views.js'
 import { Sessions } from './sessions/sessions.js'
 
 const PAGES = [
@@ -47,12 +48,25 @@ const HealthBadge = ({ lost, regions }: Cluster) => {
   )
 }
 
+/**
+ * Shows the current page. Those on which an operator works stay mounted once they were opened, so that a search, a
+ * receipt or a list of events is still there on return.
+ */
+const Pages = ({ current, cluster }: { current: (typeof PAGES)[number]; cluster: Cluster }) => {
+  const opened = useRef(new Set<typeof current>()).current.add(current)
+  return PAGES.filter((page) => page === current || (page.needsAdmin && opened.has(page))).map((page) => (
+    <div key={page.name} class={`stack ${cluster.lost ? 'stale' : ''}`} hidden={page !== current}>
+      <page.View {...cluster} isShown={page === current} />
+    </div>
+  ))
+}
+
 export const Shell = ({ user, signOut }: { user: ConsoleUser; signOut: () => Promise<void> }) => {
   useRenderOn(window, 'hashchange')
   const cluster = useCluster(user.region)
   const [{ error }, run] = useTask<void>()
-  const { name, View, needsAdmin } =
-    PAGES.find((page) => hashOf(page.name) === location.hash.split('/')[0]) ?? PAGES[0]!
+  const current = PAGES.find((page) => hashOf(page.name) === location.hash.split('/')[0]) ?? PAGES[0]!
+  const { name, needsAdmin } = current
   useEffect(() => {
     document.title = `${name} · ${user.region} · Sojourn`
   }, [name])
@@ -73,7 +87,7 @@ export const Shell = ({ user, signOut }: { user: ConsoleUser; signOut: () => Pro
         <span class="user muted small">
           {user.name} · {user.scope}
         </span>
-        <button type="button" class="small" onClick={() => run(signOut)}>
+        <button type="button" class="small" onClick={() => run(() => signOut().then(forgetViews))}>
           Sign out
         </button>
       </header>
@@ -88,9 +102,7 @@ export const Shell = ({ user, signOut }: { user: ConsoleUser; signOut: () => Pro
         ) : cluster.regions.length === 0 ? (
           <Empty title={`Connecting to ${user.region}…`} />
         ) : (
-          <div class={`stack ${cluster.lost ? 'stale' : ''}`}>
-            <View {...cluster} />
-          </div>
+          <Pages current={current} cluster={cluster} />
         )}
       </main>
     </>

@@ -101,6 +101,8 @@ export class Player<W extends DemoWorld = ShopWorld> {
         reportError(error)
       })
       .then(this.#draw)
+      // A rejected queue would skip all later work.
+      .catch(reportError)
   }
 
   #requestFrame(): void {

@@ -116,6 +116,27 @@ const Order = ({ world, order }: OrderProps) => (
   </li>
 )
 
+const Orders = ({ world, orders }: { readonly world: QuorumWorld; readonly orders: readonly QuorumOrder[] }) =>
+  orders
+    .slice(-SHOWN_ORDERS)
+    .reverse()
+    .map((order) => <Order key={order.number} world={world} order={order} />)
+
+/** One column has room for only the latest write above the map, so the failed ones are repeated below it. */
+const FailedOrders = ({ player: { world } }: Props) => {
+  const failed = world.orders.slice(0, -1).filter(({ answer }) => answer?.isMet === false)
+  return (
+    failed.length > 0 && (
+      <section class="card confirmations earlier" aria-label="Failed writes">
+        <h2>Earlier writes that failed</h2>
+        <ul>
+          <Orders world={world} orders={failed} />
+        </ul>
+      </section>
+    )
+  )
+}
+
 const Footer = ({ player }: Props) => (
   <footer>
     <section class="app-code" aria-label="App code">
@@ -149,18 +170,14 @@ const QuorumsPage = ({ player }: Props) => {
           <Levels player={player} />
           <WorldMap player={player} renderRegion={(region) => <Shop player={player} region={region} />} />
         </section>
-        <section class="card confirmations" aria-label="Confirmations">
+        <section class="card confirmations latest" aria-label="Confirmations">
           <h2>Who has confirmed?</h2>
           <ul>
             {world.orders.length === 0 && <li class="muted">Add tea, and the write appears here.</li>}
-            {world.orders
-              .slice(-SHOWN_ORDERS)
-              .reverse()
-              .map((order) => (
-                <Order key={order.number} world={world} order={order} />
-              ))}
+            <Orders world={world} orders={world.orders} />
           </ul>
         </section>
+        <FailedOrders player={player} />
       </Stage>
       <Footer player={player} />
     </>

@@ -1,6 +1,7 @@
 /** The frame that all topics of the demo share: the heading, the tools, and the tour with its captions. */
 import { type DemoWorld, MAX_CLICKS } from '@sojourn/sim/shop'
 import type { ComponentChildren, FunctionComponent } from 'preact'
+import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks'
 import { Player } from './player.js'
 import type { Topic } from './topic.js'
 
@@ -76,10 +77,40 @@ export const Stage = ({ player, title, subtitle, hint, tools, children }: Props)
   </>
 )
 
+/**
+ * Keeps the demo usable after an error in drawing. It draws the page once more with new components, which forget their
+ * state, such as the opened write. If that fails, too, it shows the error until the next step of the player.
+ */
+const Recovering = ({ player, children }: Pick<Props, 'player' | 'children'>) => {
+  const [error, retry] = useErrorBoundary((thrown) => reportError(thrown))
+  // Each step of the player passes new children.
+  const retried = useRef<ComponentChildren>(undefined)
+  useLayoutEffect(() => {
+    if (!error || retried.current === children) return
+    retried.current = children
+    retry()
+  })
+  if (!error) return children
+  return (
+    <p role="alert">
+      The demo cannot be drawn: {String(error)}{' '}
+      <button type="button" onClick={() => player.startOver()}>
+        Start over
+      </button>
+    </p>
+  )
+}
+
 /** Returns a function that opens a topic's world, starts its tour, and draws its page after each change. */
 export const pageOf =
   <W extends DemoWorld>(topic: Topic<W>, Page: FunctionComponent<{ player: Player<W> }>) =>
   async (seed: number, draw: (page: ComponentChildren) => void): Promise<void> => {
-    const player: Player<W> = new Player(topic, await topic.open(seed), () => draw(<Page player={player} />))
+    const player: Player<W> = new Player(topic, await topic.open(seed), () =>
+      draw(
+        <Recovering player={player}>
+          <Page player={player} />
+        </Recovering>,
+      ),
+    )
     player.playTour(0)
   }

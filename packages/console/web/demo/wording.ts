@@ -2,7 +2,7 @@
  * The demo's texts: the names of regions and actions, and the explanation of why each write was kept or lost. The
  * "blob" is the plain last-writer-wins store with which Sojourn is compared.
  */
-import { isDelivery, type Ledger, PRODUCTS, REGIONS, type ShopWrite } from '@sojourn/sim/shop'
+import { isDelivery, type Ledger, PRODUCTS, REGIONS, type RegionName, type ShopWrite } from '@sojourn/sim/shop'
 
 export const PLACES = { eu: 'Europe', us: 'America', ap: 'Asia' }
 export const ACTIONS = {
@@ -47,6 +47,8 @@ const WAITING = 'Stored, but it has not reached every region yet.'
 
 export const whyInSojourn = (ledger: Ledger, write: ShopWrite): string => {
   const verdict = ledger.verdictOn(write)
+  if (verdict === 'refused')
+    return `${PLACES[write.region]} had just started, and learned from the others of a login or logout that it had missed. So it refused the click, which does not count.`
   const logout = ledger.concurrentLogout(write)
   const rival = ledger.concurrentWith(write).find(({ action }) => action !== 'logout' && !isDelivery(action))
   const winner = ledger.fates.get(write)?.lostTo
@@ -62,6 +64,19 @@ export const whyInSojourn = (ledger: Ledger, write: ShopWrite): string => {
   if (loser) return `It won only by being later, and overwrote ${writeLabel(loser)}.`
   if (rival === undefined) return 'No other write competed with it.'
   return `It and ${writeLabel(rival)} did not know of each other. Sojourn merges field by field, so both were kept.`
+}
+
+/** Says when a write has settled in each other region. Empty for a write that was refused or has been overwritten. */
+export const arrivalsOf = (ledger: Ledger, write: ShopWrite): string => {
+  const fate = ledger.fates.get(write)
+  if (fate === undefined || fate.isLost || fate.isReplaced) return ''
+  const arrivalIn = (region: RegionName) => {
+    const at = fate.arrivals[region]
+    return `${PLACES[region]}: ${at === undefined ? 'not yet' : `settled after ${duration(at - write.at)}`}.`
+  }
+  return REGIONS.filter((region) => region !== write.region)
+    .map(arrivalIn)
+    .join(' ')
 }
 
 export const whyInBlob = (ledger: Ledger, write: ShopWrite): string => {

@@ -13,6 +13,7 @@ import {
   regionsOf,
 } from '@sojourn/sim/shop'
 import type { ComponentChildren } from 'preact'
+import { useRef } from 'preact/hooks'
 import { type MapLink, RegionMap } from '../shared/region-map.js'
 import { Icon } from './icon.js'
 import type { Player } from './player.js'
@@ -64,18 +65,27 @@ export const ClickButton = <W extends DemoWorld>({
   readonly label: string
   readonly isChosen?: boolean
   readonly children: ComponentChildren
-}) => (
-  <button
-    type="button"
-    class={`${click.split('.')[1]} ${player.world.msSince(click) < PRESSED_MS ? 'pressed' : ''}`}
-    aria-label={label}
-    aria-pressed={isChosen}
-    aria-disabled={!player.world.allows(click)}
-    onClick={() => player.click(click)}
-  >
-    {children}
-  </button>
-)
+}) => {
+  const lastClick = useRef(click)
+  const onClick = ({ detail }: MouseEvent) => {
+    // The first half of a double click has turned "Log in" into "Log out", or "Cut" into "Heal".
+    if (detail > 1 && click !== lastClick.current) return
+    lastClick.current = click
+    player.click(click)
+  }
+  return (
+    <button
+      type="button"
+      class={`${click.split('.')[1]} ${player.world.msSince(click) < PRESSED_MS ? 'pressed' : ''}`}
+      aria-label={label}
+      aria-pressed={isChosen}
+      aria-disabled={!player.world.allows(click)}
+      onClick={onClick}
+    >
+      {children}
+    </button>
+  )
+}
 
 export const ProductButtons = ({ player, region }: Props & { readonly region: RegionName }) => (
   <>
@@ -141,7 +151,7 @@ export const WorldMap = ({
       links={LINKS.map((link) => ({
         ...lineOf(world, link),
         label: <LinkControls player={player} link={link} />,
-        onClick: () => player.click(toggleOf(world, link)),
+        onClick: ({ detail }) => detail > 1 || player.click(toggleOf(world, link)),
       }))}
       dots={world.flights.map(({ number, from, to, cargo, sentAt, arrivesAt }) => ({
         key: `${number}`,

@@ -1,8 +1,8 @@
 /** The demo's list of writes. Each row shows whether the write survived in each store, and expands to explain why. */
-import { REGIONS, type ShopWorld, type ShopWrite } from '@sojourn/sim/shop'
+import type { ShopWorld, ShopWrite } from '@sojourn/sim/shop'
 import { useState } from 'preact/hooks'
 import type { Player } from './player.js'
-import { ACTIONS, duration, PLACES, whyInBlob, whyInSojourn } from './wording.js'
+import { ACTIONS, arrivalsOf, PLACES, whyInBlob, whyInSojourn } from './wording.js'
 
 const PAGE_WRITES = 30
 const TONES = {
@@ -23,23 +23,16 @@ const Verdict = ({ store, verdict }: { readonly store: string; readonly verdict:
 
 const reveal = (element: Element | null) => void element?.parentElement?.scrollIntoView({ block: 'nearest' })
 
-const Explanation = ({ world, write }: { readonly world: ShopWorld; readonly write: ShopWrite }) => {
-  const { arrivals } = world.sojourn.fates.get(write)!
-  const others = REGIONS.filter((region) => region !== write.region).map((region) => {
-    const at = arrivals[region]
-    return `${PLACES[region]}: ${at === undefined ? 'not yet' : `settled after ${duration(at - write.at)}`}.`
-  })
-  return (
-    <div class="why" ref={reveal}>
-      <p>
-        <b>Sojourn:</b> {whyInSojourn(world.sojourn, write)} <span class="muted">{others.join(' ')}</span>
-      </p>
-      <p>
-        <b>Plain store:</b> {whyInBlob(world.blob, write)}
-      </p>
-    </div>
-  )
-}
+const Explanation = ({ world, write }: { readonly world: ShopWorld; readonly write: ShopWrite }) => (
+  <div class="why" ref={reveal}>
+    <p>
+      <b>Sojourn:</b> {whyInSojourn(world.sojourn, write)} <span class="muted">{arrivalsOf(world.sojourn, write)}</span>
+    </p>
+    <p>
+      <b>Plain store:</b> {whyInBlob(world.blob, write)}
+    </p>
+  </div>
+)
 
 export const Writes = ({ player }: { readonly player: Player }) => {
   const { world } = player

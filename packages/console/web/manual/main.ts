@@ -1,7 +1,6 @@
 /** Starts the manual's site. The order matters: Docsify reads the settings, and provides Prism to the languages. */
 import './settings.js'
 import 'docsify/dist/docsify.min.js'
-import 'docsify/dist/plugins/search.min.js'
 import 'prismjs/components/prism-bash.js'
 import 'prismjs/components/prism-diff.js'
 import 'prismjs/components/prism-go.js'

@@ -17,7 +17,7 @@ export interface MapLink {
   /** Shown in the middle of the link. It must also give the state in words, because screen readers skip the lines. */
   readonly label?: ComponentChildren
   /** Works only with a pointer, so the label must offer the same action. */
-  readonly onClick?: () => void
+  readonly onClick?: (event: MouseEvent) => void
 }
 
 /** A message in flight on a link. */

@@ -116,7 +116,7 @@ export class LazySession<T extends object> implements Session<T> {
     return this.#source.document?.()
   }
 
-  /** @internal The login's session at its identity provider; undefined if an earlier version stored or sent it. */
+  /** @internal The login's session at its identity provider; undefined if the record has only its hash. */
   get sid(): string | undefined {
     return this.#source.isNamed ? this.#login.sid : undefined
   }

@@ -40,7 +40,7 @@ export const ranksIn = (log: MergeLog): ReadonlyMap<string, string> => {
 
 /**
  * Joins logs. The join is associative, commutative and idempotent. Its result is never smaller than any of the logs, so
- * an earlier version, in which the larger bytes win, accepts it.
+ * a reader that knows only that the larger bytes of a record's part win accepts it.
  */
 export const joinMergeLogs = (logs: readonly MergeLog[]): MergeLog => {
   const highest = [...ranksIn(logs.join(''))].slice(0, MAX_MERGE_LOG_ENTRIES)

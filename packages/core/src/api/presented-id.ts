@@ -1,7 +1,7 @@
-/** Reads the session of an id that a browser has presented. A region that lacks it asks its peers first (ADR 83). */
+/** The options of reads whose id this region may not know yet. By default, `get` then asks the peers (ADR 83). */
 
-import { isSojournError } from '../errors/errors.js'
-import { isThenable } from '../promises.js'
+import { isSojournError, SojournError } from '../errors/errors.js'
+import { addContext } from './call-context.js'
 import { UNKNOWN_WRITE } from './write-position.js'
 
 /** The call with which the middleware decides if a visitor's session may replace a cookie (ADR 36). */
@@ -10,31 +10,23 @@ export interface DeadIdCall {
   isDead(id: string): Promise<boolean>
 }
 
-/** The options of a read that asks the peers about an unknown id. */
-export const ASK_PEERS = Object.freeze({ after: UNKNOWN_WRITE })
+/** The options of a read at the default level that expects misses, and so does not ask the peers about an unknown id. */
+export const SKIP_PEERS = /* @__PURE__ */ Object.freeze(/* @__PURE__ */ addContext({}, { skipsPeers: true }))
 
-/**
- * The same for the read that precedes a write, which must not use up the allowance of cookies. The level marks it,
- * because a cookie's read names none, and an earlier version ignores it.
- */
+/** The options of a read that asks the peers before a write. The level says that it must not use the allowance of cookies. */
 export const ASK_PEERS_FOR_WRITE = Object.freeze({ after: UNKNOWN_WRITE, read: 'local' })
 
 /** True if a read has failed because too few regions have answered, or too many calls are waiting for them. */
 export const isUnanswered = (error: unknown): boolean =>
   isSojournError(error, 'QUORUM_UNMET') || isSojournError(error, 'OVERLOADED')
 
-/** Only a region of an earlier version fails for an absent peer. */
-const ignoreUnanswered = (error: unknown): undefined => {
-  if (!isUnanswered(error)) throw error
-}
-
 /**
- * Reads again, after a read of the id has found nothing. It is a second call, so that the first can come from a cache.
- * @param get reads the id with these options
+ * Builds the error of a region that runs, but knows that it lacks the data for a call. Its `regions` tell it from the
+ * UNAVAILABLE of a process that does not answer, after which a router would wait for the shard's next owner.
+ * @param peers the regions that may have the data
  */
-export const readFromPeers = <S>(
-  get: (options: { readonly after: string }) => S | undefined | Promise<S | undefined>,
-): S | undefined | Promise<S | undefined> => {
-  const found = get(ASK_PEERS)
-  return isThenable(found) ? found.catch(ignoreUnanswered) : found
-}
+export const lacksDataError = (message: string, peers: Iterable<string>): SojournError =>
+  new SojournError('UNAVAILABLE', message, { regions: [...peers] })
+
+export const isLackOfData = (error: unknown): boolean =>
+  isSojournError(error, 'UNAVAILABLE') && error.regions !== undefined

@@ -18,7 +18,6 @@ export interface RecentEnds {
 
 /** For adapters, not for applications. */
 export interface RecentEndsCall {
-  /** @throws LINK_VERSION if a shard is run by a version without this call */
   recentEnds(options?: RecentEndsOptions): Promise<RecentEnds>
 }
 

@@ -48,7 +48,7 @@ export interface LockCalls {
    * Runs one step of the lock protocol. Every step is idempotent.
    * @returns {@link GRANTED}. Otherwise, `take` returns the ticket's position in the queue, and `keep` returns
    * {@link REASSERTED}, {@link DESTROYED}, or another number if the lock is lost
-   * @throws OVERLOADED; LINK_VERSION if the session is run by a version without locks
+   * @throws OVERLOADED
    */
   turn(handle: SessionKey, options: TurnOptions): Promise<number>
 }

@@ -69,7 +69,7 @@ export interface SubjectSession {
   readonly lastUsedAt: number
   readonly expiresAt: number
   readonly auth?: Authenticated
-  /** The time of the login, milliseconds since the epoch. Undefined if an older server does not report it. */
+  /** The time of the login, milliseconds since the epoch. */
   readonly loggedInAt?: number
   /** The region of the login. */
   readonly region?: string
@@ -85,19 +85,10 @@ export interface EndReceipt {
   readonly regions: { readonly [region: string]: 'held' | 'pending' }
 }
 
-/**
- * A session's handle in a list or an event. It is always a string, but the field is optional, because apps' tests build
- * such objects with only `key`. This type lets everybody else use it without a check for `undefined`.
- */
-// biome-ignore lint/suspicious/noExplicitAny: no other type is optional for writers, and present for readers.
-export type ListedHandle = any
-
 /** A session without its id, which is not stored. */
 export interface StoredSession {
-  /** The session's public name, a string. */
-  readonly handle?: ListedHandle
-  /** The former name of `handle`. */
-  readonly key: SessionKey
+  /** The session's public name. */
+  readonly handle: SessionKey
   readonly data: Data
   readonly createdAt: number
   readonly expiresAt: number
@@ -295,7 +286,7 @@ export interface SessionApi<D extends object = AnyData> {
   /**
    * Lists all live sessions in this region, ordered by key.
    * @example
-   * for await (const { key, expiresAt } of sessions.sessions()) console.log(key, new Date(expiresAt))
+   * for await (const { handle, expiresAt } of sessions.sessions()) console.log(handle, new Date(expiresAt))
    */
   sessions(): AsyncIterable<StoredSessionOf<D>>
   /**

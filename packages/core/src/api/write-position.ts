@@ -16,7 +16,7 @@ export const WRITE_POSITION_RULE = secretOption(textRule('the `written` of a ses
 
 /**
  * Stands for the write that issued an id, whose position is unknown. A read with it makes the region ask its peers about
- * the id, within limits. An earlier version takes it for a write that it lacks, and so asks too.
+ * the id, within limits.
  */
 export const UNKNOWN_WRITE = `${'0'.repeat(32)}.1`
 

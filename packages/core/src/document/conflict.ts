@@ -20,8 +20,10 @@ import { MAX_MERGED_MAPS, type VisibleContent, visibleAt } from './visible.js'
 export interface Conflict {
   /** The field, with `*` for each element of an array. Its keys may be personal data. */
   readonly pointer: Pointer
-  /** `overwritten`: another value has won. `dropped`: its object, array or element was replaced or removed. */
+  /** `overwritten`: another value has won. `dropped`: another write has changed or removed the data that it was made on. */
   readonly kind: 'overwritten' | 'dropped'
+  /** The option that would have kept the edit, if there is one. */
+  readonly option?: 'merge' | 'counters' | 'lock'
 }
 
 const MAX_CONFLICTS = 16

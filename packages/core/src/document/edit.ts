@@ -78,7 +78,10 @@ export const asOneValue = ({ path, within, was, next }: ListEdit): SetEdit => ({
   isNew: was === undefined,
 })
 
-const MIDDLEWARE_FIELDS = /^\/(?:cookie|_expire|_maxAge|_flash)(?:\/|$)/
+/** The top-level fields that session middleware maintains. They never depend on the app's data. */
+export const MIDDLEWARE_KEYS: readonly string[] = ['cookie', '_expire', '_maxAge', '_flash']
 
-/** True for the fields that session middleware maintains. They never depend on the app's data. */
+const MIDDLEWARE_FIELDS = /* @__PURE__ */ new RegExp(`^/(?:${MIDDLEWARE_KEYS.join('|')})(?:/|$)`)
+
+/** True for those fields, and for all inside them. */
 export const isMiddlewareField = (path: Pointer): boolean => MIDDLEWARE_FIELDS.test(path)

@@ -139,7 +139,7 @@ export const matchElements = (
 const LOOKUP_KEY_DEPTH = 4
 
 /** Returns a lookup key that is the same for equal values. Different values may share one. */
-export const lookupKeyOf = (value: unknown, depth = 0): string => {
+const lookupKeyOf = (value: unknown, depth = 0): string => {
   if (isDate(value)) return `@${value.getTime()}`
   if (!isContainer(value)) return typeof value === 'object' && value !== null ? '' : `${typeof value}${String(value)}`
   if (depth === LOOKUP_KEY_DEPTH) return ''

@@ -43,8 +43,8 @@ export interface Mutation {
 
 export interface MutateOptions {
   /**
-   * Returns the time of the change, given the latest one in the document. Undefined for document format 1, which has
-   * neither times nor lists: the edits must then write arrays as one value.
+   * Returns the time of the change, given the latest one in the document. Without it, the change has no time and
+   * writes no lists, so the edits must write arrays as one value.
    */
   readonly timeAfter?: ((latest: number) => number) | undefined
   readonly maxKeyBytes?: number | undefined

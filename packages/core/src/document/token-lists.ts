@@ -118,7 +118,7 @@ export const identifyArrays = (data: unknown, received: readonly string[], from 
   return at
 }
 
-/** The reverse of {@link tokensOf}. An older server sends no tokens of arrays. */
+/** The reverse of {@link tokensOf}. The tokens of arrays may be missing. */
 export const identifyAll = (data: object, received: readonly string[], form: DataForm = 'packed'): void => {
   if (received.length === 0) return
   const objects = objectsIn(data, form)

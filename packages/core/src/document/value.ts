@@ -23,7 +23,7 @@ export interface Data {
 const TAG_BYTES = 0
 const TAG_ARRAY = 1
 const TAG_OBJECT = 2
-/** Tags of document format 2: an array that became a list, the marker of a list, and a session as one object. */
+/** The tags of an array that became a list, the marker of a list, and a session as one object. */
 export const TAG_CONVERTED = 3
 export const TAG_LIST = 4
 export const TAG_WHOLE = 5
@@ -41,8 +41,9 @@ export const isConverted = hasTag(TAG_CONVERTED)
 export const isListTag = hasTag(TAG_LIST)
 export const isWholeData = hasTag(TAG_WHOLE)
 
-/** True for the values that only document format 2 can hold. */
-export const isFormat2Scalar = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
+/** True for a converted array, the marker of a list, and a session as one object. */
+export const isListOrWholeMarker = (value: unknown): boolean =>
+  value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
 
 /** The scalar that remains of an array once it has become a list: only the hash of its content. */
 export const convertedScalar = (hash: string): Scalar => utf8(String.fromCharCode(TAG_CONVERTED) + hash)

@@ -15,7 +15,7 @@ const ERRORS = {
   INVALID_DATA: [400, 'The data has a value that a session cannot hold; nothing was written. `path` says where.'],
   DOCUMENT_INVALID: [400, 'The Automerge document is no export of this session; nothing was written. Start from `exportDocument`.'],
   DOCUMENT_TOO_LARGE: [413, 'The Automerge document has too many changes, operations or levels; nothing was written. Start from a new export.'],
-  DOCUMENT_OUTDATED: [409, 'The session cannot tell whether it has these edits, or which item they change; nothing was written. Start from a new export.'],
+  DOCUMENT_OUTDATED: [409, 'The export has been merged before, or the session can no longer tell; nothing was written. Start from a new export.'],
   INVALID_OPTION: [400, 'An option is missing, unknown or out of range. The message says what is allowed.'],
   COMMAND_REFUSED: [400, 'A Redis or Memcached command is unknown, or has wrong arguments. The reply says which.'],
   REQUEST_DIFFERS: [422, 'An HTTP request has the `name` or `Idempotency-Key` of an earlier one, but other writes. Only the earlier one counts. Give each request its own.'],
@@ -37,7 +37,7 @@ const ERRORS = {
   STORE_FOREIGN: [500, 'The directory or database belongs to another region. Correct `region`, or use an empty one.'],
   STORE_CORRUPT: [500, 'Stored data is damaged, and no peer had a good copy. With peers, move the directory away: they fill it again. Otherwise, restore a backup.'],
   STORE_FAILED: [500, 'The disk is full or broken, or the database does not answer. `cause` has the error.'],
-  STORE_FENCED: [500, 'Another process has taken the shard over, and a region goes on by itself. With `openReplica`, stop one of them, and restart the other.'],
+  STORE_FENCED: [500, 'Another process has taken the shard over, and the region goes on by itself.'],
   STORE_MOVED: [500, 'The region has left this location, or has not arrived yet. Give the new `location`, with `movedFrom` until the move is done.'],
   STORE_FORMAT: [500, 'This version of Sojourn cannot read the format of the store. Upgrade.'],
   ENCRYPTION_KEY: [500, 'A key of the key ring is missing or wrong, or the store is not encrypted. Nothing was changed.'],
@@ -89,7 +89,7 @@ export interface ErrorDetails {
   readonly need?: number
   /** QUORUM_UNMET: the number of regions that answered, including this one. */
   readonly got?: number
-  /** QUORUM_UNMET: the regions that answered. */
+  /** QUORUM_UNMET: the regions that answered. UNAVAILABLE: the peers, if this region knows that it lacks their data. */
   readonly regions?: readonly string[]
   /**
    * Set if a write may have been applied, so that repeating it may apply it twice. QUORUM_UNMET: it is durable in this
@@ -231,7 +231,7 @@ export const sessionNotFound = (): SojournError =>
 /** The start of the message with which a region refuses to store one more logout of an unknown id. */
 export const UNKNOWN_END_TEXT = 'the logout was not stored: no reachable region knows its id'
 
-/** Recognizes that refusal by its message, which crosses every version of the client protocol. */
+/** Recognizes that refusal by its message, which a client gets unchanged. */
 export const isUnknownEndRefusal = (error: unknown): boolean =>
   isSojournError(error, 'OVERLOADED') && error.message.includes(UNKNOWN_END_TEXT)
 

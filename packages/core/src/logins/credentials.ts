@@ -37,8 +37,8 @@ const MAX_MERGED_CREDENTIALS = 1_024
  * The floor is the latest `added` time of any dropped secret. A merge ignores a secret up to that time unless this side
  * still lists it, so that a dropped secret cannot come back from another region.
  *
- * The floor is stored as an entry with this zero hash, and `until = MAX_SAFE_INTEGER - floor`. Earlier versions know no
- * floors, but keep the lower `until` in a merge, and so the higher floor.
+ * The floor is stored as an entry with this zero hash, and `until = MAX_SAFE_INTEGER - floor`. A merge keeps the lower
+ * `until`, and so the higher floor.
  */
 const FLOOR = '0'.repeat(2 * KEY_BYTES)
 const floorEntry = (floor: number): Credential => ({ secret: FLOOR, added: 0, until: Number.MAX_SAFE_INTEGER - floor })
@@ -111,7 +111,7 @@ const isTime = (time: number): boolean => Number.isSafeInteger(time) && time >= 
 const compareHashes = (bytes: Buffer, a: number, b: number): number =>
   bytes.compare(bytes, b, b + KEY_BYTES, a, a + KEY_BYTES)
 
-/** Splits credentials into two record parts: the latest, as many as earlier versions accept, and the rest, if any. */
+/** Splits credentials into two record parts: the latest `MAX_CREDENTIALS`, and the rest, if any. */
 export const splitCredentials = (
   credentials: Credentials,
 ): { readonly latest: Credentials; readonly earlier: Credentials | undefined } => {
@@ -121,7 +121,7 @@ export const splitCredentials = (
     : { latest: credentials.subarray(at), earlier: credentials.subarray(0, at) }
 }
 
-/** Combines the two parts of a record. An earlier version may have merged each of them separately. */
+/** Combines the two parts of a record. In stored records, they may overlap. */
 export const combineCredentials = (latest: Credentials, earlier: Credentials): Credentials => {
   const all = new Map(decode(earlier).map((entry) => [entry.secret, entry]))
   for (const entry of decode(latest)) {
@@ -134,11 +134,11 @@ export const combineCredentials = (latest: Credentials, earlier: Credentials): C
 export const newCredentials = (secret: SecretHash, now: number): Credentials =>
   writer.hex(secret).f64(now).f64(0).finish()
 
-/** The secrets that were added between two states. */
-export const newSecrets = (after: Credentials | undefined, before: Credentials | undefined): SecretHash[] => {
+/** The secrets that were added between two states, each with its time. */
+export const newSecrets = (after: Credentials | undefined, before: Credentials | undefined): Credential[] => {
   if (after === undefined || before === undefined || sameBytes(after, before)) return []
   const known = new Set([FLOOR, ...decode(before).map(({ secret }) => secret)])
-  return decode(after).flatMap(({ secret }) => (known.has(secret) ? [] : secret))
+  return decode(after).filter(({ secret }) => !known.has(secret))
 }
 
 /** For a few bytes, a loop is faster than a call of `Buffer.compare`. */

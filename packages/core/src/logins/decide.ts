@@ -46,7 +46,7 @@ export const elevateSession = (
 export const rebindSession = (current: LiveRecord, { authentication, providerLink }: NewIdentity): Decision => {
   const identity = { authentication, credentials: current.identity?.credentials }
   const next = withProviderLink(withParts(current, { ...current, identity }), providerLink)
-  // Version 0.2.0 stored only the hash of a `sid`. Adding its text is no login.
+  // A stored login may have only the hash of its `sid`. Adding its text is no login.
   const isSameLogin =
     authentication?.subject === current.identity?.authentication?.subject &&
     providerSessionOf(next) === providerSessionOf(current)

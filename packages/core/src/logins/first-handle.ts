@@ -3,7 +3,7 @@
  * *first handle*: that of the session with which the device logged in. The limit of sessions then counts the two as one,
  * and a logout that has read the earlier session finds the successor (ADR 90).
  *
- * It is an optional part of a record, which earlier versions keep unread.
+ * It is an optional part of a record.
  */
 
 import { KEY_BYTES, type SessionKey } from '../api/session-id.js'

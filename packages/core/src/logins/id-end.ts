@@ -2,9 +2,9 @@
  * The *end of an id* is a logout with a secret that its region did not know, while it could not ask every other region.
  * It ends the session wherever that secret is valid (ADR 83).
  *
- * It is stored as a {@link Cutoff}, so that it is replicated and purged like one, also by earlier
- * versions, which apply it to nobody. Its scope is the hash of the secret. Its one exception names the session, and the
- * latest login that the region knew. Earlier logins are spared, so that an id which that login has retired ends nothing.
+ * It is stored as a {@link Cutoff}, so that it is replicated and purged like one. Its scope is the hash of
+ * the secret. Its one exception names the session, and the latest login that the region knew.
+ * Earlier logins are spared, so that an id which that login has retired ends nothing.
  */
 import { hash } from 'node:crypto'
 import { KEY_BYTES, type SecretHash, type SessionKey } from '../api/session-id.js'

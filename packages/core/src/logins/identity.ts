@@ -193,7 +193,7 @@ export const identityText = (identity: Identity | undefined): string => {
 export interface ProviderLink {
   /** The hashed `sid`. */
   readonly session: SubjectHash
-  /** Undefined for a login that an earlier version has stored. */
+  /** Undefined for a stored login that has only the hash. */
   readonly encryptedSid: Uint8Array | undefined
 }
 

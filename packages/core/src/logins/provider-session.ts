@@ -3,7 +3,7 @@
  * stores the `sid` of its login, hashed and encrypted, and a separate record maps each `sid` to its subject (user).
  * That record has the form of a tombstone, so that it is replicated and purged like one.
  *
- * All are optional parts of a record, which earlier versions keep unread and merge by taking the larger bytes.
+ * All are optional parts of a record, which merge by taking the larger bytes.
  */
 
 import { KEY_BYTES, sessionKey } from '../api/session-id.js'
@@ -15,7 +15,7 @@ import type { ProviderLink, SubjectHash } from './identity.js'
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 
-/** The `sid` of a provider's logout that names only the user. An earlier version does not know it, and ends all. */
+/** The `sid` of a provider's logout that names only the user. */
 export const EVERY_SID = '\0every'
 
 /** The scope of such a logout. No login has it as its `sid`, but it covers all that were granted earlier. */

@@ -23,6 +23,8 @@ export interface Option<in Given = never, out Setting = unknown, out Required ex
   readonly isRequired: Required
   /** True if it must be the same in all regions: see {@link shared}. */
   readonly isShared?: boolean
+  /** For a group: true if it can be turned off with `false`. */
+  readonly takesFalse?: boolean
   /** For a group: the name of an additional generated type, in which all of its options are present. */
   readonly named?: string
 }
@@ -134,6 +136,18 @@ export const optionalGroup = <T extends Options>(
   about: string,
   otherwise: string,
 ): Option<InputOf<T>, SettingsOf<T> | undefined, false> => optional(groupRule(options), about, otherwise)
+
+/** Lets a group also be `false`, which is short for the options `off`. */
+export const orFalse = <Given, Setting>(
+  group: Option<Given, Setting, false>,
+  off: NoInfer<Given>,
+): Option<Given | false, Setting, false> => ({
+  ...group,
+  allowed: `false, or ${group.allowed}`,
+  takesFalse: true,
+  takes: (value, option, owner) => value === false || group.takes(value, option, owner),
+  read: (given, budget) => group.read!(given === false ? off : given, budget),
+})
 
 /** The options of a group, if this is one. */
 export const optionsOfGroup = ({ inside }: Option): Options | undefined =>

@@ -91,6 +91,8 @@ export interface SharedStorage {
    * @throws STORE_FAILED, STORE_CORRUPT, STORE_FORMAT
    */
   open(shard: number, options?: StorageOpenOptions): Promise<OpenedStorage | undefined>
+  /** Set once a renewal has found that the storage no longer exists. Whatever a process still holds of it is stale. */
+  readonly goneError?: Error | undefined
   /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
   readonly notes?: RegionMetadata | undefined
   /**

@@ -23,7 +23,7 @@ import { MAX_TIME, readTimestamp, writeTimestamp } from './timestamp.js'
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
 const PART = { idle: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
-/** The tag for the older credentials, if there are more than earlier versions accept. They keep this part unread. */
+/** The tag for the older credentials, if there are more than fit into the part `credentials`. */
 const EARLIER_CREDENTIALS_TAG = 10
 
 const writer = new ByteWriter(4096)

@@ -48,7 +48,7 @@ export const fitsReceiver = (item: Item, isAccepted: (change: Uint8Array) => boo
 
 /**
  * An order of keys travels in the context of the first change, cut into pieces of an actor's size, each with the change
- * number 0. Every document includes "0 changes" of any actor, so earlier versions accept the item, and skip the order.
+ * number 0. Every document includes "0 changes" of any actor, so these entries ask for nothing.
  * The last piece is filled up with bytes that give their own number, from 1 to 16.
  */
 const countOrderEntries = (order: Uint8Array | undefined): number =>

@@ -99,7 +99,7 @@ const MAX_CHOICE_AGE_MS = MAX_TIMESTAMP_COUNT / 2
  * Returns when the idle timeout got its value, for {@link restoreIdleTimeout}. The record has no field for this time,
  * so it is encoded in the timestamp's `count`, which may be anything for the first timestamp of a millisecond:
  * - A high count is `MAX_TIMESTAMP_COUNT` minus the age of the choice. A renewal that keeps the timeout writes this.
- * - A low count means that the timeout was chosen at the timestamp's time, or that an older version renewed it.
+ * - A low count means that the timeout was chosen at the timestamp's time.
  */
 const timeoutChosenAt = ({ timestamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_TIMESTAMP_COUNT - count)

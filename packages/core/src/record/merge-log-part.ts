@@ -1,4 +1,4 @@
-/** Stores a session's merge log (`api/merge-log.ts`) as an optional part of its record, which earlier versions keep unread. */
+/** Stores a session's merge log (`api/merge-log.ts`) as an optional part of its record. */
 import { hash } from 'node:crypto'
 import { joinMergeLogs, type MergeLog } from '../api/merge-log.js'
 import { withParts } from './compact-record.js'

@@ -1,7 +1,7 @@
 /**
  * The part of a record that holds the order of its keys (document/order): the time of the write that last changed the
  * order, and then the order. The time is big endian and comes first. So the later write has the larger bytes, and wins
- * also in earlier versions, which keep this part without reading it (ADR 85).
+ * like any other optional part (ADR 85).
  */
 import { type KeyOrder, keyOrderOf, SORTED } from '../document/order/key-order.js'
 import { textOfBytes } from '../encoding/bytes.js'
@@ -15,7 +15,7 @@ type Parts = Pick<RecordParts, 'others'>
 
 export const orderPartOf = ({ others }: Parts): Uint8Array | undefined => others?.get(ORDER_TAG)
 
-/** Returns the order of a record's keys. A record of an earlier version has none, and its keys are sorted. */
+/** Returns the order of a record's keys. Without this part, they are sorted. */
 export const orderOf = (record: Parts): KeyOrder => {
   const part = orderPartOf(record)
   if (part === undefined) return SORTED

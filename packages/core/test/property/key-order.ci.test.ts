@@ -44,7 +44,6 @@ test('[DATA-4] [REC-2] without overlap, every region shows the keys as the last 
     const data = anyObject(random)
     const regions = listRegions(data).slice(0, 2)
     const declared = DECLARATIONS[random.below(DECLARATIONS.length)]
-    if (random.below(5) === 0) for (const region of regions) region.format = 1
     expectText(regions[0]!, JSON.stringify(data))
     for (let step = 0; step < 10; step++) {
       const next = regions[random.below(2)]!.write((draft) => {

@@ -25,7 +25,6 @@ import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/document/fold.js'
 import { decodeCompactRecord } from '../../src/record/compact-record.js'
 import { orderOf } from '../../src/record/order-part.js'
-import { documentFormatOf } from '../../src/record/record.js'
 
 const KEY = '5e'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }
@@ -45,11 +44,10 @@ interface WriteOptions {
   readonly author: string
   readonly now: number
   readonly touch?: boolean
-  readonly format?: 1 | 2
   readonly atomic?: string[]
 }
 
-const write = (record: LiveRecord, next: Data, { author, now, touch = false, format = 2, atomic }: WriteOptions) =>
+const write = (record: LiveRecord, next: Data, { author, now, touch = false, atomic }: WriteOptions) =>
   changeSession(record, now, {
     key: KEY,
     view: () => shownIn(record),
@@ -57,7 +55,7 @@ const write = (record: LiveRecord, next: Data, { author, now, touch = false, for
     reorder: (order, data) => orderAfterWrite(order, data, data, next),
     touch,
     renewal: { granularityMs: 0 },
-    writer: { author, actorFor: () => author, format },
+    writer: { author, actorFor: () => author },
   }) as Decision
 
 const whole = (record: LiveRecord): Item => ({ type: 'record', key: KEY, record: encodeRecord(record) })
@@ -167,7 +165,7 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
     isDecoded: fc.boolean(),
   })
   fc.assert(
-    fc.property(fc.constantFrom(1, 2), fc.array(step), (format, steps) => {
+    fc.property(fc.array(step), (steps) => {
       let data: Data = { theme: 'a', cart: ['tea'], address: {} }
       let record = created(data)
       for (const [index, { edits, isReversed, touch, isDecoded }] of steps.entries()) {
@@ -176,17 +174,11 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
         if (isReversed) data = Object.fromEntries(Object.entries(data).reverse())
         const before = (isDecoded ? decodeRecord : decodeCompactRecord)(encodeRecord(record)) as LiveRecord
         const now = index + 1
-        const {
-          next,
-          item,
-          event,
-          onlyDeletes = false,
-        } = write(before, data, { author: '0a'.repeat(16), now, touch, format })
+        const { next, item, event, onlyDeletes = false } = write(before, data, { author: '0a'.repeat(16), now, touch })
         record = (next ?? before) as LiveRecord
 
         assert.equal(JSON.stringify(shownIn(record)), JSON.stringify(data))
         assert.equal(record.idle.deadline, touch ? now + TIMEOUT_MS : before.idle.deadline)
-        assert(documentFormatOf(record) <= format)
         if (touch && edits.length === 0 && !isReversed) assert.equal(item?.type, 'lease')
         assert.equal(recordVersion(receive(before, item ?? whole(record))), recordVersion(record))
 
@@ -195,7 +187,6 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
         assert.equal(next !== undefined, isChanged || touch)
         assert.deepEqual(event, isChanged ? { name: 'updated' } : undefined)
         assert.equal(onlyDeletes, kinds.size === 1 && kinds.has('delete'))
-        if (kinds.has('set')) assert.equal(documentFormatOf(record), format)
       }
     }),
     { numRuns: runs(400) },
@@ -204,16 +195,18 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
 
 test('[DOC-3] [DOC-5] an increment after concurrent assignments is added to the winner, with or without times', () => {
   fc.assert(
-    fc.property(actorIds, fc.constantFrom(1, 2), fc.infiniteStream(fc.nat(2)), (authors, format, numbers) => {
+    fc.property(actorIds, fc.boolean(), fc.infiniteStream(fc.nat(2)), (authors, hasTimes, numbers) => {
       const assignments = authors.map((author, index) => {
         // Further fields give the counter a higher operation number.
         const fields = ['a', 'b'].slice(numbers.next().value)
         const data = { ...Object.fromEntries(fields.map((field) => [field, 0])), views: 10 * index }
         const now = 1 + numbers.next().value
-        const { item } = write(created({}), data, { author, now, format })
-        return { item: item!, views: data.views, rank: `${format === 1 ? fields.length : now} ${author}` }
+        // Stores of the formats 3 and 4 have changes without a time.
+        const options = hasTimes ? { timeAfter: () => now } : {}
+        const { fold } = mutate(created({}).document, author, diff({}, data, OPTIONS), options)!
+        return { fold, views: data.views, rank: `${hasTimes ? now : fields.length} ${author}` }
       })
-      const { document } = assignments.map(({ item }) => item).reduce(receive, created({}))
+      const document = assignments.map(({ fold }) => fold).reduce((a, b) => joinFolds(a, b))
       const { fold } = mutate(document, authors[0]!, incrementEdits(dataOf(document), '/views', 1))!
       const other = mutate(document, authors[1]!, incrementEdits(dataOf(document), '/clicks', 1))!.fold
       for (const merged of [fold, joinFolds(fold, other), joinFolds(other, fold)])

@@ -1,7 +1,7 @@
 /** Arrays and fields under random concurrent edits in three regions. */
 import * as A from '@automerge/automerge'
 import type { Registers } from '@sojourn/core/internal'
-import { decodeRecord, documentFormatOf, encodeRecord, isMap, materialize } from '@sojourn/core/internal'
+import { decodeRecord, encodeRecord, isMap, materialize } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
@@ -146,12 +146,11 @@ const DECLARATIONS: readonly Declared[] = [
   { counters: ['/*/*/id', '/*/*/a/*'] },
 ]
 
-/** Any data, any declarations, and regions that write either format. */
+/** Any data, and any declarations. */
 const playAnything = (random: Seeded, data: object): readonly ListRegion[] => {
   const { below } = random
   const regions = listRegions(data)
   play(random, regions, 40, (region, base) => {
-    region.format = below(8) === 0 ? 1 : 2
     const isCurrent = base === region.data
     const declared = below(150) === 0 ? { atomic: [''] } : DECLARATIONS[below(DECLARATIONS.length)]
     const change = (draft: Draft) => {
@@ -204,17 +203,6 @@ describe('random session data with arrays', () => {
         expectOperations(registers, A.getBackend(doc) as unknown as Backend, '_root')
         A.free(doc)
       }
-    }))
-
-  test('[LIST-4] a document with arrays stays in format 1 while all regions write that format', () =>
-    forSeeds(25, (random) => {
-      const regions = listRegions({ a: [1] })
-      for (const region of regions) region.format = 1
-      play(random, regions, 30, (region, base) => {
-        const declared = [...DECLARATIONS, { atomic: [''] }][random.below(DECLARATIONS.length + 1)]
-        region.write((draft) => changeAnything(random, draft), declared, base)
-        expect(documentFormatOf(region.record)).toBe(1)
-      })
     }))
 })
 

@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest'
 import type { Draft } from '#support/documents/list-world.js'
 import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
-import { until } from '#support/until.js'
 
 // Every pair of array edits, made in two partitioned regions. eu makes the first edit, and us later makes the second.
 
@@ -51,7 +50,6 @@ it('[LATER-1] [LIST-6] [LIST-13] when two regions create the same session, the l
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
   const [plain, declared, adopted] = [{ id: 'plain' }, { id: 'declared', merge: ['/cart'] }, { id: 'adopted' }]
-  await until(() => [eu, us].every((region) => region.status().format?.current === 5), 'format 5')
   await regions.cutAll()
   for (const options of [plain, declared, adopted]) {
     await eu.create({ cart: ['eu'] }, options)

@@ -5,6 +5,7 @@ import { EVERYTHING } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
 import { elementsOf } from '../../src/document/arrays/list.js'
 import { tokensOf } from '../../src/document/token-lists.js'
+import { isArrayScalar } from '../../src/document/value.js'
 import { visibleAt } from '../../src/document/visible.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
@@ -95,12 +96,10 @@ test('[DATA-1] [LIST-11] a date in one array element is copied for each caller, 
   expect(region.data.cart[3].added).toEqual(new Date(7))
 })
 
-test('[LIST-5] an array that is never edited is encoded exactly as in document format 1', () => {
-  const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
-  before.format = 1
-  for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))
-  // The extra bytes are the time of the one operation.
-  expect(now.bytes.length - before.bytes.length).toBe(7)
+test('[LIST-5] an array that is never edited is written as one value', () => {
+  const [region] = listRegions({ roles: ['admin'] })
+  region.write((draft) => Object.assign(draft, { cart: lines(100) }))
+  expect(region.record.document.registers.get('cart')?.map(({ value }) => isArrayScalar(value))).toEqual([true])
 })
 
 test('[LIST-5] [REC-2] every version converts an array with the same change, whatever the order of its keys', () => {

@@ -1,4 +1,4 @@
-/** The results that docs/reference/conflicts.md says differ between one region and two. */
+/** The results that docs/internals/merges.md says differ between one region and two. */
 import { expect, it } from 'vitest'
 import { type Change, type Draft, listRegions, meet } from '#support/documents/list-world.js'
 

@@ -114,7 +114,7 @@ export const prepareTables = async (
       text: `select to_regclass($1) is not null as any, to_regclass($2) is not null as all,
         to_regnamespace($3) is not null as schema`,
     },
-    // Older versions did not create the table `notes`, so it shows whether all tables exist.
+    // A stored region may lack the table `notes`, and no other. So that one shows whether all tables exist.
     [tables.region, tables.notes, tables.schema],
   )
   // Even `create schema if not exists` needs the CREATE privilege, so it runs only if the schema is missing.

@@ -124,7 +124,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       this.freeBytes = freeBytes < 0 ? undefined : freeBytes
       return {
         heartbeats: storedHeartbeats.map((text) => {
-          // Earlier versions store no time, and one from before a failover was read from another clock.
+          // A stored heartbeat may lack its time, and one from before a failover was read from another clock.
           const { postedAt, ...listed } = JSON.parse(`${text}`)
           return { ...listed, ageMs: postedAt && now - Math.max(postedAt, primarySince) }
         }),

@@ -147,7 +147,7 @@ export const SCRIPTS = {
     if run ~= ARGV[1] and run ~= ARGV[2] then return end
     ${EVEN_IF_FULL_LUA}
     if run == '' then call('HSET', ends, 'head', 0, 'written', 0, 'first', 1, 'bytes', 0) end
-    -- Version 0.2.0 could drop beyond the end of a journal that was set back, which hid the following entries.
+    -- In a stored journal, the first entry may lie beyond the end, which would hide the following entries.
     call('HSET', ends, 'run', ARGV[2], 'first', math.min(call('HGET', ends, 'first'), call('HGET', ends, 'head') + 1))
     return {server, unpack(call('HMGET', ends, 'head', 'written', 'first', 'bytes'))}`,
   ),

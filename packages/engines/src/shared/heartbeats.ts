@@ -14,7 +14,9 @@
  * A process that was wrongly presumed dead cannot corrupt a shard: each opening of a shard gets a random fencing token,
  * its `run`, and the database accepts writes only with the latest one.
  */
+
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
+import { FOR_PREVIOUS_RELEASE } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { toHex } from './bytes.js'
 import type { ConfirmedShard, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './database.js'
@@ -28,8 +30,6 @@ export interface ProcessHeartbeat {
   readonly leaseMs: number
   /** The process's leases: the fencing token of each shard that it has opened or is opening. */
   readonly claims: { readonly [shard: number]: string }
-  /** True if the process yields to a regained lease. Earlier versions do not. */
-  readonly yields?: boolean
 }
 
 /** A heartbeat is expired at first sight if it is this many leases old. The second one allows for steps of the clock. */
@@ -127,7 +127,7 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
       const others = heartbeats.filter(({ member }) => member.id !== this.#region.member.id)
       for (const [shard, run] of this.#runsByShard) {
         const isUnchanged = ends.some((end) => end.shard === shard && end.run === run)
-        if (mayBeIncomplete || !isUnchanged || others.some(({ claims, yields }) => shard in claims || !yields))
+        if (mayBeIncomplete || !isUnchanged || others.some(({ claims }) => shard in claims))
           this.#runsByShard.delete(shard)
       }
       this.#confirmedTerm = term
@@ -178,7 +178,14 @@ export class HeartbeatLeases<Opening extends OpenedShard> implements Leases<Open
   get #ownHeartbeat(): ProcessHeartbeat {
     const { member } = this.#region
     const claims = Object.fromEntries(this.#runsByShard)
-    return { term: this.#term, beat: this.#beat, member, leaseMs: this.#leaseMs, claims, yields: true }
+    return {
+      term: this.#term,
+      beat: this.#beat,
+      member,
+      leaseMs: this.#leaseMs,
+      claims,
+      ...FOR_PREVIOUS_RELEASE.heartbeat,
+    }
   }
 
   async #postHeartbeat(timeoutMs: number): Promise<HeartbeatListing> {

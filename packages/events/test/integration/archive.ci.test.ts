@@ -1,7 +1,8 @@
 /** Erasing a subject from the archive in a directory. */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { archiveSink, openArchive } from 'sojourn/events'
+import { archiveSink } from '@sojourn/events'
+import { openArchive } from 'sojourn/events'
 import { describe, expect, it } from 'vitest'
 import { archiveCases, endOn } from '#support/services/archive-cases.js'
 import { opened, scratchDirectory } from '#support/services/sinks.js'

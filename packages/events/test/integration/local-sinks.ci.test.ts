@@ -2,16 +2,9 @@
 import { readdir, readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
-import {
-  type CloudEvent,
-  describeSink,
-  type EventSink,
-  fileSink,
-  sampleEvent,
-  sinkFromUrl,
-  stdoutSink,
-} from 'sojourn/events'
+import { type CloudEvent, type EventSink, fileSink, sinkFromUrl, stdoutSink } from 'sojourn/events'
 import { describe, expect, it, onTestFinished, test, vi } from 'vitest'
+import { describeSink, sampleEvent } from '#support/contracts/sink-contract.js'
 import { eventsInFile, opened, scratchDirectory } from '#support/services/sinks.js'
 import { throwMissingPackage } from '../../src/sinks/destination.js'
 import { parseBrokerUrl, pathOfUrl } from '../../src/sinks/url.js'

@@ -97,8 +97,8 @@ export class StoreFollowing {
     this.#onStandIn(followed.standIn)
   }
 
-  isFollowed(request: object): boolean {
-    return this.#requests.has(request)
+  isFollowed(request: object | undefined): boolean {
+    return request !== undefined && this.#requests.has(request)
   }
 
   /** Returns the position that a read of this id must reach, if it comes from the wrapper and the browser has one. */

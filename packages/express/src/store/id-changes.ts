@@ -24,13 +24,18 @@ export interface NewRequestId {
   revert(id: string): boolean
 }
 
-/** Replaces a request's new session object with one whose id can change. express-session makes its own read-only. */
+/** Replaces a request's session object with an empty one whose id can change. express-session makes its own read-only. */
+export const replaceSessionObject = (req: SessionRequest, prototype: object): Session => {
+  const changeable = Object.create(prototype)
+  Object.defineProperty(changeable, 'req', { value: req })
+  Object.defineProperty(changeable, 'id', { value: req.session!.id, configurable: true })
+  return Object.assign(req, { session: changeable }).session
+}
+
+/** Like {@link replaceSessionObject}, but keeps the fields. */
 export const withChangeableId = (req: SessionRequest): Session => {
   const { session } = req
-  const changeable = Object.create(Object.getPrototypeOf(session))
-  Object.defineProperty(changeable, 'req', { value: req })
-  Object.defineProperty(changeable, 'id', { value: session!.id, configurable: true })
-  return Object.assign(req, { session: Object.assign(changeable, session) }).session
+  return Object.assign(replaceSessionObject(req, Object.getPrototypeOf(session)), session)
 }
 
 /** Returns true if the session is one of express-session, and a cookie with a new id can still reach its browser. */

@@ -22,7 +22,7 @@ import { type LockOptions, readLockOptions, type StoreSettings } from '../option
 import { omitCookie } from './cookie-hooks.js'
 import { isFastifySession, requestOf } from './requests.js'
 import { withoutCookie } from './snapshot.js'
-import type { TrackedRequest } from './tracked-request.js'
+import { hasUnsavedChanges, type TrackedRequest } from './tracked-request.js'
 import type { RequestTracker } from './tracker.js'
 
 type Next = (error?: unknown) => void
@@ -160,6 +160,10 @@ export class StoreLocks {
         await findTracked(currentSession())?.queue.saving
         const found = findTracked(currentSession())?.saver.live
         return found && new RequestLock(await source.get(), found.handle, settings, {})
+      },
+      hasEdits: () => {
+        const sessionObject = currentSession()
+        return sessionObject !== undefined && hasUnsavedChanges(sessionObject, findTracked(sessionObject))
       },
       // Use the object's own `save`, because express-session compares later changes with its last save. Skip a new
       // session whose only key is `cookie`.

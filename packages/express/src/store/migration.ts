@@ -8,7 +8,7 @@ import {
   boundToUser,
   DETACH_PATCH,
   getFollowedSession,
-  getPresentedSession,
+  getSession,
   isAttached,
   isEmptied,
   isSyncable,
@@ -25,7 +25,7 @@ export const findOrAdopt = (settings: StoreSettings, adoption: Adoption, sid: st
   const sessions = settings.source.store!
   const read = followed
     ? getFollowedSession(sessions, sid, followed.position, followed.request, followed.onOutOfReach)
-    : getPresentedSession(sessions, sid)
+    : getSession(sessions, sid)
   return andThen(read, (found) =>
     found && !hasLostEntry(fieldsOf(found))
       ? andThen(detach(sessions, found), (detached) => boundToUser(detached, sessions, settings))

@@ -1,13 +1,15 @@
 /** Converts between the session objects of express-session and stored data, in both directions. */
 import { type Data, mutableCopy, type OnCopy } from '@sojourn/core/internal'
-import { type Snapshot, snapshotOf as snapshotOmitting } from '@sojourn/middleware'
+import { inspecting, type Snapshot, snapshotOf as snapshotOmitting } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
 
 /** Copies a session's data as express-session would serialize it. */
 export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
-  const { toJSON } = session as { toJSON?: unknown }
-  const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
+  const serialized = inspecting(() => {
+    const { toJSON } = session as { toJSON?: unknown }
+    return (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
+  })
   const snapshot = snapshotOmitting(serialized, 'cookie', base)
   const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
   if (cookie === undefined) Reflect.deleteProperty(snapshot.data, 'cookie')

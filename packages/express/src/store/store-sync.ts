@@ -24,7 +24,7 @@ import {
   createCopy,
   emptiedCopy,
   formerSessionOf,
-  getPresentedSession,
+  getSession,
   idleTimeoutOf,
   isAttached,
   isEmptied,
@@ -127,7 +127,7 @@ export class StoreSync implements StoreSource {
   async #read(id: string, attempt = 1): Promise<Session | undefined> {
     const isLastAttempt = attempt === MAX_READ_ATTEMPTS
     this.previous.announceTo(this.#sessions)
-    const found = await getPresentedSession(this.#sessions, id)
+    const found = await getSession(this.#sessions, id)
     const { stored, typedValues } = await this.previous.get(id)
     const entry = stored && dataOfEntry(stored)
     try {

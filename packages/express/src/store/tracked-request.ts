@@ -6,12 +6,29 @@
  * The one difference is the id. Here, express-session or its like chooses it and writes the cookie, so the saver is
  * told with each save which id the session must have.
  */
-import { callAsPromise, type Data, type MaybePromise, type Session, SojournError } from '@sojourn/core/internal'
-import { NO_DATA, type OpenSessions, SaveQueue, Saver, type SaverContext, VISITOR } from '@sojourn/middleware'
+import {
+  callAsPromise,
+  type Data,
+  type MaybePromise,
+  type Session,
+  SojournError,
+  sameValue,
+} from '@sojourn/core/internal'
+import {
+  NO_DATA,
+  type OpenSessions,
+  SaveQueue,
+  Saver,
+  type SaverContext,
+  VISITOR,
+  watchFields,
+} from '@sojourn/middleware'
+import type { SessionData } from 'express-session'
 import type { StoreSettings } from '../options.js'
 import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, type NewRequestId, type PendingIds } from './id-changes.js'
 import { requestOf, userAgentOf } from './requests.js'
+import { snapshotOf, withoutCookie } from './snapshot.js'
 
 /** The store's `RequestTracker`, to which a tracked request belongs. An app may save one object in several stores. */
 export interface Tracker {
@@ -33,6 +50,7 @@ export class TrackedRequest implements SaverContext {
   found: Session | undefined
   /** True once the request has failed because its login could not be saved. Another save would send a new id. */
   isAbandoned = false
+  awaitsLinks = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -66,6 +84,12 @@ export class TrackedRequest implements SaverContext {
   /** True once a save has found that the session has ended. */
   get hasEnded(): boolean {
     return this.saver.state.name === 'displaced'
+  }
+
+  /** Makes the object that the app will use report the uses of its fields. Those of any earlier object are forgotten. */
+  watch(session: object): void {
+    this.saver.startFrom(this.saver.base)
+    watchFields(session, this.saver.uses, 'cookie')
   }
 
   device(): string | undefined {
@@ -140,4 +164,10 @@ export class TrackedRequest implements SaverContext {
     }
     if (this.hasEnded) omitCookie(requestOf(session), this.sid)
   }
+}
+
+/** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
+export const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {
+  const { data } = snapshotOf(session as SessionData, tracked?.saver.base)
+  return !sameValue(withoutCookie(tracked?.latestSaveData ?? tracked?.data ?? {}), withoutCookie(data))
 }

@@ -6,7 +6,7 @@
  */
 
 import { ReturnedObject, type Session } from '@sojourn/core/internal'
-import type { Snapshot } from '@sojourn/middleware'
+import { fillWatched, inspecting, type Snapshot, withMissingFields } from '@sojourn/middleware'
 import type { StoreSettings } from '../options.js'
 import { PendingIds } from './id-changes.js'
 import { requestOf } from './requests.js'
@@ -58,14 +58,20 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
 /** Returns the temporary `toJSON` that links a copy of `result` to the tracked request at its first call. */
 const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
   function toJSON(this: { toJSON?: () => object }): object {
-    if (this === result) return this
+    // The caller is about to serialize the object that is returned.
+    const shown = () => {
+      tracked.saver.uses.willShow(Object.keys(this))
+      return this
+    }
+    if (this === result) return shown()
     Reflect.deleteProperty(this, 'toJSON')
     tracked.owner.link(this, tracked)
     const classToJson = this.toJSON
-    if (classToJson === undefined) return this
+    tracked.watch(this)
+    if (classToJson === undefined) return shown()
     // koa-session saves this result instead of the session.
     const value = () => {
-      const json = classToJson.call(this)
+      const json = inspecting(() => classToJson.call(this))
       tracked.owner.link(json, tracked)
       return json
     }
@@ -73,8 +79,15 @@ const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
     return value()
   }
 
+/** The same for a result that reports the uses of its fields. `toJSON` comes first, so that a copy still finds it. */
+const WATCHED_RESULT_PROTOTYPE: object = Object.create(
+  withMissingFields(Object.prototype),
+  Object.getOwnPropertyDescriptors(RESULT_PROTOTYPE),
+)
+
 /** Returns an empty object for the store to fill and return. */
-export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
+export const newResultObject = (isWatched: boolean): Record<string, unknown> =>
+  Object.create(isWatched ? WATCHED_RESULT_PROTOTYPE : RESULT_PROTOTYPE)
 
 /**
  * Keeps the tracked requests of one store, and finds the request to which a save belongs. It tries three links in
@@ -135,13 +148,15 @@ export class RequestTracker implements Tracker {
   }
 
   /**
-   * Tracks the session object that express-session has built from a result of `get`. Keys that it has left out are
-   * removed from the base (the data that a save is compared with), so that the next save does not delete them.
+   * Fills and tracks a request's session object. Keys that express-session has left out are removed from the base (the
+   * data that a save is compared with), so that the next save does not delete them.
+   * @param fields express-session's copy of a result of `get`
    */
-  transfer(result: object, sessionObject: object): void {
+  transfer(result: object, fields: object, sessionObject: object): void {
     const tracked = this.#trackedOf(result)
-    if (!tracked) return
-    const own = new TrackedRequest(this, tracked.sid, restrictTo(tracked.saver.base, sessionObject), tracked.saver.live)
+    if (!tracked) return void Object.assign(sessionObject, fields)
+    const own = new TrackedRequest(this, tracked.sid, restrictTo(tracked.saver.base, fields), tracked.saver.live)
+    fillWatched(sessionObject, fields, own.saver.uses, 'cookie')
     this.linkResult(sessionObject, own)
   }
 

@@ -124,7 +124,7 @@ class Requests {
 
 describe('a synchronous session API', () => {
   it('[EXPR-11] SojournStore stores the same sessions whether the session API answers synchronously or by promise', async () => {
-    const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
+    const [{ eu }, { us }] = [await regionsOf(['eu']), await regionsOf(['us'])]
     const counters = ['/n']
     const atOnce = new SojournStore({ sessions: eu, counters })
     const plain = new SojournStore({ sessions: byPromise(us), counters })

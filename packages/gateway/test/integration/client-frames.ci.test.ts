@@ -3,11 +3,12 @@ import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { ByteWriter, type SojournError, sessionKey } from '@sojourn/core/internal'
 import {
-  CLIENT_DIALECT,
   CLIENT_MAGIC,
+  CLIENT_VERSION,
   encodeData,
   type FromClient,
   type FromServer,
+  MIN_CLIENT_VERSION,
   readFromClient,
   writeFromServer,
 } from '@sojourn/wire'
@@ -31,7 +32,7 @@ const serverFrame = (...said: FromServer[]): Uint8Array => {
 
 const WELCOME: FromServer = {
   type: 'welcome',
-  version: CLIENT_DIALECT.newest,
+  version: CLIENT_VERSION,
   capabilities: [],
   server: '0'.repeat(32),
   region: 'eu',
@@ -65,6 +66,7 @@ describe('invalid frames on a client connection', () => {
     ['a request', frame(get), 'FRAME_UNEXPECTED'],
     ['a ping', frame({ type: 'ping', number: 1 }), 'FRAME_UNEXPECTED'],
     ['somebody else’s magic', frame(join({ magic: 7 })), 'FRAME_INVALID'],
+    ['an older version', frame(join({ min: 1, max: MIN_CLIENT_VERSION - 1 })), 'LINK_VERSION'],
     ['a later version', frame(join({ min: 90, max: 99 })), 'LINK_VERSION'],
     ['versions that are none', frame(join({ min: 9, max: 7 })), 'LINK_VERSION'],
     ['many capabilities', frame(join({ capabilities: Array(65).fill('x') })), 'FRAME_INVALID'],
@@ -86,6 +88,10 @@ describe('invalid frames on a client connection', () => {
     ['noise', Uint8Array.of(200, 1, 2), 'FRAME_INVALID'],
     ['no message', Uint8Array.of(0xc0), 'FRAME_INVALID'],
     ['a second handshake', frame(join()), 'FRAME_UNEXPECTED'],
+    ...[{ shard: 0 }, { batch: 'a' }, { ifKnown: true }].map((options) => {
+      const request = frame({ type: 'endSubject', number: 1, subject: 'ada', options })
+      return [`the field ${Object.keys(options)} of a region's processes`, request, 'FRAME_UNEXPECTED'] as const
+    }),
     ['half a request', whole.subarray(0, whole.length - 3), 'FRAME_INVALID'],
     ['a request and a rest', Buffer.concat([whole, Uint8Array.of(0)]), 'FRAME_INVALID'],
     ['a message with a field more', array(4, 1, 1, false, array(), 0, bin(97)), 'FRAME_INVALID'],
@@ -280,7 +286,16 @@ describe('invalid frames on a client connection', () => {
       Uint8Array.of(255),
       serverFrame(
         { type: 'none', number: 1 },
-        { type: 'found', number: 1, watched: false, createdAt: 1, expiresAt: 2, data: new Uint8Array(0), objects: [] },
+        {
+          type: 'foundWho',
+          who: {},
+          number: 1,
+          watched: false,
+          createdAt: 1,
+          expiresAt: 2,
+          data: new Uint8Array(0),
+          objects: [],
+        },
       ),
       serverFrame({ type: 'pong', number: 99, clock: 1 }),
       serverFrame(WELCOME),
@@ -316,7 +331,15 @@ describe('invalid frames on a client connection', () => {
     opened.add({ close: async () => server.close() })
     let reads = 0
     const found = (number: number): FromServer => ({
-      ...{ type: 'found', number, watched: true, createdAt: Date.now(), expiresAt: Date.now() + 60_000, objects: [] },
+      ...{
+        type: 'foundWho',
+        who: {},
+        number,
+        watched: true,
+        createdAt: Date.now(),
+        expiresAt: Date.now() + 60_000,
+        objects: [],
+      },
       data: encodeData({ n: ++reads }),
     })
     server.on('connection', (socket) => {

@@ -40,15 +40,15 @@ describe.each(ROUTES)('[EDGE-6] the body of POST %s', (route) => {
   })
 
   it.each([
-    ['is not UTF-8', (body: string) => Buffer.from(body, 'latin1')],
+    ['is Latin-1', (body: string) => Buffer.from(body, 'latin1')],
     ['is UTF-16', (body: string) => Buffer.from(`\uFEFF${body}`, 'utf16le')],
     ['is UTF-16', (body: string) => Buffer.from(body, 'utf16le').swap16()],
     ['is compressed with gzip', (body: string) => gzipSync(body)],
-  ])('a body that %s is refused with that cause', async (cause, encode) => {
+  ])('a body that %s is refused with the remedy', async (_, encode) => {
     const { call } = await serveHttp(opened)
     expect(await call(route, 'endSubject', { subject: 'josé' }, { encode })).toMatchObject({
       status: 400,
-      error: errorWith('FRAME_INVALID', cause),
+      error: errorWith('FRAME_INVALID', 'Send it as UTF-8, without compression'),
     })
   })
 

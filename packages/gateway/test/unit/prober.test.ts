@@ -1,4 +1,4 @@
-/** The answers to probes when shards are late, too old, or asked too often. */
+/** The answers to probes when shards are late, or asked too often. */
 import { SojournError } from '@sojourn/core/internal'
 import { markOnlyFull } from '@sojourn/wire'
 import { expect, it, vi } from 'vitest'
@@ -21,12 +21,9 @@ it('[NET-25] shards that hang get a bounded number of probes, for a bounded time
   }
 })
 
-it.each([
-  ['a shard without an owner delays a return', 'UNAVAILABLE', UNDECIDED],
-  ['an owner that is too old delays no return', 'LINK_VERSION', { isImpaired: false, isLagging: false, positions: [] }],
-] as const)('[NET-25] %s', async (_, code, report) => {
-  const probeShards = () => Promise.reject(new SojournError(code, 'no report'))
-  expect(await new Prober({ probeShards }, manualClock(), () => {}).answer(PROBE)).toEqual(report)
+it('[NET-25] a shard without an owner delays a return', async () => {
+  const probeShards = () => Promise.reject(new SojournError('UNAVAILABLE', 'no report'))
+  expect(await new Prober({ probeShards }, manualClock(), () => {}).answer(PROBE)).toEqual(UNDECIDED)
 })
 
 it('[NET-24] a shard that misses a probe moves no client from a full server, unless it stays away', async () => {

@@ -513,7 +513,7 @@ describe('[JWT-6] refreshing a token', () => {
     clock.advance(11_000)
     expect(reused).toEqual([])
     expect(await refusalOf(tokens.refresh(old))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
-    expect(reused).toMatchObject([{ key: handle }])
+    expect(reused).toMatchObject([{ handle }])
     expect((await tokens.refresh(again.session.id, { grace: 0 })).session.handle).toBe(handle)
     expect(await refusalOf(tokens.refresh(again.session.id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
   })

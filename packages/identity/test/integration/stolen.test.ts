@@ -30,7 +30,7 @@ describe('[STOLEN-1] a stolen disk', () => {
     await cp(location, copy, { recursive: true, filter: (path) => !/owner\.\d+$/.test(path) })
 
     const thief = await open({ region: 'eu', location: copy, subjectKey: 'a key that the thief made up' })
-    expect(await all(thief)).toMatchObject([{ key: made.handle, data: { cart: { tea: 1 } } }])
+    expect(await all(thief)).toMatchObject([{ handle: made.handle, data: { cart: { tea: 1 } } }])
     // The disk holds the hash of the locator, which is the handle, and the hash of the secret.
     const { key, secret } = resolveId(made.id)
     const text = (hex: string) => Buffer.from(hex, 'hex').toString('base64url')
@@ -71,7 +71,7 @@ describe('[CRED-1] a stolen cookie', () => {
     clock.advance(10 * 60_000)
     const reused = listen(eu, 'reused')
     expect(await eu.get(stolen)).toBeUndefined()
-    expect(reused).toEqual([['reused', { handle: session.handle, key: session.handle, origin: 'local' }]])
+    expect(reused).toEqual([['reused', { handle: session.handle, origin: 'local' }]])
     await until(async () => (await eu.get(rotated.id)) === undefined, 'the session to end')
   })
 

@@ -3,7 +3,8 @@
  * frameworks.
  */
 
-import { type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
+import { SojournError } from '@sojourn/core'
+import { followCookieName, formatFollowCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import { openReplica } from '@sojourn/replica'
 import { CookieJar, PrefixSecurityEnum } from 'tough-cookie'
 import { describe, expect, it } from 'vitest'
@@ -79,6 +80,17 @@ describe('two cookies after a change of domain or path', () => {
     sessionCookie({ name, url: 'http://localhost:3000', formerly })
     for (const url of ['https://shop.example', 'http://localhost:3000'])
       expect(() => sessionCookie({ url, formerly: [{ domain: 'shop.example' }] })).toThrow('a __Host- cookie never had')
+  })
+
+  it("find() waits for the write in the middleware's follow cookie, unless its region has no link", async () => {
+    const cookie = sessionCookie({ name })
+    const position = `${'a'.repeat(32)}.7`
+    const follow = formatFollowCookie(followCookieName(name), { id: ID, position }, {}, NOW)
+    const header = [cookie.serialize(session(ID, Date.now() + MINUTE)), follow].map(sent).join('; ')
+    expect(await cookie.find(header, { get: async (_, options) => options })).toEqual({ after: position })
+    const unlinked = new SojournError('QUORUM_UNMET', 'no link')
+    const get = async (_: string, options?: { after?: string }) => (options?.after ? Promise.reject(unlinked) : 'local')
+    expect(await cookie.find(header, { get })).toBe('local')
   })
 
   it('of two session cookies, find() uses the one whose session is still live', async () => {

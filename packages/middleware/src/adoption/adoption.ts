@@ -14,7 +14,7 @@ import {
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
 import { type DeviceLogin, endLogin } from '../store/device-logout.js'
-import { endSession, ignoring } from '../store/store-calls.js'
+import { endSession, endVisitor, ignoring } from '../store/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { type LegacyStore, PreviousStore } from './previous-store.js'
@@ -83,9 +83,11 @@ export class Adoption {
    * Ends a session even if it has not been adopted yet, so that no later request or import can revive it. Sojourn only
    * records the end of a session that it has, so an empty session is created with the id first.
    * @param login the session as a request has read it. The logout then follows it through a step-up
+   * @param isVisitor true if nobody is logged in to it
    */
-  async end(sid: string, sessions: SessionApi, login?: DeviceLogin): Promise<void> {
-    await (login ? endLogin(sessions, sid, login) : endSession(sessions, sid, 'logout'))
+  async end(sid: string, sessions: SessionApi, login?: DeviceLogin, isVisitor = false): Promise<void> {
+    if (login) await endLogin(sessions, sid, login)
+    else await (isVisitor ? endVisitor(sessions, sid) : endSession(sessions, sid, 'logout'))
     if (!this.from) return
     try {
       await sessions.create({}, { id: sid, write: 'local' })

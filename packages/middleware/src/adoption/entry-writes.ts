@@ -52,5 +52,4 @@ export const overwriteCopy = (
   marked: Data,
   idleTimeout: number | undefined,
 ): Promise<Session> =>
-  // An older server ignores the condition. If it overwrites a newer copy, the marker shows that to the next read.
   sessions.replace(id, marked, withContext({ idleTimeout, write: 'local' } as const, { unlessAfter: written }))

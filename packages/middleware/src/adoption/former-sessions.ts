@@ -14,7 +14,7 @@ import { signedIdIn } from '@sojourn/identity'
 import type { FormerSessionsOptions } from '../options.generated.js'
 import { FORMER_OPTIONS } from '../options.js'
 import { RecentIds } from '../store/recent-ids.js'
-import { getPresentedSession, ignoring } from '../store/store-calls.js'
+import { getSession, ignoring } from '../store/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import { formerSessionOf } from './former-entry.js'
 import { warnOfDefaultLifetime, warnOfDefaultTimeout } from './shorter-timeout.js'
@@ -44,7 +44,7 @@ class SignedSessions extends Adoption implements FormerSessions {
       this.#noteCookie(id, legacy)
       return adopter.dataOf(legacy)
     }
-    const moved = andThen(getPresentedSession(adopter.sessions, id), (found) => {
+    const moved = andThen(getSession(adopter.sessions, id), (found) => {
       if (found === undefined) return this.take(id, { ...adopter, dataOf })
       this.#noteCookie(id, found.data)
       return completeMigration(found, adopter)
@@ -73,7 +73,7 @@ class SignedSessions extends Adoption implements FormerSessions {
  */
 const completeMigration = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
   const former = formerSessionOf(found.id, found.data)
-  // An earlier version of Sojourn has imported this session under its key in the previous store. That is the id from
+  // A stored import can have this session under its key in the previous store. That is the id from
   // before its login, which must not open it.
   if (former.id !== found.id) return undefined
   const { cookie, ...data } = found.data

@@ -10,10 +10,11 @@
  * cookie has the maximum lifetime of a session instead. The third kind ends with the browser.
  */
 import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
-import { type CookieValue, standInMarker } from '@sojourn/identity'
+import { type CookieValue, followCookieName, formatFollowCookie, standInMarker } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
+import { mayHavePeers } from '../store/store-calls.js'
 import { setPurpose } from './cookie-purpose.js'
 import { warnIfDiscarded } from './discarded-cookies.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
@@ -50,6 +51,10 @@ export interface SentCookies {
   readonly values: readonly CookieValue[]
   /** True if the store has confirmed that none of them can stand for a login. */
   readonly areDead?: boolean | undefined
+  /** Provides the store, once it is open. */
+  readonly source: { readonly store: SessionApi | undefined }
+  /** True if a response can set only one cookie, which must then carry the position of the last write, too. */
+  readonly hasOneCookie?: boolean | undefined
   /** Set if the cookies are lasting ones. It provides the store, whose maximum session lifetime they get. */
   readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
 }
@@ -58,6 +63,10 @@ export class BrowserCookies {
   readonly #settings: MiddlewareSettings
   readonly #request: IncomingRequest
   readonly #lastingIn: SentCookies['lastingIn']
+  readonly #source: SentCookies['source']
+  readonly #hasOneCookie: boolean
+  /** True if the session's cookie has a position. That overrides the follow cookie, so the next write must remove it. */
+  #hasOwnPosition: boolean
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
   #cookielessRequest: IncomingRequest | undefined
   #hasMainCookie: boolean
@@ -77,8 +86,8 @@ export class BrowserCookies {
    * WebSocket may have used the session later.
    */
   #renewedAt: number
-  /** With the option `follow`, the position of the last write, which the cookie carries to other regions. */
-  #lastWritePosition: string | undefined
+  /** The session as the request read it, or as its position was last sent to the browser. */
+  #lastFollowed: CookieFields | undefined
 
   /** True if the cookies that this request sets must end with the browser. */
   #endsWithBrowser: boolean
@@ -88,13 +97,16 @@ export class BrowserCookies {
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(
     settings: MiddlewareSettings,
-    { request, values, areDead, lastingIn }: SentCookies,
+    { request, values, areDead, lastingIn, source, hasOneCookie = false }: SentCookies,
     found: Session | undefined,
   ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#request = request
     this.#lastingIn = lastingIn
+    this.#source = source
+    this.#hasOneCookie = hasOneCookie
+    this.#hasOwnPosition = matchingCookie?.after !== undefined
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
     // `values` lists the main cookies first, and the spare ones last.
     this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
@@ -102,8 +114,8 @@ export class BrowserCookies {
     this.#needsSpare = found ? matchingCookie?.isSpare === true : values.length > 0 && !areDead
     this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMarker(values[0]!.id) : values.at(-1)?.standsInFor
     this.#lastSent = matchingCookie && found
+    this.#lastFollowed = this.#lastSent
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
-    this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
     this.#endsWithBrowser = matchingCookie
       ? this.#renewedAt === BROWSER_END_MARKER
       : found !== undefined && settings.adoptFrom?.endsWithBrowser?.(found.id) === true
@@ -194,21 +206,38 @@ export class BrowserCookies {
     return cookies
   }
 
-  /** Returns the headers that set this session's cookie, or none if the browser's cookie is already current. */
+  /** Returns the headers that set this session's cookie and its position, or none if the browser's are already current. */
   issue(stored: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const session = this.#lastingIn
       ? this.#withLifetime(stored, this.#lastingIn.store?.lifetimes().maxLifetimeMs)
       : stored
-    const { cookie, follow } = this.#settings
-    const writePosition = follow ? session.written : undefined
-    // If neither the id nor the write position has changed, the cookie is at most a renewal.
-    const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
+    const position = (this.#settings.follow ?? mayHavePeers(this.#source.store)) ? session.written : undefined
+    const hasMoved = hasWritten && position !== undefined && position !== this.#lastFollowed?.written
+    if (hasMoved) this.#lastFollowed = session
+    if (this.#hasOneCookie) return this.#issueSession(session, isLogin, hasMoved, position)
+    const cookies = this.#issueSession(session, isLogin, hasMoved && this.#hasOwnPosition)
+    return hasMoved ? [...cookies, this.#followCookie(session, position)] : cookies
+  }
+
+  #followCookie({ id, expiresAt, livesForMs }: CookieFields, position: string): string {
+    const { cookie, clock } = this.#settings
+    const now = clock.now()
+    const originalMaxAge = this.#endsWithBrowser ? undefined : Math.min(livesForMs ?? expiresAt - now, MAX_COOKIE_MS)
+    const scope = { ...cookie.attributes(null).options, originalMaxAge }
+    return formatFollowCookie(followCookieName(cookie.name), { id, position }, scope, now)
+  }
+
+  /** @param hasMoved true if the cookie must change even with the same id, because of its position */
+  #issueSession(session: CookieFields, isLogin: boolean, hasMoved: boolean, writePosition?: string): readonly string[] {
+    const { cookie } = this.#settings
+    // Without a new id or position, the cookie is at most a renewal.
+    const hasChanged = session.id !== this.#lastSent?.id || hasMoved
     if (!hasChanged && !this.needsUpdate(session)) return []
     if (!hasChanged) this.#reportStaleSpare(session.id)
     const spare = this.#chooseSpare(isLogin)
     const standIn = spare ? this.#spareStandsInFor : undefined
     const sessionCookies = cookie.serializeAll(session, {
-      // The cookie's format has no field for this hash, so it precedes the position, where earlier versions ignore it.
+      // The cookie's format has no field for this hash, so it precedes the position.
       after: standIn ? standIn + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
@@ -223,7 +252,7 @@ export class BrowserCookies {
     else this.#hasMainCookie = true
     this.#lastSent = session
     this.#renewedAt = session.lastUsedAt
-    this.#lastWritePosition = writePosition
+    this.#hasOwnPosition = writePosition !== undefined
     return cookies
   }
 

@@ -3,11 +3,21 @@
  * for browsers or as JSON. The framework adapters wrap it.
  */
 import { createHash } from 'node:crypto'
-import { headerOf, type Session, type SessionApi, type SubjectSession, systemClock } from '@sojourn/core/internal'
+import {
+  type EndReceipt,
+  headerOf,
+  type Session,
+  type SessionApi,
+  type SubjectSession,
+  systemClock,
+} from '@sojourn/core/internal'
 import { type IncomingRequest, rejectCrossSiteWrite } from '../cookies/other-sites.js'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
-import { renderDevicesPage, STYLE, TEXTS } from './page.js'
+import { BaseSession, type SessionOwner } from '../request/app-session.js'
+import { openOnce } from '../store/opening.js'
+import type { OpenSessions } from '../store/store-calls.js'
+import { defaultTexts, type LogoutOutcome, OUTCOMES, renderDevicesPage, renderVisitorPage, STYLE } from './page.js'
 
 export interface DevicesRequest extends IncomingRequest {
   readonly url?: string | undefined
@@ -40,65 +50,109 @@ const jsonResponse = (status: number, body: object): DevicesAnswer => ({
   body: JSON.stringify(body),
 })
 
+const htmlResponse = (status: number, body: string): DevicesAnswer => ({ status, headers: HTML_HEADERS, body })
+
+/** Sends a browser back to the page after a `POST`, so that a reload repeats nothing. */
+const redirectToPage = (outcome?: LogoutOutcome): DevicesAnswer => ({
+  status: 303,
+  headers: { ...NO_STORE_HEADERS, location: outcome ? `?outcome=${outcome}` : '?' },
+  body: '',
+})
+
+const parameterOf = ({ url = '' }: DevicesRequest, name: string): string | null =>
+  new URLSearchParams(url.split('?')[1]).get(name)
+
+/** The session of a request, from Sojourn's middleware or another one. */
+type DevicesSession = { readonly id?: string | undefined } | null | undefined
+
 /**
  * Returns a function that answers requests about the devices of the user who is logged in. `GET` lists them; `POST`
  * with `?end=<handle>` or `?end=others` logs them out.
  * @throws INVALID_OPTION
  */
 export const devices = (options: DevicesOptions) => {
-  const { sessions, texts, language, maxSessions, clock = systemClock } = readDevicesOptions(options)
+  const { sessions: option, texts, language, backUrl, maxSessions, clock = systemClock } = readDevicesOptions(options)
+  const defaults = defaultTexts(language, options.backUrl !== undefined)
+  const pageSettings = { language, backUrl, texts: { ...defaults, ...texts } }
+  let openOwn: OpenSessions | undefined
 
-  /**
-   * Answers one request.
-   * @param id the id of the requesting session
-   * @param origin the app's origin as browsers see it
-   */
-  return async (request: DevicesRequest, id: string | undefined, origin?: string): Promise<DevicesAnswer> => {
+  /** If the middleware has the same `sessions`, its store is used. A function would otherwise open a second client. */
+  const storeFor = (owner: SessionOwner | undefined) => {
+    if (owner?.settings.sessions === option) return owner.sessions()
+    openOwn ??= openOnce(option)
+    return openOwn()
+  }
+
+  return async (request: DevicesRequest, session: DevicesSession): Promise<DevicesAnswer> => {
+    const owner = BaseSession.ownerOf(session)
+    // In Sojourn's middleware, the getter `session.id` would store a session for a visitor.
+    const id = owner ? owner.id : session?.id
+    const sessions = await storeFor(owner)
     const current = id === undefined ? undefined : await sessions.get(id)
-    if (current?.subject === undefined) return jsonResponse(401, { error: 'Nobody is logged in' })
+    const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
+    if (current?.subject === undefined) {
+      if (!wantsHtml) return jsonResponse(401, { error: 'Nobody is logged in' })
+      return request.method === 'POST' ? redirectToPage() : htmlResponse(401, renderVisitorPage(pageSettings))
+    }
     const allSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
-    const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
-    if (request.method === 'POST') return logOut(sessions, { request, origin, current, allSessions, wantsHtml })
+    if (request.method === 'POST') {
+      const origin = owner?.settings.cookie.origin
+      const { outcome, status, body } = await logOut(sessions, { request, origin, current, allSessions })
+      // This clears the cookie. While it stays, browsers keep the user's pages for the Back button, despite `no-store`.
+      if (status === 200 && parameterOf(request, 'end') === current.handle) await owner?.destroy()
+      return wantsHtml ? redirectToPage(outcome) : jsonResponse(status, body)
+    }
     // `sessionsOf` lists the oldest login first. So a list that is too long keeps this device and the latest logins.
     const others = allSessions.filter(({ handle }) => handle !== current.handle)
     const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
-    const userSessions = allSessions.filter((session) => !omitted.has(session))
-    if (!wantsHtml) return jsonResponse(200, { current: current.handle, sessions: userSessions })
+    const list = { current: current.handle, sessions: allSessions.filter((session) => !omitted.has(session)) }
+    if (!wantsHtml) return jsonResponse(200, list)
     const now = sessions.now?.() ?? clock.now()
-    const page = { sessions: userSessions, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
-    return { status: 200, headers: HTML_HEADERS, body: renderDevicesPage(page) }
+    const outcome = OUTCOMES.find((name) => name === parameterOf(request, 'outcome'))
+    return htmlResponse(200, renderDevicesPage({ ...list, now, outcome }, pageSettings))
   }
 }
 
 interface LogoutRequest {
   readonly request: DevicesRequest
+  /** The app's origin as browsers see it. */
   readonly origin: string | undefined
   /** The requesting session. */
   readonly current: Session
   /** All sessions of its user. */
   readonly allSessions: readonly SubjectSession[]
-  readonly wantsHtml: boolean
 }
 
-/** Answers a `POST`: ends the session that the query names, or all but the requesting one. */
+/** The result of a `POST`: the message for a browser, and the answer in JSON. */
+interface LogoutResult {
+  readonly outcome: LogoutOutcome
+  readonly status: number
+  readonly body: object
+}
+
+/** Confirms a logout only if every region has stored it. The others still accept the device. */
+const resultOf = (receipt: EndReceipt, confirmation: LogoutOutcome): LogoutResult => ({
+  outcome: Object.values(receipt.regions).includes('pending') ? 'pending' : confirmation,
+  status: 200,
+  body: receipt,
+})
+
+/** Ends the session that the query names, or all but the requesting one. */
 const logOut = async (
   sessions: SessionApi,
-  { request, origin, current, allSessions, wantsHtml }: LogoutRequest,
-): Promise<DevicesAnswer> => {
+  { request, origin, current, allSessions }: LogoutRequest,
+): Promise<LogoutResult> => {
   try {
     rejectCrossSiteWrite(request, origin)
   } catch (error) {
-    return jsonResponse(403, { error: (error as Error).message })
+    return { outcome: 'refused', status: 403, body: { error: (error as Error).message } }
   }
-  const target = /[?&]end=(\w+)/.exec(request.url ?? '')?.[1] ?? ''
-  // Handles are not secret (they appear in logs), so only this user's own may be ended.
-  if (target !== 'others' && allSessions.every(({ handle }) => handle !== target))
-    return jsonResponse(404, { error: 'No device of this user has that handle' })
-  const receipt = await (target === 'others'
-    ? sessions.endOthers(current.id, { reason: 'revoked' })
-    : sessions.endHandle(target as SubjectSession['handle'], { reason: 'revoked' }))
-  return wantsHtml
-    ? { status: 303, headers: { ...NO_STORE_HEADERS, location: '?' }, body: '' }
-    : jsonResponse(200, receipt)
+  const target = parameterOf(request, 'end')
+  if (target === 'others') return resultOf(await sessions.endOthers(current.id, { reason: 'revoked' }), 'endedOthers')
+  // Handles are not secret (they appear in logs), so only this user's own may be ended. A handle that is not in the list
+  // may be live in a region that is ahead of this one, but here nothing tells whose it is.
+  const device = allSessions.find(({ handle }) => handle === target)
+  if (!device) return { outcome: 'notListed', status: 404, body: { error: 'No device of this user has that handle' } }
+  return resultOf(await sessions.endHandle(device.handle, { reason: 'revoked' }), 'ended')
 }

@@ -16,14 +16,9 @@ const MAX_PAGE_ENTRIES = 4_000
 const MAX_ADDED_ENTRIES = 250
 /** The most new pages that one write tries. It may need several, because concurrent writers can fill a page first. */
 const MAX_NEW_PAGES = 3
-/** Version 0.4 wrote a page for each login. If a list has more such pages than this, the next write merges them. */
+/** A store of version 0.4 has a page for each login. If a list has more such pages than this, the next write merges them. */
 const MAX_EARLIER_PAGES = 4
-/**
- * The name of a dummy entry that keeps a page from becoming empty, because version 0.4 ends an empty page. The entry
- * has always expired, so no read returns it, and that version never removes it.
- */
-const KEEPER = '-'
-const EMPTY_PAGE = { fields: { [KEEPER]: 0 }, [KEY_EXPIRY_FIELD]: null }
+const EMPTY_PAGE = { fields: {}, [KEY_EXPIRY_FIELD]: null }
 
 /** Names, each with its expiry in milliseconds since the epoch. */
 export type Entries = ReadonlyMap<string, number>
@@ -64,8 +59,7 @@ export class ExpiryList {
     const written = [...new Map([...moved, ...added])]
     while (written.length > 0) await this.#add(written.splice(0, MAX_ADDED_ENTRIES))
     await this.#key.discard(movedPages)
-    const isObsolete = ([name, expiresAt]: ListedName) =>
-      name !== KEEPER && (expiresAt <= this.#readAt || isRemoved(name, expiresAt))
+    const isObsolete = ([name, expiresAt]: ListedName) => expiresAt <= this.#readAt || isRemoved(name, expiresAt)
     for (const page of this.#pages.values()) await this.#remove(page, entriesIn(page).filter(isObsolete))
   }
 

@@ -17,6 +17,8 @@ export interface Lockable {
   readonly requestLock: RequestLock | undefined
   /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
   newLock(): MaybePromise<RequestLock | undefined>
+  /** Returns true if the session object has changes that are not saved. */
+  hasEdits(): boolean
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
@@ -106,8 +108,8 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     return runAndSave(session, work)
   }
   const { request, sessions, settings } = session
-  if (!session.requestLock && writesAllFields(await sessions(), settings.atomic))
-    warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
+  const writesAll = !session.requestLock && writesAllFields(await sessions(), settings.atomic)
+  if (writesAll) warnOnce('SOJOURN_ATOMIC_LOCK', ATOMIC_WARNING)
   // If the whole request still owns the lock of this session, the call runs under that.
   const requestLock = session.requestLock?.handle === lock.handle ? session.requestLock : undefined
   const lastLock = sectionLockOf(request) ?? session.requestLock
@@ -115,6 +117,9 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
   if (!usesRequestLock) await lock.take(noop, calledAt)
   let isLost = false
   try {
+    // The request's earlier edits depend on what it has read, so they take their place before it gets newer data.
+    // An atomic session has no order, and its save would bring back the old values.
+    if (lastLock === undefined && !writesAll && session.hasEdits()) await session.save()
     // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
     const dropsEdits = lastLock?.wasWriteRejected === true
     const hasConflict = !(await session.refresh(dropsEdits))
@@ -123,7 +128,7 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     // If the whole request had the lock and has lost it, reject edits that would overwrite those of another request.
     if (hasConflict && !usesRequestLock) requestLock?.rejectConflict()
     if (!usesRequestLock) sectionLocks.set(request, lock)
-    // The request's earlier edits merge as usual. They may contain a login, which can lead to another session.
+    // Any remaining edits are saved now. They may contain a login, which can lead to another session.
     await session.save()
     const isSameSession = (await session.newLock())?.handle === lock.handle
     if (isSameSession) {

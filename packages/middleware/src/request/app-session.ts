@@ -23,7 +23,9 @@ import {
 import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
 import { withOutageStatus } from '../responses/error-status.js'
-import { type Fields, ordinaryField, setOrigin, unreadField } from '../snapshots/unread-fields.js'
+import type { RequestUses } from '../snapshots/request-uses.js'
+import { type Fields, ordinaryField, setOrigin, unreadField, withMissingFields } from '../snapshots/unread-fields.js'
+import type { OpenSessions } from '../store/store-calls.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import { methodOptions, type ReloadOptions, warnOfOption } from './method-options.js'
 
@@ -89,6 +91,7 @@ export type AppSession<T extends object = { [key: string]: AnyData }> = T & Sess
 /** The per-request state to which a session object delegates its methods. `RequestSession` implements it. */
 export interface SessionOwner {
   readonly settings: MiddlewareSettings
+  readonly sessions: OpenSessions
   readonly request: object
   readonly session: AppSession
   /** The id of the stored session, if there is one. */
@@ -219,12 +222,9 @@ export class BaseSession {
     ownerOf(this).remember(duration)
     printShortWarning(unitWarning('remember', duration))
   }
-
-  /** Shows the data in `console.log`, instead of getters. */
-  [Symbol.for('nodejs.util.inspect.custom')]() {
-    return { ...this }
-  }
 }
+
+Object.setPrototypeOf(BaseSession.prototype, withMissingFields(Object.prototype))
 
 export type SessionClass = typeof BaseSession
 
@@ -347,27 +347,29 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
 
 /**
  * Creates a session object.
- * @param data stored data, which is copied if `onCopy` is given. Otherwise, the session takes it over
+ * @param data the session takes it over, unless it was read from the store
  * @param reused an existing session object to empty and refill
+ * @param read given for stored data, which is copied at its first use
  */
 export const createAppSession = (
   Session: SessionClass,
   owner: SessionOwner,
   data: Fields,
   reused?: object,
-  onCopy?: OnCopy,
+  read?: { readonly onCopy: OnCopy; readonly uses: RequestUses },
 ): AppSession => {
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
-  if (onCopy) setOrigin({ session, stored: data as Data, onCopy })
+  if (read) setOrigin({ session, stored: data as Data, onCopy: read.onCopy, uses: read.uses })
   // A slot is a top-level field that may not be decoded yet. Objects stay that way until the app reads them.
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]
     // A key that is already `in` the empty session is the name of a member, and needs special handling.
-    if (key in session) setMemberField(Session, owner, session, key, onCopy ? mutableCopy(data[key], onCopy) : slot)
-    else if (onCopy && typeof slot === 'object' && slot !== null) Object.defineProperty(session, key, unreadField(key))
-    else session[key] = slot
+    if (key in session) {
+      setMemberField(Session, owner, session, key, read ? mutableCopy(data[key], read.onCopy) : slot)
+      read?.uses.read(key)
+    } else Object.defineProperty(session, key, read ? unreadField(key) : ordinaryField(slot))
   }
   return session as unknown as AppSession
 }

@@ -35,6 +35,7 @@ import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { decodeUserAgent } from '../saving/subject.js'
+import { keepsSessionOpen, type RequestUses } from '../snapshots/request-uses.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
 import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
@@ -121,6 +122,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#browserCookies = new BrowserCookies(settings, options, found)
     const initial = state.name === 'displaced' ? state.last : found
     this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
+    if (keepsSessionOpen(request)) this.#saver.uses.detach()
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     if (found) this.touch()
@@ -132,7 +134,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const data = Session.visible(fieldsOf(found))
     const sources = new Sources()
     this.#saver.startFrom({ data, sources })
-    return createAppSession(Session, this, data, reused, sources.add)
+    return createAppSession(Session, this, data, reused, { onCopy: sources.add, uses: this.#saver.uses })
   }
 
   /**
@@ -187,6 +189,11 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   get session(): AppSession {
     return this.#session
+  }
+
+  /** For an adapter that shows the app a copy of the session, and so must report the uses of its fields itself. */
+  get uses(): RequestUses {
+    return this.#saver.uses
   }
 
   /** The id of the stored session. Undefined until it is stored. */
@@ -342,6 +349,7 @@ export class RequestSession implements SessionOwner, SaverContext {
         const { handle } = this
         return handle === undefined ? undefined : new RequestLock(store, handle, this.settings, {})
       },
+      hasEdits: () => this.hasChanges,
       save: async () => {
         const { id } = this
         await this.#save(this.#session, this.#areCookiesFinal)
@@ -388,7 +396,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     // The previous saver's state is read only when the earlier saves are done, because they may change its id.
     const end = () =>
       this.queue.endAll([
-        { state: previousSaver.state, reason: 'logout' },
+        { state: previousSaver.state, reason: 'logout', isVisitor: isRegenerated && previousSaver.isVisitor },
         ...this.#otherCookies(isRegenerated),
         // A session that has already ended here is ended again, because the quorum may not know of that yet.
         ...(quorum && this.found && !previousSaver.live ? this.#logoutsOf([this.found], /* isOptional */ false) : []),

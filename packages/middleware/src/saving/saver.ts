@@ -24,8 +24,9 @@ import {
   withContext,
 } from '@sojourn/core/internal'
 import { refreshFields } from '../snapshots/refresh.js'
+import { RequestUses } from '../snapshots/request-uses.js'
 import { NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
-import type { Fields } from '../snapshots/unread-fields.js'
+import { type Fields, inspecting, watchFields } from '../snapshots/unread-fields.js'
 import {
   getSession,
   type OpenSessions,
@@ -69,6 +70,8 @@ export interface SaverContext {
   readonly found: Session | undefined
   /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
   readonly rebuiltPointer?: string
+  /** True if a change must wait for the linked regions, because the browser's next request cannot name it. */
+  readonly awaitsLinks?: boolean
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Called with SESSION_EXISTS if the id of a new session is or was in use. It may throw a more helpful error. */
@@ -79,9 +82,11 @@ export interface SaverContext {
 class TrackedBase implements Tracked {
   readonly #saver: Saver
   base = NO_DATA
+  uses: RequestUses
 
-  constructor(saver: Saver) {
+  constructor(saver: Saver, random: Random) {
     this.#saver = saver
+    this.uses = new RequestUses(random)
   }
 
   stored(session: Session): void {
@@ -91,7 +96,7 @@ class TrackedBase implements Tracked {
 
 export class Saver {
   readonly #context: SaverContext
-  readonly #tracked = new TrackedBase(this)
+  readonly #tracked: TrackedBase
   readonly ids: NewIds
   state: RequestSessionState
   /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
@@ -100,6 +105,8 @@ export class Saver {
   hasWritten = false
   /** An id that no login may change, because the browser could not get the new one and would lose its session. */
   pinnedId: string | undefined
+  /** True while a save runs under a lock. */
+  isLocked = false
   #hasRefusedLogin = false
   /** True once a visitor's login to a stored session has been dropped, because the headers had been sent. */
   #hasLateLogin = false
@@ -107,6 +114,7 @@ export class Saver {
 
   constructor(context: SaverContext, state: RequestSessionState) {
     this.#context = context
+    this.#tracked = new TrackedBase(this, context.settings.random)
     this.state = state
     this.ids = new NewIds(this, context.settings)
   }
@@ -116,9 +124,15 @@ export class Saver {
     return this.#tracked.base
   }
 
+  /** The fields that the request has used since it has read the session. */
+  get uses(): RequestUses {
+    return this.#tracked.uses
+  }
+
   /** Starts from the data that the app's session object is built from, at the first read or at a reload. */
   startFrom(read: Snapshot): void {
     this.#tracked.base = read
+    this.#tracked.uses = new RequestUses(this.#context.settings.random, this.live?.written)
   }
 
   /**
@@ -128,7 +142,9 @@ export class Saver {
    * @returns false if this request and another one have changed the same field, which the next save must merge
    */
   refresh(sessionObject: Fields, stored: Data, dropped?: Snapshot): boolean {
-    this.#tracked.base = refreshFields(sessionObject, dropped ?? this.base, stored)
+    this.startFrom(inspecting(() => refreshFields(sessionObject, dropped ?? this.base, stored)))
+    watchFields(sessionObject, this.uses, this.#context.rebuiltPointer?.slice(1))
+    if (this.base.data !== stored) this.uses.markStale()
     return this.base.data === stored
   }
 
@@ -143,6 +159,12 @@ export class Saver {
   /** The stored session, while it is live. */
   get live(): Session | undefined {
     return this.state.name === 'live' ? this.state.stored : undefined
+  }
+
+  /** True if the session is stored, and the option `subject` shows that nobody is logged in to it. */
+  get isVisitor(): boolean {
+    const { live } = this
+    return live !== undefined && this.#context.settings.subject !== undefined && live.subject === undefined
   }
 
   /** The stored session whose login a new one is compared with, also after `regenerate`. */
@@ -291,10 +313,11 @@ export class Saver {
   }
 
   /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. */
-  #change(id: string, next: Snapshot): MaybePromise<void> {
+  #change(id: string, next: Snapshot, prevails = this.isLocked): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
-      return changeTracked(sessions, this.#tracked, id, next, options, this.#context.rebuiltPointer)
+      if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
+      return changeTracked(sessions, this.#tracked, id, next, options, prevails, this.#context.rebuiltPointer)
     })
     return andThen(changed, (isWritten) => {
       if (!isWritten) this.#onEnded(id, next)
@@ -338,8 +361,10 @@ export class Saver {
         sessions.replace(id, first.data, this.#replaceOptions(sessions)),
       )
     }
-    // The fields that this request and another one have both changed were left out, and are merged now.
-    if (first.written !== next && this.live) await this.#change(this.live.id, next)
+    if (first.written === next || !this.live) return
+    // The session has the changes of other requests, and the owner now puts this one in an order with them.
+    this.uses.moveToCopy()
+    await this.#change(this.live.id, next, /* prevails */ true)
   }
 
   /** @throws INVALID_DATA unless the user is already logged in to the session with this id */
@@ -361,7 +386,7 @@ export class Saver {
     // A new handle means a new stored document, in which the identities of the old objects and arrays mean nothing.
     if (elevated.handle !== handle) this.#tracked.base = { ...this.base, write: { base: NO_DATA, result: elevated } }
     try {
-      await this.#change(elevated.id, next)
+      await this.#change(elevated.id, next, /* prevails */ true)
     } catch (error) {
       // `isSmall` has accepted the data, but the region's limits are lower. Undo the login: the visitor keeps the old
       // data, under a new id.

@@ -14,7 +14,7 @@ import type { LoginOptions } from './subject.js'
 export interface FirstState {
   /** The data to create it with. */
   readonly data: Data
-  /** The request's part of that data. Unless it is the whole snapshot, a second save must merge the rest. */
+  /** The request's part of that data. Unless it is the request's own snapshot, a second save must follow. */
   readonly written: Snapshot
 }
 
@@ -56,6 +56,6 @@ const withOtherChanges = (base: Snapshot, next: Snapshot, stored: Data): FirstSt
     postponed.set(key, baseValue)
     sources.inherit(baseValue, baseValue, base.sources)
   }
-  const written = postponed.size === 0 ? next : { data: withFields(next.data, postponed), sources }
+  const written = theirs.size === 0 ? next : { data: withFields(next.data, postponed), sources }
   return { data: withFields(next.data, theirs), written }
 }

@@ -4,8 +4,10 @@
  * concurrent requests merge. If it were out of step, the next save would add an increment or an array item twice.
  */
 import {
+  addContext,
   andThen,
   type CreateOptions,
+  changedFields,
   type Data,
   type IsAssigned,
   isPlainObject,
@@ -17,7 +19,8 @@ import {
   rejectOnThrow,
   type Session,
 } from '@sojourn/core/internal'
-import { assignedBetween, type Snapshot, Sources } from '../snapshots/snapshot.js'
+import type { RequestUses } from '../snapshots/request-uses.js'
+import { assignedBetween, NO_DATA, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import { asStored } from '../snapshots/stored-identities.js'
 import { type ResilientSessions, replaceSession, retryIfResponseLost, withAtomicArrays } from '../store/store-calls.js'
 import type { FirstState } from './successor.js'
@@ -26,6 +29,8 @@ import type { FirstState } from './successor.js'
 export interface Tracked {
   /** The data that the request has read or last written, on which its next save builds. */
   base: Snapshot
+  /** The fields that it has used since that read. */
+  readonly uses: RequestUses
   /** Called with the result of each write, even one that too few regions have confirmed. */
   stored(session: Session): void
 }
@@ -69,8 +74,19 @@ export const createTracked = async (
   await writeTracked(tracked, written, () => retryIfResponseLost(create))
 }
 
+/** Brings the base and the uses up to date with the request's previous write. Most requests have none. */
+const settleBase = (tracked: Tracked): Snapshot => {
+  const { write, data } = tracked.base
+  if (write === undefined) return tracked.base
+  tracked.base = asStored(tracked.base)
+  const edited = write.base === NO_DATA ? [] : changedFields(write.base.data, data)
+  tracked.uses.afterWrite(write.result.written, edited, tracked.base.data === write.result.data)
+  return tracked.base
+}
+
 /**
  * Writes the differences between the base and `next`.
+ * @param prevails true for a save that no overlap may drop or undo
  * @param rebuiltPointer the JSON pointer of an object that is rebuilt for each request, and so never counts as assigned
  * @returns false if nothing was written, because the session has ended or expired, or has another id
  */
@@ -80,10 +96,11 @@ export const changeTracked = (
   id: string,
   next: Snapshot,
   options: ReplaceOptions,
+  prevails: boolean,
   rebuiltPointer?: string,
 ): MaybePromise<boolean> => {
-  const base = asStored(tracked.base)
-  tracked.base = base
+  const base = settleBase(tracked)
+  addContext(options, { uses: tracked.uses.forSave(prevails) })
   const byReference = assignedBetween(base, next)
   const isAssigned = rebuiltPointer === undefined ? byReference : ignoringPointer(byReference, rebuiltPointer)
   // Not a spread, whose result would get a new V8 hidden class on each write.

@@ -19,7 +19,7 @@ import {
   slotsOf,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { type Fields, isUnread } from './unread-fields.js'
+import { type Fields, inspecting, isUnread } from './unread-fields.js'
 
 /** Maps each object and array of a snapshot to its *source*: the corresponding one in the app's session object. */
 export class Sources {
@@ -82,7 +82,9 @@ export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot
   // so that it has their sources.
   const unreadSlotOf = (key: string) => (isUnread(session, key, base!.data) ? slotsOf(base!.data)[key] : undefined)
   const onCopy: OnCopy = (copy, original) => sources.add(original, copy)
-  const slots = plainFields(session, onCopy, [], omittedKey, previous && { ...previous, unreadSlotOf })
+  const slots = inspecting(() =>
+    plainFields(session, onCopy, [], omittedKey, previous && { ...previous, unreadSlotOf }),
+  )
   return { data: dataOfSlots(slots), sources }
 }
 
@@ -98,7 +100,7 @@ export const hasSameData = (sessionObject: object, base: Data): boolean => {
   const keys = Object.keys(sessionObject)
   const isSame = (key: string) =>
     isUnread(sessionObject, key, base) || sameInOrder((sessionObject as Data)[key], base[key])
-  return sameKeys(keys, Object.keys(base)) && keys.every(isSame)
+  return sameKeys(keys, Object.keys(base)) && inspecting(() => keys.every(isSame))
 }
 
 /** Returns an own field of a plain object. Any other value has no fields. */

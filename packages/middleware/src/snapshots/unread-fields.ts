@@ -1,11 +1,16 @@
 /**
- * Copies a stored object or array into the app's session object only when the app first reads it (ADR 79). Until then,
- * the field is *unread*: it cannot have changed, so a save need not decode, copy or compare it.
+ * Shows a session's fields through accessors until the app first uses them. That serves two purposes:
+ * - A stored object or array is copied only at its first read (ADR 79). Until then, the field is *unread*: it cannot
+ *   have changed, so a save need not decode, copy or compare it.
+ * - The request's save can say which fields it has read and assigned (ADR 143). A proxy in the prototype chain reports
+ *   the same for missing fields. The session itself is no proxy, because `structuredClone` would refuse it.
  *
  * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that referred to its
  * request would keep that in memory until a full collection (ADR 80).
  */
+import { types } from 'node:util'
 import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
+import type { RequestUses } from './request-uses.js'
 
 export type Fields = Record<string, unknown>
 
@@ -13,8 +18,9 @@ export type Fields = Record<string, unknown>
 interface Origin {
   readonly session: object
   readonly stored: Data
-  readonly onCopy: OnCopy
-  /** The values that were read from a frozen session, which keeps its getters. */
+  readonly onCopy?: OnCopy
+  readonly uses: RequestUses
+  /** The session's own values of fields that still have their getters. They take the place of the stored ones. */
   copies?: Map<string, unknown>
 }
 
@@ -37,8 +43,24 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
 })
 
 /** Lets a session object have unread fields of this data. */
-export const setOrigin = (origin: Origin): void =>
-  void Object.defineProperty(origin.session, ORIGIN, { value: () => origin, configurable: true })
+export const setOrigin = (origin: Origin): void => {
+  origin.uses.isWatched = true
+  Object.defineProperty(origin.session, ORIGIN, { value: () => origin, configurable: true })
+}
+
+/** True while Sojourn itself reads a session object. */
+let isInspecting = false
+
+/** Runs a synchronous function whose uses of session objects are not the app's. */
+export const inspecting = <T>(inspect: () => T): T => {
+  const wasInspecting = isInspecting
+  isInspecting = true
+  try {
+    return inspect()
+  } finally {
+    isInspecting = wasInspecting
+  }
+}
 
 /** The descriptors that all sessions share, by key. The map is emptied when it is full. */
 const fields = new Map<string, PropertyDescriptor>()
@@ -55,32 +77,45 @@ export const unreadField = (key: string): PropertyDescriptor => {
     return read(this, key, get)
   }
   function set(this: object, value: unknown) {
+    noteAssignment(this, key)
     Object.defineProperty(this, key, ordinaryField(value))
   }
   getters.add(get)
   return fields.set(key, { configurable: true, enumerable: true, get, set }).get(key)!
 }
 
+/** A clone with the session's accessors has its own values, so only an assignment to the session counts. */
+const noteAssignment = (receiver: object, key: string): void => {
+  const origin = isInspecting ? undefined : originOf(receiver)
+  if (origin && (receiver === origin.session || types.isProxy(receiver))) origin.uses.assign(key)
+}
+
 /**
- * Copies an unread field's stored value, and makes that an ordinary property.
+ * Returns an unread field's value. An object or array is copied, and becomes an ordinary property if the app reads it.
  * @param receiver the session, a proxy of it, an object that inherits from it, or a clone with the same getter
  */
 const read = (receiver: object, key: string, getter: unknown): unknown => {
   const origin = originOf(receiver)
   if (origin === undefined)
     throw new SojournError('INVALID_DATA', `a copy of the session has no ${key}. Copy it as { ...session }`)
-  const { session, stored, onCopy } = origin
+  const { session, stored, onCopy, uses, copies } = origin
+  const isUsed = !isInspecting && uses.read(key)
+  const isCopied = copies?.has(key) === true
+  const value = isCopied ? copies.get(key) : stored[key]
+  if (typeof value !== 'object' || value === null || (isCopied && receiver === session)) return value
   // A clone from before a reload has an earlier origin.
-  if (originOf(session) === origin && getterOf(session, key) === getter) {
-    const copy = origin.copies?.get(key) ?? mutableCopy(stored[key], onCopy)
-    if (!Reflect.defineProperty(session, key, ordinaryField(copy))) {
-      origin.copies = (origin.copies ?? new Map()).set(key, copy)
+  if (receiver === session || (originOf(session) === origin && getterOf(session, key) === getter)) {
+    const copy = isCopied ? value : mutableCopy(value, onCopy)
+    // The getter stays until the app reads the field, and for good if the session is frozen.
+    const keepsGetter = !isUsed && (receiver === session || types.isProxy(receiver))
+    if (keepsGetter || !Reflect.defineProperty(session, key, ordinaryField(copy))) {
+      origin.copies = (copies ?? new Map()).set(key, copy)
       return copy
     }
     // A proxy shows the ordinary property by now. A clone still has the getter, and must not share the session's value.
     if (receiver === session || getterOf(receiver, key) !== getter) return copy
   }
-  const own = mutableCopy(stored[key], onCopy)
+  const own = mutableCopy(value, isCopied ? undefined : onCopy)
   Reflect.defineProperty(receiver, key, ordinaryField(own))
   return own
 }
@@ -97,4 +132,87 @@ export const isUnread = (object: object, key: string, base: Data): boolean => {
   // Without an origin, the object is a snapshot's data. That has separate slots only if a field is undecoded.
   if (origin === undefined) return slotsOf(object) !== object && slot === slotsOf(object)[key]
   return slot === slotsOf(origin.stored)[key] && !origin.copies?.has(key) && getters.has(getterOf(object, key)!)
+}
+
+/** True for an object that inherits from a result of {@link withMissingFields}. */
+const HAS_TRAPS = Symbol('sojourn.hasTraps')
+
+const INSPECT = Symbol.for('nodejs.util.inspect.custom')
+
+/** Shows the data in `console.log`, instead of getters. */
+function showData(this: object): object {
+  return inspecting(() => ({ ...this }))
+}
+
+const MISSING_FIELD_TRAPS: ProxyHandler<object> = {
+  get(prototype, key, receiver) {
+    if (key === ORIGIN) return undefined
+    if (key === HAS_TRAPS) return true
+    if (key === INSPECT) return Reflect.get(prototype, key, receiver) ?? showData
+    if (typeof key === 'string' && !isInspecting && !(key in prototype)) {
+      const uses = originOf(receiver)?.uses
+      // Every serializer asks for `toJSON` first.
+      if (key === 'toJSON') uses?.willShow(Object.keys(receiver))
+      else uses?.read(key)
+    }
+    return Reflect.get(prototype, key, receiver)
+  },
+  set(prototype, key, value, receiver) {
+    if (typeof key === 'string') noteAssignment(receiver, key)
+    return Reflect.set(prototype, key, value, receiver)
+  },
+}
+
+/** Maps a prototype to the result of {@link withMissingFields}. */
+const watchingPrototypes = new WeakMap<object, object>()
+
+/**
+ * Returns a prototype that inherits from this one, and reports the uses of fields that a session does not have. V8's
+ * `for…in` does not look beyond it.
+ */
+export const withMissingFields = (prototype: object): object => {
+  const known = watchingPrototypes.get(prototype)
+  if (known) return known
+  const watching = new Proxy(Object.create(prototype), MISSING_FIELD_TRAPS)
+  watchingPrototypes.set(prototype, watching)
+  return watching
+}
+
+const NO_FIELDS: Data = {}
+
+/**
+ * Makes an object that already has its fields report their uses from now on. The uses of a frozen one stay unknown.
+ * @param ownKey a field of the middleware, which stays an ordinary property
+ */
+export const watchFields = (session: object, uses: RequestUses, ownKey?: string): void => {
+  if (!Object.isExtensible(session)) return
+  const copies = new Map<string, unknown>()
+  inspecting(() => {
+    for (const key of Object.keys(session)) {
+      const { get, value } = Object.getOwnPropertyDescriptor(session, key)!
+      // Another accessor must stay, so its field counts as read.
+      if (key === ownKey || (get && !getters.has(get))) uses.read(key)
+      else copies.set(key, get ? (session as Fields)[key] : value)
+    }
+  })
+  if (!Reflect.get(session, HAS_TRAPS))
+    Object.setPrototypeOf(session, withMissingFields(Object.getPrototypeOf(session) ?? Object.prototype))
+  setOrigin({ session, stored: NO_FIELDS, uses, copies })
+  for (const key of copies.keys()) Object.defineProperty(session, key, unreadField(key))
+}
+
+/**
+ * Fills an empty object with the fields of another, so that it reports their uses. That is cheaper than
+ * {@link watchFields}, because V8 makes an object a dictionary if one of its values becomes an accessor.
+ * @param session its prototype must come from {@link withMissingFields}
+ */
+export const fillWatched = (session: object, fields: object, uses: RequestUses, ownKey: string): void => {
+  const copies = new Map<string, unknown>()
+  setOrigin({ session, stored: NO_FIELDS, uses, copies })
+  uses.read(ownKey)
+  for (const key of Object.keys(fields)) {
+    const value = (fields as Fields)[key]
+    copies.set(key, value)
+    Object.defineProperty(session, key, key === ownKey ? ordinaryField(value) : unreadField(key))
+  }
 }

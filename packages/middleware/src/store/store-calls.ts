@@ -4,7 +4,6 @@
  */
 import {
   addLineage,
-  andThen,
   applyEdit,
   asUncertain,
   callAsPromise,
@@ -25,23 +24,31 @@ import {
   type ReadOptions,
   type RecentEndsCall,
   type ReplaceOptions,
-  readFromPeers,
   rejection,
   type Session,
   type SessionApi,
   type SyncSessionCalls,
   sameValue,
   type TouchOptions,
+  tryOrUndefined,
   withContext,
 } from '@sojourn/core/internal'
 
-/** A region or a client. Not every version has the synchronous calls, locks and `recentEnds`, so they are optional. */
+/** A region or a client. An app's wrapper may lack the synchronous calls, locks and `recentEnds`, so they are optional. */
 export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall & DeadIdCall>
 
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>
 
-/** Reads a session, synchronously if the store can. */
+/** False for the only region of a cluster. A client does not know, and the getter throws on an app's wrapper. */
+export const mayHavePeers = (sessions: ResilientSessions | undefined): boolean =>
+  tryOrUndefined(() => (sessions as { readonly hasPeers?: boolean }).hasPeers) !== false
+
+/**
+ * Reads a session, synchronously if the store can.
+ * @param isAborted lets a region stop waiting for another process once the request has gone
+ * @param keepsOrder true if later requests must not overtake this one, even after it has gone
+ */
 export const getSession = (
   sessions: ResilientSessions,
   id: string,
@@ -50,23 +57,6 @@ export const getSession = (
   keepsOrder?: boolean,
 ): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id, options, isAborted, keepsOrder) : sessions.get<Data>(id, options)
-
-/**
- * Reads the session of an id that a browser has presented. If this region lacks it, the other regions are asked,
- * because it may not have arrived yet, and its user would be taken for a visitor.
- * @param isAborted lets a region stop waiting for another process once the request has gone
- * @param keepsOrder true if later requests must not overtake this one, even after it has gone
- */
-export const getPresentedSession = (
-  sessions: ResilientSessions,
-  id: string,
-  isAborted?: () => boolean,
-  keepsOrder?: boolean,
-): MaybePromise<Session | undefined> =>
-  andThen(
-    getSession(sessions, id, undefined, isAborted, keepsOrder),
-    (found) => found ?? readFromPeers((options) => getSession(sessions, id, options, isAborted, keepsOrder)),
-  )
 
 /** Renews a session, synchronously if the store can. */
 export const touchSession = (
@@ -119,6 +109,10 @@ export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
 /** Ends a session, and retries if the response is lost. @returns true if it was live */
 export const endSession = (sessions: ResilientSessions, id: string, reason: EndReason): Promise<boolean> =>
   retryIfResponseLost(() => sessions.end(id, { reason }))
+
+/** Ends a session in which nobody is logged in. That is no logout, so it waits for no other region. */
+export const endVisitor = (sessions: ResilientSessions, id: string): Promise<boolean> =>
+  retryIfResponseLost(() => sessions.end(id, withContext({ reason: 'logout' } as const, { isVisitor: true })))
 
 /**
  * Ends a session that has been copied because its user logged in again, and retries if the response is lost.

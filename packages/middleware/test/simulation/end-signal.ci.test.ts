@@ -93,7 +93,7 @@ it("[SIGNAL-2] end signals share one poll, and still abort if the shard's list o
   await us.end(made[0]!.id)
   await us.end(made[299]!.id)
   for (let n = 0; n < MAX_RECENT_ENDS; n++)
-    us.runtime.events.emit('ended', { key: made[299]!.handle, origin: 'local', reason: 'logout' })
+    us.runtime.events.emit('ended', { handle: made[299]!.handle, origin: 'local', reason: 'logout' })
   await sleep(clock, SECOND_MS)
   expect(sockets.filter(({ signal }) => signal.aborted)).toEqual([])
   recentEnds.mockRestore()

@@ -8,6 +8,7 @@
  *    is the random part.
  */
 import {
+  ASK_PEERS_FOR_WRITE,
   andThen,
   type Clock,
   type Duration,
@@ -15,9 +16,9 @@ import {
   KEY_SUBJECT,
   type MaybePromise,
   type Random,
-  readFromPeers,
   type Session,
   type SessionApi,
+  SKIP_PEERS,
   type SyncSessionCalls,
   sessionKey,
 } from '@sojourn/core/internal'
@@ -57,14 +58,19 @@ export class KeyGenerations {
 
   /** Returns the key's live session, if any. */
   find(key: Key): MaybePromise<KeySession | undefined> {
-    return andThen(this.#sessions.getNow<StoredKey>(key.id), (first) => first ?? this.#findLaterGeneration(key))
+    return andThen(
+      this.#sessions.getNow<StoredKey>(key.id, SKIP_PEERS),
+      (first) => first ?? this.#findLaterGeneration(key),
+    )
   }
 
   /** Like {@link find}, but a key of `keyspace.ask` that is not here may be on its way from another region. */
   findForRead(key: Key): MaybePromise<KeySession | undefined> {
     if (!this.#options.asksPeers(key.name)) return this.find(key)
-    const askPeers = () => readFromPeers((options) => this.#sessions.getNow<StoredKey>(key.id, options))
-    return andThen(this.find(key), (session) => session ?? askPeers())
+    return andThen(
+      this.find(key),
+      (session) => session ?? this.#sessions.getNow<StoredKey>(key.id, ASK_PEERS_FOR_WRITE),
+    )
   }
 
   /** Returns the ids of the key's live sessions after the first generation, with the newest last. */

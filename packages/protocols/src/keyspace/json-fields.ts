@@ -81,7 +81,7 @@ interface LeafFormat {
 }
 
 export const TEXT_LEAVES: LeafFormat = { isSame: (text, stored) => normalizeJson(text) === stored, print: String }
-/** The format of older releases, which stored leaves as parsed values. */
+/** The format of the stored field `json`, whose leaves are parsed values. It is only read. */
 export const PARSED_LEAVES: LeafFormat = {
   isSame: (text, stored) => sameValue(JSON.parse(text), stored),
   print: JSON.stringify,

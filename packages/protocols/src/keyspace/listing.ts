@@ -69,7 +69,7 @@ export class Listing {
     if (this.#pausedScans.get(cursor) === scan) this.#pausedScans.delete(cursor)
     const keys: ListedKey[] = []
     for (let remaining = Math.min(count, MAX_PAGE_SESSIONS); !scan.next.done; scan.next = await scan.sessions.next()) {
-      const { key: handle, data } = scan.next.value
+      const { handle, data } = scan.next.value
       const position = Number.parseInt(handle.slice(0, CURSOR_CHARS), 16)
       if (position < cursor) continue
       // A page may end only where the cursor would advance. Otherwise the scan would never finish.

@@ -29,7 +29,7 @@ export type StoredKey = {
   readonly value?: Value
   /** The mergeable fields of a key in `keyspace.merge`. They take precedence where they differ from `value`. */
   readonly fields?: Data
-  /** Older releases wrote this in place of `fields`. */
+  /** Only read: a stored key may have this in place of `fields`. */
   readonly json?: Data
   readonly hash?: Data
 }

@@ -2,7 +2,7 @@
  * Gives a command the archive of a running region. Only the region's processes know the archive's address. That may
  * hold a password or a relative path, so one of them runs the query, and sends only its result.
  */
-import { isSojournError, refuseOption } from '@sojourn/core/internal'
+import { refuseOption } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, type FindOptions, openArchive } from '@sojourn/events'
 import type { Region } from '../region.js'
 import { WholeRegion } from './whole-region.js'
@@ -29,17 +29,14 @@ export const archiveCallsOf = ({ settings }: Region): ArchiveCalls => {
 }
 
 const NO_ARCHIVE =
-  'no running process of this region offers an archive. If the app is stopped, or has an earlier version, give its archive.to as --archive. Otherwise, set that option: it records the sessions that end from then on'
+  'no running process of this region offers an archive. If the app is stopped, give its archive.to as --archive. Otherwise, set that option: it records the sessions that end from then on'
 
 /** Returns the archive of the region's other processes. Its calls throw INVALID_OPTION if none has one. */
 export const remoteArchive = (region: Region): Omit<Archive, 'close'> => {
   const processes = new WholeRegion<ArchiveCalls>(region, {})
   const firstAnswer = async <T>(ask: (id: string) => Promise<T | null | undefined>): Promise<T> => {
     for (const { id } of region.roster.members) {
-      const answer = await ask(id).catch((error: unknown): undefined => {
-        // A server of an earlier version lacks these calls.
-        if (!isSojournError(error, 'LINK_VERSION')) throw error
-      })
+      const answer = await ask(id)
       if (answer !== undefined && answer !== null) return answer
     }
     return refuseOption('location', NO_ARCHIVE)

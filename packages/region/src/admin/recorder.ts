@@ -77,7 +77,8 @@ export class ActivityRecorder {
   }
 
   #sample(at: number): ActivitySample {
-    const { ownShards, sessionCounters, requests } = this.#meter
+    const { region, ownShards, sessionCounters, requests } = this.#meter
+    const { links, sessions, totals } = ownShards.status()
     const increaseOfSessions = (kind: keyof typeof sessionCounters) =>
       this.#increase(kind, addUp([0, ...sessionCounters[kind].samples().map(({ value }) => value)]))
     const calls = requests.buckets().map(({ labels, bound, count: total }): ActivitySample['calls'] => {
@@ -89,13 +90,14 @@ export class ActivityRecorder {
       at,
       calls: addUp([this.#options.takeCommands?.() ?? {}, ...calls]),
       lag: Object.fromEntries(
-        Object.entries(ownShards.status().links).flatMap(([peer, link]) =>
+        Object.entries(links).flatMap(([peer, link]) =>
           shownLagOf(link) === undefined ? [] : [[peer, Math.round(link.lag)]],
         ),
       ),
+      live: { sessions, share: ownShards.shards / region.storage.shards },
       created: increaseOfSessions('created'),
       ended: increaseOfSessions('ended'),
-      expired: increaseOfSessions('expired'),
+      expired: this.#increase('expired', totals.expired ?? 0),
     }
   }
 

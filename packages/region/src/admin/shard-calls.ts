@@ -97,8 +97,18 @@ export const SHARD_CALLS = {
     return digests
   },
   versions: async (replica: Replica, _: ShardIdentity, slice: number, asOf: number) => replica.versions(slice, asOf),
-  inspect: (replica: Replica, _: ShardIdentity, handle: string, pointers: readonly string[]) =>
-    replica.inspect(handle, pointers),
+  inspect: (
+    replica: Replica,
+    _: ShardIdentity,
+    handle: string,
+    pointers: readonly string[],
+    secretHash?: string | null,
+  ) => replica.inspect(handle, pointers, secretHash ?? undefined),
+  /** Returns up to two handles that begin with a prefix, which is enough to tell if it is unique. */
+  handles: async ({ runtime: { store } }: Replica, _: ShardIdentity, prefix: string): Promise<string[]> => {
+    const [keys = []] = store.index.keys(Number.parseInt(prefix.slice(0, 2), 16))
+    return keys.filter((key) => key.startsWith(prefix)).slice(0, 2)
+  },
   latest: latestSessions,
   replication,
   prove,

@@ -6,7 +6,7 @@ import { type AskOwner, askOwners } from '../routing/ask-owners.js'
 
 /**
  * Returns the reports in the order of the shards. It does not wait for a shard's next owner, because the client asks again.
- * @throws LINK_VERSION if an owner is too old for probes; UNAVAILABLE, SHARD_MOVED
+ * @throws UNAVAILABLE, SHARD_MOVED
  */
 export const probeShards = async (
   membership: Membership,

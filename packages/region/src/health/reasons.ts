@@ -11,8 +11,8 @@ export const RESTORED_WITHOUT_PEERS =
   'then restart a server with restoredDangerouslyServeAtOnce. For an app, first restore into an empty location with --dangerously-serve-at-once'
 
 /**
- * Returns the phase and the awaited peers of a shard, also if its owner cannot tell them: a process of an earlier
- * version has no phases, and a command does not know the peers of a restored region.
+ * Returns the phase and the awaited peers of a shard, also if its owner cannot tell them: a command does
+ * not know the peers of a restored region.
  */
 export const withPhase = (status: ReplicaStatus, region: Pick<ShardStart, 'phase' | 'past'>): ShardProgress => {
   const entries = Object.entries(status.links)

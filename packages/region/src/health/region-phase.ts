@@ -199,11 +199,12 @@ export class RegionPhase {
   }
 
   /**
-   * True if the region must be recorded as `filling`. That includes an empty region whose links are refused. Otherwise,
-   * it would look filled, and so healthy, after storing one stray session and restarting.
+   * True if the region must be recorded as `filling`. That includes an empty region whose links are refused or
+   * down. Otherwise, it would look filled, and so healthy, after storing one stray session and restarting.
    */
   get #needsInitialSync(): boolean {
-    if (this.#past === 'empty' && this.#refusedLinks.length > 0) return true
+    const isAlone = ({ links }: ShardProgress) => Object.values(links).every(({ standing }) => standing === 'alone')
+    if (this.#past === 'empty' && (this.#refusedLinks.length > 0 || this.waitingShards?.some(isAlone))) return true
     return this.#past !== 'filled' && this.#shards?.some(({ phase }) => phase === 'filling') === true
   }
 

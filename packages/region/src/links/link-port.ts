@@ -24,7 +24,7 @@ const MAX_ATTEMPTS = 5
 export interface PortRequest {
   readonly linkPort: number
   readonly machine: string
-  /** Asks instead whether it waits to bind the port on this host. Earlier versions ignore that. */
+  /** Asks instead whether it waits to bind the port on this host. */
   readonly offeredHost?: string | undefined
 }
 

@@ -84,7 +84,7 @@ export class RegionLinks {
       acceptedSecret: replica.acceptedSecret && shardSecret(replica.acceptedSecret, linkShard),
       subjectKey: replica.subjectKey ?? secret,
       // The replica always listens, because another process may relay links to it.
-      listen: listen ?? { port: 0 },
+      listen: listen ? { host: listen.host || undefined, port: listen.port } : { port: 0 },
     }
   }
 

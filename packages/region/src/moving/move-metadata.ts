@@ -32,7 +32,7 @@ export interface Reservation {
   readonly id: string
   /** The id of the old location. */
   readonly from: string
-  /** The old location's `StorageLocation.identity`. Earlier versions did not record it. */
+  /** The old location's `StorageLocation.identity`. A stored entry may lack it. */
   readonly source?: string | undefined
   /** The number of moves that the region will have made. */
   readonly moves: number
@@ -175,8 +175,8 @@ export class MoveMetadata {
    * Returns false if the location is no longer kept.
    */
   async undo(departure: Departure): Promise<boolean> {
-    // Earlier versions erase without calling `decideFate`. The metadata entry of the first erased shard shows that they
-    // have begun.
+    // A stored location may have been erased without a decided fate. The metadata entry of its first erased shard
+    // shows that.
     if (departure.keptUntil === undefined || (await this.has('erased-0'))) return false
     if (!(await this.decideFate(departure, 'undone'))) return false
     // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.

@@ -3,7 +3,7 @@
  *
  * A move overwrites its target, so a mistyped `location` could destroy another region. Therefore the target is checked
  * first, and then claimed by a metadata entry, the *reservation*. Its shards are also marked as unfinished, so that no
- * process, not even one of an earlier version, serves a half-filled copy.
+ * process serves a half-filled copy.
  */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'

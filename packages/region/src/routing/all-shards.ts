@@ -23,6 +23,7 @@ import {
   type RecentEndsOptions,
   refuseOption,
   type Session,
+  SKIP_PEERS,
   type SubjectSession,
   type WriteOptions,
 } from '@sojourn/core/internal'
@@ -196,7 +197,7 @@ export class AllShards {
   /** Returns undefined if too few regions answer. */
   async #readFromPeers({ args: [id] }: Call, options: ReadOptions): Promise<Session | undefined> {
     try {
-      return await this.#getUnordered(new Call('get', [id, options]))
+      return await this.#getUnordered(new Call('get', [id, { ...options, ...SKIP_PEERS }]))
     } catch (error) {
       if (isUnanswered(error)) return undefined
       throw error

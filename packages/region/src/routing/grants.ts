@@ -147,9 +147,9 @@ export class Grants {
       for (const key of keys) if (!createdKeys.has(key)) this.#outdated.set(key, expired)
     }
     // A new session has no cache entries. `created` is emitted after `committed`, and before the call is answered.
-    const onCreated = ({ key }: { readonly key: SessionKey }) => {
-      createdKeys.add(key)
-      this.#outdated.delete(key)
+    const onCreated = ({ handle }: { readonly handle: SessionKey }) => {
+      createdKeys.add(handle)
+      this.#outdated.delete(handle)
     }
     shard.on('committed', onCommitted).on('created', onCreated)
     const expired = this.#waitForExpiry(() => {

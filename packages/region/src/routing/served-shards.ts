@@ -80,7 +80,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   #shardOf(call: Call): number {
     const shards = this.#shards()
     if (shards === undefined || shards.count === 1) return 0
-    // A caller of an earlier version leaves it to this process to choose a new session's shard.
+    // A call without a key, such as a `create` that names no id, goes to any shard of this process.
     return call.key === undefined ? (shards.all[0]?.number ?? 0) : shardOf(call.key, shards.count)
   }
 

@@ -59,8 +59,8 @@ export class SubjectLimit {
 
   /** Checks the limit after each login in a replica, and for recent logins that its previous owner may have missed. */
   watch(replica: Replica): void {
-    const onLogin = ({ key, origin }: Pick<SessionEvent, 'key' | 'origin'>) =>
-      replica.inspect(key).then(({ subject }) => this.#enqueue(subject, origin === 'local'), this.#onError)
+    const onLogin = ({ handle, origin }: SessionEvent) =>
+      replica.inspect(handle).then(({ subject }) => this.#enqueue(subject, origin === 'local'), this.#onError)
     replica.on('created', onLogin).on('elevated', onLogin)
     replica.onRecount((key) => replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#onError))
     replica.recent.subjects().then((subjects) => {

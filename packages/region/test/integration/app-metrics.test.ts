@@ -108,7 +108,6 @@ describe('[ADM-9] the metrics of an app', () => {
         'sojourn_shards{region="eu"} 1',
         'sojourn_ready{region="eu"} 1',
         'sojourn_clock_trusted{region="eu"} 1',
-        'sojourn_format{region="eu"} 5',
       ]),
     )
   })

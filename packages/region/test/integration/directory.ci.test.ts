@@ -91,10 +91,10 @@ describe('[PROC-3] a directory of a replica', () => {
 })
 
 describe('[PROC-3] a directory of several shards', () => {
-  it('a replica cannot open a directory of several shards, even if an earlier version created it', async () => {
+  it('a replica cannot open a directory of several shards, even without its file `region`', async () => {
     const location = await place()
     await (await enter(location, { shards: 4 })).close()
-    // Earlier versions compare this name with that of their region.
+    // Replicas compare this name with that of their region.
     expect(JSON.parse(await readFile(join(location, 'region'), 'utf8')).region).toMatch(/^eu .*openRegion/)
     await rm(join(location, 'region'))
     const before = await readdir(location)
@@ -188,7 +188,7 @@ describe('[RUN-4] a region whose processes cannot be listed', () => {
 })
 
 describe('[FAULT-2] a directory that is deleted while it is open', () => {
-  it('a process whose directory is deleted reports a fault, and does not use a new one of the same name', async () => {
+  it('[REGION-24] a process whose directory is deleted reports a fault, fails its calls, and does not use a new one of the same name', async () => {
     const location = await place()
     const old = await enter(location)
     const faults: string[] = []
@@ -201,9 +201,25 @@ describe('[FAULT-2] a directory that is deleted while it is open', () => {
     for (const [name, text] of Object.entries(files)) await writeFile(join(location, name), text)
     await until(() => old.refresh().then(() => faults.length > 0), 'a fault')
     expect(faults[0]).toContain(`${location} was deleted or replaced`)
+    await refuses(old.create({ n: 2 }), 'UNAVAILABLE')
+    expect(old.health().isHealthy).toBe(false)
     await old.close()
     for (const [name, text] of Object.entries(files)) expect(await readFile(join(location, name), 'utf8')).toBe(text)
     expect(await readdir(join(location, 'rows'))).toEqual([])
+  })
+
+  it('[REGION-24] a process goes on serving if its files were touched, or only the link to them was deleted', async () => {
+    const target = await place()
+    const location = `${target}-link`
+    await mkdir(target, { recursive: true })
+    await symlink(target, location)
+    const region = await enter(location)
+    await utimes(join(target, 'shards'), 1, 1)
+    await region.refresh()
+    const { id } = await region.create({ n: 1 })
+    await rm(location)
+    await region.refresh()
+    expect((await region.update(id, { n: 2 })).data).toEqual({ n: 2 })
   })
 })
 

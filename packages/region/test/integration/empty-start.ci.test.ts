@@ -63,7 +63,7 @@ describe('[REGION-3] a new region', () => {
     'a new region does not log its empty start if it is in memory, expects to be empty, or has peers: %j',
     async (options) => {
       const region = await (await place()).enter(options)
-      await region.get(lostId())
+      await region.get(lostId(), { read: 'local' })
       await region.refresh()
       expect([...said, ...warned]).toEqual([])
     },

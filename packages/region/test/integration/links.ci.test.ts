@@ -192,24 +192,18 @@ describe('processes that listen on the same port', () => {
 it.each([
   [426, /answers, but not with a WebSocket.*Upgrade/],
   [403, /answers, but not with a WebSocket.*must allow this region's address/],
-  [502, /"isHealthy":true/],
-])(
-  '[HEALTH-6] an empty region takes its peer for absent only if a proxy says so: status %i',
-  async (status, health) => {
-    await using proxy = createHttpServer((_request, response) => response.writeHead(status).end()).listen(
-      0,
-      '127.0.0.1',
-    )
-    await once(proxy, 'listening')
-    const peers = { us: `ws://127.0.0.1:${(proxy.address() as AddressInfo).port}` }
-    const links = { heartbeat: 100, timeout: 1_000 }
-    await using eu = await openRegion({ region: 'eu', location: await temporary(), secret: SECRET, peers, links })
-    eu.on('fault', () => {})
-    const statuses = () => [...eu.replicas.values()].map((replica) => replica.status().links.us!)
-    await until(() => statuses().every(({ standing, lastError }) => standing === 'alone' && lastError), 'the timeout')
-    await until(() => health.test(JSON.stringify(eu.health())), `${health}`)
-  },
-)
+  [502, /link is down|no link to/],
+])('[HEALTH-6] an empty region says why a proxy gives it no link: status %i', async (status, health) => {
+  await using proxy = createHttpServer((_request, response) => response.writeHead(status).end()).listen(0, '127.0.0.1')
+  await once(proxy, 'listening')
+  const peers = { us: `ws://127.0.0.1:${(proxy.address() as AddressInfo).port}` }
+  const links = { heartbeat: 100, timeout: 1_000 }
+  await using eu = await openRegion({ region: 'eu', location: await temporary(), secret: SECRET, peers, links })
+  eu.on('fault', () => {})
+  const statuses = () => [...eu.replicas.values()].map((replica) => replica.status().links.us!)
+  await until(() => statuses().every(({ standing, lastError }) => standing === 'alone' && lastError), 'the timeout')
+  await until(() => health.test(JSON.stringify(eu.health())), `${health}`)
+})
 
 it('[CATCH-23] a region whose initial sync was interrupted stays unhealthy after a restart without its peer', async () => {
   const links = { heartbeat: 100, timeout: 1_000 }

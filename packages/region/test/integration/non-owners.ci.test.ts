@@ -1,7 +1,7 @@
 /** Processes of one region whose settings differ. */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { statSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core'
@@ -133,23 +133,29 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     await expectStaying([await enter({ session: { maxLifetime: '2d' } }), await enter(), await enter()], [1, 0, 0])
   })
 
+  it.each([
+    ['vw', 'is refused', /pid 7.* runs Sojourn 0\.8 or earlier, and this one \d/],
+    ['', 'joins', undefined],
+  ])('[WIRE-4] beside a process with the flags "%s", a new one %s', async (flags, _, refusal) => {
+    const { location, enter } = await directory()
+    await (await enter(APP)).close()
+    const other = createServer((connection) => connection.destroy()).listen(join(location, 'processes', 'ab.sock'))
+    onTestFinished(() => void other.close())
+    await once(other, 'listening')
+    writeFileSync(join(location, 'processes', 'ab.address'), `ws://ab:0/?role=caller/?5/?0/?7/?${flags}`)
+    if (refusal) await expect(enter(APP)).rejects.toThrow(refusal)
+    else expect((await enter(APP)).status().processes).toHaveLength(2)
+  })
+
   it('a starting process causes no handover before it has published its settings', async () => {
     const { location, enter } = await directory()
-    let stoppedAt: number | undefined
-    const clock = { ...systemClock, now: () => stoppedAt ?? systemClock.now() }
-    const app = await enter({ ...APP, ports: { clock } })
+    const app = await enter(APP)
     const socket = join(location, 'processes', 'ab.sock')
-    stoppedAt = systemClock.now()
     const starting = createServer((connection) => connection.destroy()).listen(socket)
     onTestFinished(() => void starting.close())
     await once(starting, 'listening')
-    stoppedAt = Math.round(statSync(socket).mtimeMs)
     await expectStaying([app], [4])
     expect(app.status().processes).toHaveLength(1)
-    // Only a process of an earlier version stays without settings.
-    stoppedAt += 3_500
-    await app.refresh()
-    expect(app.status().processes).toHaveLength(2)
   })
 
   it.each([

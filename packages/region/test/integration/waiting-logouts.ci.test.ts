@@ -34,6 +34,6 @@ it('[QUO-15] a session makes room while its logout waits, and counts again if it
   const ending = eu.end(id, { write: 'local' })
   const next = await eu.create({}, { subject: 'ada', write: 'local' })
   expect(await ending).toBe(false)
-  expect(await displaced).toMatchObject({ key: next.handle, reason: 'displaced' })
+  expect(await displaced).toMatchObject({ handle: next.handle, reason: 'displaced' })
   proxy.flow()
 })

@@ -8,7 +8,13 @@ afterEach(() => world.close())
 
 /** Two processes of a region whose only peer is down, so that it lags for five seconds. */
 const openTwo = async (shards: number) => {
-  world = new VirtualProcesses('behind', { shards, secret: SECRET, peers: { us: null } })
+  const peers: { us?: null } = {}
+  world = new VirtualProcesses('behind', { shards, secret: SECRET, peers })
+  // An empty region would wait for its peer without a limit.
+  const { region } = await world.open('earlier')
+  for (let count = 0; count < 8; count++) await region.create({})
+  await region.close()
+  peers.us = null
   return [await world.open('first'), await world.open('second')] as const
 }
 

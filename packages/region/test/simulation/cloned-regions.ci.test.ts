@@ -1,4 +1,5 @@
 /** A clone of `eu`, as in staging, claims its name at `us`. Each region has two shards. */
+import { isLackOfData } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
@@ -10,6 +11,9 @@ const EU = 'ws://eu:7100'
 const STAGING = 'ws://staging:7100'
 const DEAD = 'ws://nobody:7100'
 
+const unlessLackOfData = (error: unknown): undefined => {
+  if (!isLackOfData(error)) throw error
+}
 const statusesOf = ({ region }: Running) => [...region.replicas.values()].map((replica) => replica.status())
 const takenAt = (process: Running) => statusesOf(process).flatMap((status) => status.takenAt)
 const refusalsOf = (process: Running) =>
@@ -24,11 +28,12 @@ const start = async (address: string | null, usOptions: Options = {}) => {
     world.open(name, { ...common, region: 'eu', location, peers: { us: 'ws://us:7100' }, ...options })
   const openUs = (name: string, options: Options = {}) =>
     world.open(name, { ...common, location: 'db-us', peers: { eu: address }, ...usOptions, ...options })
-  /** Returns the share of new sessions that get from one process to another. There are enough for every shard. */
+  /** Returns the share of new sessions that get from one process to another. There are enough for every shard. A refused store creates none. */
   const delivered = async (from: Running, to: Running) => {
-    const sessions = await Promise.all(Array.from({ length: 16 }, () => from.region.create({})))
+    const created = await Promise.all(Array.from({ length: 16 }, () => from.region.create({}).catch(unlessLackOfData)))
+    const sessions = created.filter((session) => session !== undefined)
     await world.after(12_000)
-    return (await Promise.all(sessions.map(({ id }) => to.region.get(id)))).filter(Boolean).length / sessions.length
+    return (await Promise.all(sessions.map(({ id }) => to.region.get(id)))).filter(Boolean).length / created.length
   }
   const eu = await openEu('eu-1', 'db-eu')
   const us = await openUs('us-1')
@@ -103,6 +108,7 @@ describe('[REGION-4] a store that has run beside the real one', () => {
     expect(await delivered(successor, us)).toBe(0)
     us.region.removePeer('eu')
     us.region.addPeer('eu', null)
+    await world.until(() => takenAt(successor).length === 0)
     expect(await delivered(successor, us)).toBe(1)
   })
 })
@@ -138,6 +144,7 @@ describe('[REGION-2] two stores with one name', () => {
     await world.after(60_000)
     expect([await delivered(eu, peer), await delivered(second, peer)]).toEqual([1, 0])
     await world.stop(eu)
+    await world.until(() => takenAt(second).length === 0)
     expect(await delivered(second, peer)).toBe(1)
   })
 
@@ -151,6 +158,7 @@ describe('[REGION-2] two stores with one name', () => {
       const real = await openEu('eu-1', 'db-eu')
       await world.after(80_000)
       await world.stop(staging)
+      await world.until(() => takenAt(real).length === 0)
       expect(await delivered(real, us)).toBe(1)
     },
   )

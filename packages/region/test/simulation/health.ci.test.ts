@@ -37,6 +37,9 @@ it('[HEALTH-1] a process is healthy from its opening until it closes, except whi
 
 it('[HEALTH-4] a process stays healthy while another one hands over, or is killed', async () => {
   const { world, open } = start()
+  const earlier = await open('eu-0')
+  await earlier.region.create({})
+  await world.stop(earlier)
   const [staying, closing, killed] = [
     await open('eu-1', ['us']),
     await open('eu-2', ['us']),
@@ -54,8 +57,10 @@ it.each([
   ['does not know it', [], SECRET, 'LINK_REGION'],
 ])('[HEALTH-6] a new region has not caught up while its peer %s, and says why', async (_, known, secret, code) => {
   const { world, open } = start()
-  const eu = await open('eu-1', known)
-  const { id } = await eu.region.create({})
+  const alone = await open('eu-1')
+  const { id } = await alone.region.create({})
+  const peers = Object.fromEntries(known.map((peer) => [peer, `ws://${peer}:7100`]))
+  const eu = await world.restart(alone, { ...alone.options, peers })
   await world.after(10_000)
   const added = [await open('sa-1', ['eu'], secret), await open('sa-2', ['eu'], secret)]
   await world.after(30_000)

@@ -50,14 +50,3 @@ it('[PROC-4] a process whose lease has expired reports why it has no links, and 
   await owner.region.create({}, { timeout: '30s' })
   await world.until(() => isLive(owner, 'us'), 200)
 })
-
-it('[FORMAT-3] a process that is cut off reports no format upgrade that its database has not stored', async () => {
-  const { world, eu, us, setWire } = start()
-  const owner = await eu('eu-1')
-  setWire('block', owner)
-  const peer = await us()
-  await world.until(() => replicaOf(peer)!.format!.current === 5, 2_000)
-  expect(replicaOf(owner)!.format).toEqual({ current: 4, reasons: ['the switch is not stored yet'] })
-  setWire('unblock', owner)
-  await world.until(() => replicaOf(owner)?.format?.current === 5)
-})

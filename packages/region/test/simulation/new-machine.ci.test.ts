@@ -39,6 +39,20 @@ const start = async (shards = 1, oldLocation = 'old', links: RegionOptions['link
   return { world, old, us, ids, openEu, pointAt, liveAt }
 }
 
+it('[REGION-22] a second machine with its own directory fails its calls, until it has replaced the first', async () => {
+  const { world, old, ids, openEu, pointAt, liveAt } = await start()
+  const second = await openEu('new-1', 'new')
+  await world.after(10_000)
+  const refusal = { code: 'UNAVAILABLE', message: expect.stringContaining('need a server or a database') }
+  await expect(second.region.get(ids[0]!)).rejects.toMatchObject(refusal)
+  await expect(second.region.end(ids[0]!)).rejects.toMatchObject(refusal)
+  await expect(second.region.create({})).rejects.toMatchObject(refusal)
+  pointAt('new')
+  await world.stop(old)
+  await world.until(() => isHealthy(second), 60_000)
+  expect(await liveAt(second)).toHaveLength(ids.length)
+})
+
 describe('[REGION-8] a new machine', () => {
   it.each([
     ['after', 0, 1],
@@ -251,7 +265,7 @@ it.each([
     await world.until(() => isHealthy(real), 20_000)
     const { id } = await us.region.create({}, { write: 'all' })
     await world.after(3_000)
-    expect(await staging.region.get(id)).toBeUndefined()
+    await expect(staging.region.get(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   },
 )
 

@@ -135,6 +135,7 @@ describe.each([
   ])('are unhealthy while none can open one of %i shards (peers: %j)', async (shards, peers) => {
     const { world, open, first, write } = await startSharedRegion({ location: 'directory', shards, peers })
     const processes = [first, await open('eu-2', options), await open('eu-3', options), await open('eu-4')]
+    if (peers) await world.open('us-1', { location: 'us', shards, secret: SECRET, peers: { eu: 'ws://eu:7100' } })
     await world.until(() => processes.every(isHealthy))
     await world.after(5_000)
     world.opening = (shard) => {

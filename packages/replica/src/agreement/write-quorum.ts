@@ -3,6 +3,9 @@
  * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes. A peer
  * that is behind confirms each write by itself instead, which its link sends ahead (`peering/sending/overtaking.ts`).
  * So does a peer that is *skipping*: it also acknowledges the commits that it cannot accept, such as those dated far ahead.
+ *
+ * A logout, and a save whose browser cannot name it, also wait for all *linked* regions, at any level. That wait never
+ * fails. It ends for a region whose link is lost, and a region that has missed one is left out until it has caught up.
  */
 import {
   withAnswer as addAnswer,
@@ -20,6 +23,7 @@ import {
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { tooManyWaiting } from '../options.js'
+import type { PeerLink } from '../peering/peer.js'
 
 /** A write that waits for other regions. */
 export interface AwaitedWrite {
@@ -33,6 +37,9 @@ export interface AwaitedWrite {
 interface PendingWrite extends AwaitedWrite {
   readonly commit: CommitResult
   tally: QuorumTally
+  /** The linked regions that it waits for, even beyond its quorum. */
+  readonly linked: Set<string>
+  readonly timeoutMs: number
   readonly timer: Timer
   /** The result of the write, which a QUORUM_UNMET error carries. */
   readonly result: unknown
@@ -40,6 +47,16 @@ interface PendingWrite extends AwaitedWrite {
   readonly caller: object | undefined
   readonly resolve: () => void
   readonly reject: (error: SojournError) => void
+}
+
+/** The regions that a write waits for, and for how long. */
+export interface WriteWait {
+  /** The number of regions without which the write fails. */
+  readonly need: number
+  /** True to wait for the linked regions, too. */
+  readonly awaitsLinks?: boolean | undefined
+  readonly timeoutMs: number
+  readonly caller?: object | undefined
 }
 
 export class WriteQuorum {
@@ -58,6 +75,8 @@ export class WriteQuorum {
    * was sent ahead without having acknowledged it.
    */
   readonly #holders = new WeakMap<CommitResult, readonly string[]>()
+  /** For each link whose region has missed a wait: the commit that it must acknowledge to be waited for again. */
+  readonly #missed = new WeakMap<PeerLink, number>()
   readonly #disconnectedCallers = new WeakSet<object>()
 
   /** @param onWaitStarted called when a write starts to wait for acks */
@@ -71,6 +90,24 @@ export class WriteQuorum {
     return this.#pendingCount
   }
 
+  /** False at a limit. A write that only wants the linked regions then goes on without them. */
+  get hasRoom(): boolean {
+    const { limits } = this.#context.settings
+    return this.#pendingCount < limits.maxPendingQuorums && this.#pendingBytes < limits.maxPendingQuorumBytes
+  }
+
+  /** The linked regions that can be expected to confirm a write. */
+  #promptRegions(): string[] {
+    const { links, settings } = this.#context
+    // A heartbeat that is overdue by a whole timeout counts like a missed wait.
+    const maxSilentMs = settings.heartbeatMs + settings.timeoutMs
+    const isPrompt = (link: PeerLink) =>
+      !link.isPausedByPeer &&
+      link.heartbeat.silentMs <= maxSilentMs &&
+      this.ackedBy(link.peer.region) >= (this.#missed.get(link) ?? 0)
+    return [...links].filter(isPrompt).map(({ peer }) => peer.region)
+  }
+
   /**
    * Commits a write, and resolves when `need` regions have it.
    * @throws OVERLOADED before the commit; QUORUM_UNMET after `timeoutMs`; the errors of the commit
@@ -78,9 +115,7 @@ export class WriteQuorum {
   async run<T>(
     commit: () => CommitResult | Promise<CommitResult>,
     toResult: (committed: CommitResult) => T,
-    need: number,
-    timeoutMs: number,
-    caller?: object,
+    wait: WriteWait,
   ): Promise<T> {
     const { limits } = this.#context.settings
     if (this.#pendingCount >= limits.maxPendingQuorums)
@@ -98,7 +133,7 @@ export class WriteQuorum {
       this.#pendingBytes += resultBytes
       const value = toResult(committed)
       await committed.done
-      await this.#waitForAcks(committed, need, timeoutMs, value, caller)
+      await this.#waitForAcks(committed, wait, value)
       return value
     } finally {
       this.#pendingCount--
@@ -108,10 +143,8 @@ export class WriteQuorum {
 
   #waitForAcks(
     commit: CommitResult,
-    need: number,
-    timeoutMs: number,
+    { need, awaitsLinks, timeoutMs, caller }: WriteWait,
     result: unknown,
-    caller: object | undefined,
   ): Promise<void> {
     const { settings, clock, store, reportFault } = this.#context
     const { sequence, key, otherKeys = [] } = commit
@@ -124,17 +157,22 @@ export class WriteQuorum {
     for (const [region, through] of this.#ackedThrough)
       if (through >= sequence && this.#countsAcksOf(region)) tally = addAnswer(tally, region)
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
-    if (verdictOf(tally) === 'met' || sequence === 0) return Promise.resolve()
+    if (sequence === 0) return Promise.resolve()
+    const isMet = verdictOf(tally) === 'met'
+    const linked = new Set(awaitsLinks ? this.#promptRegions().filter((name) => !tally.answered.includes(name)) : [])
+    if (isMet && linked.size === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
-      return rejection(quorumUnmet(tally, true, result))
+      return isMet ? Promise.resolve() : rejection(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
-      const timer = clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
+      const timer = clock.after(timeoutMs, () => this.#onTimeout(write))
       timer.hold()
       const write: PendingWrite = {
         sequence,
         keys: [key, ...otherKeys],
         commit,
         tally,
+        linked,
+        timeoutMs,
         timer,
         result,
         caller,
@@ -210,26 +248,44 @@ export class WriteQuorum {
     const write = awaited as PendingWrite
     if (!this.#waitingWrites.has(write) || !this.#context.settings.peers.has(region)) return
     write.tally = addAnswer(write.tally, region)
-    if (verdictOf(write.tally) === 'met') this.#settle(write)
+    this.#stopAwaiting(region, write)
   }
 
-  #settle(write: PendingWrite, error?: SojournError): void {
+  /** Ends the waits for a region as a linked one. Its acknowledgement may still count toward a quorum later. */
+  onLinkLost(region: string): void {
+    for (const write of this.#waitingWrites) this.#stopAwaiting(region, write)
+  }
+
+  #stopAwaiting(region: string, write: PendingWrite): void {
+    write.linked.delete(region)
+    if (write.linked.size === 0 && verdictOf(write.tally) === 'met') this.#settle(write)
+  }
+
+  #onTimeout(write: PendingWrite): void {
+    // A caller's own short timeout says nothing about a region.
+    if (write.linked.size > 0 && write.timeoutMs >= this.#context.settings.timeoutMs)
+      for (const link of this.#context.links)
+        if (write.linked.has(link.peer.region)) this.#missed.set(link, write.sequence)
+    this.#settle(write)
+  }
+
+  /** Ends a wait. The write fails if it lacks its quorum. */
+  #settle(write: PendingWrite): void {
     this.#waitingWrites.delete(write)
     this.#holders.set(write.commit, write.tally.answered)
     write.timer.cancel()
-    if (error) write.reject(error)
-    else write.resolve()
+    if (verdictOf(write.tally) === 'met') write.resolve()
+    else write.reject(quorumUnmet(write.tally, true, write.result))
   }
 
   /** Fails the waiting writes of a disconnected caller, as if they had timed out. */
   abandon(caller: object): void {
     this.#disconnectedCallers.add(caller)
-    for (const write of [...this.#waitingWrites])
-      if (write.caller === caller) this.#settle(write, quorumUnmet(write.tally, true, write.result))
+    for (const write of [...this.#waitingWrites]) if (write.caller === caller) this.#settle(write)
   }
 
   /** Fails all waiting writes, because no more acknowledgements will arrive. */
   close(): void {
-    for (const write of [...this.#waitingWrites]) this.#settle(write, quorumUnmet(write.tally, true, write.result))
+    for (const write of [...this.#waitingWrites]) this.#settle(write)
   }
 }

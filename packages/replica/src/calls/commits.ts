@@ -282,11 +282,30 @@ export class Commits {
     const timeoutMs = callTimeoutMs(settings, options.timeout)
     const missed = contextOf(options).priorRead?.missed
     if (missed) return this.priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
-    if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, contextOf(options).caller)
+    const { awaitsLinks, caller } = contextOf(options)
+    if (need > 1 || (awaitsLinks && this.#runtime.links.size > 0 && writes.hasRoom))
+      return writes.run(commit, hookedToResult, { need, awaitsLinks, timeoutMs, caller })
     const committing = commit()
     return isThenable(committing)
       ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))
       : resultOnceJournaled(committing, hookedToResult)
+  }
+
+  /** Like {@link commitAndWait}, for a logout, which a power loss must not undo either. */
+  async commitLogout<T>(
+    options: WriteOptions,
+    commit: () => CommitResult | Promise<CommitResult>,
+    toResult: (committed: CommitResult) => T,
+  ): Promise<T> {
+    let synced: Promise<void> | undefined
+    const result = await this.commitAndWait(options, commit, (committed) => {
+      // The disk works while the other regions are waited for. If that wait fails, its error counts.
+      if (committed.entry) synced = Promise.resolve(committed.done).then(() => this.#runtime.store.syncNow())
+      synced?.catch(() => {})
+      return toResult(committed)
+    })
+    await synced
+    return result
   }
 
   /** Awaits a commit. If its record is corrupt, requests that from the peers and retries once. */
@@ -350,15 +369,17 @@ export class Commits {
     const now = this.#runtime.clock.now()
     const isUnexpired = entry?.state === 'held' && now < entry.expiresAt
     if (!isUnexpired && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
-    return isUnexpired && this.idOpensSession(resolved, entry, now) && this.#mayShow(resolved.key, entry)
-      ? this.toSession<T>(id, resolved.key, entry)
-      : undefined
+    if (isUnexpired && this.idOpensSession(resolved, entry, now) && this.#mayShow(resolved.key, entry))
+      return this.toSession<T>(id, resolved.key, entry)
+    if (entry && this.unknownIds.mayOpenElsewhere(resolved, entry)) this.#runtime.reads.checkStored(resolved.key)
+    return undefined
   }
 
-  /** @throws UNAVAILABLE if the storage has refused a peer's logout of this session */
+  /** @throws UNAVAILABLE if the storage has refused a peer's logout or newer state of this session */
   #mayShow(key: SessionKey, { record }: Entry): true {
     const refused = this.#runtime.intake.refusedLogouts.refusalOf(key, record)
     if (refused) throw refused.refusal
+    this.#runtime.reads.checkStored(key)
     return true
   }
 

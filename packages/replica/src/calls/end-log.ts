@@ -16,8 +16,8 @@ export class EndLog {
 
   constructor({ events, settings }: Runtime) {
     this.#prefix = `${Buffer.from(settings.ports.random.bytes(PREFIX_BYTES)).toString('hex')}.`
-    const add = ({ key }: { readonly key: SessionKey }) => {
-      this.#handles[this.#totalEnds++ % MAX_RECENT_ENDS] = key
+    const add = ({ handle }: { readonly handle: SessionKey }) => {
+      this.#handles[this.#totalEnds++ % MAX_RECENT_ENDS] = handle
     }
     events.on('ended', add)
     events.on('expired', add)

@@ -22,6 +22,7 @@ import {
   nextTimestamp,
   notFound,
   regionsNeeded,
+  withContext,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
@@ -49,6 +50,15 @@ const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
   // This may be the first attempt of the same step-up, whose answer was lost.
   rotated: false,
 }
+
+/** The ends that the store or a login makes on the side. No user is told that they are logged out. */
+const isHousekeeping = (reason: EndReason): boolean => reason === 'rotated' || reason === 'displaced'
+
+/** Makes a logout wait for the linked regions, unless its caller has chosen a level, or knows that it has no user. */
+const withLinkWait = (reason: EndReason, options: WriteOptions): WriteOptions =>
+  options.write !== undefined || isHousekeeping(reason) || contextOf(options).isVisitor
+    ? options
+    : withContext(options, { awaitsLinks: true })
 
 export class Ends {
   readonly #runtime: Runtime
@@ -94,7 +104,7 @@ export class Ends {
 
   #endInOrder(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
     const { store, settings, clock, reads, subjects } = this.#runtime
-    const writeOptions = this.#commits.fetchForWrite(id.key, options)
+    const writeOptions = this.#commits.fetchForWrite(id.key, withLinkWait(reason, options))
     const mustWait = this.#commits.order.isPending(id.key)
     const answer = this.#commits.order.runUntilCommitted([id.key], writeOptions, async (orderedOptions) => {
       let reading = await store.readCommitted(id.key)
@@ -122,11 +132,12 @@ export class Ends {
    */
   #confirmRetired(key: SessionKey, { record }: Entry, options: WriteOptions): MaybePromise<boolean> {
     const { store, settings, subjects } = this.#runtime
-    if (regionsNeeded(options.write ?? settings.write, settings.members, 'write') === 1) return false
+    const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
+    if (need === 1 && !contextOf(options).awaitsLinks) return false
     // A cutoff is a separate record, so the session gets its tombstone now, and not in the background.
     const cutoff = record.kind === 'live' && subjects.cutoffFor(key, record)
     if (cutoff) return this.endByKey(key, cutoff.reason, options)
-    return this.#commits.commitAndWait(
+    return this.#commits.commitLogout(
       options,
       () => store.transact(key, () => NO_SESSION),
       () => false,
@@ -164,7 +175,7 @@ export class Ends {
       if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)
       return this.#unknownEnds.admit(key) ?? addCutoff(undefined, secret!, entry)
     }
-    return this.#commits.commitAndWait(
+    return this.#commits.commitLogout(
       options,
       () => store.transact(idEndKey(key, secret!), decide),
       () => false as const,
@@ -202,14 +213,15 @@ export class Ends {
     }
     const confirmed = (commit: CommitResult): CommitResult =>
       commit.entry && !commit.done ? { ...commit, done: store.confirmStored() } : commit
-    return this.#commits.commitAndWait(
-      options,
-      () => andThen(store.transact(key, decide), confirmed),
-      (commit) => {
-        onCommit?.(commit)
-        return commit.decision.wasVisible === true
-      },
-    )
+    const commit = () => andThen(store.transact(key, decide), confirmed)
+    const wasLive = (committed: CommitResult) => {
+      onCommit?.(committed)
+      return committed.decision.wasVisible === true
+    }
+    const { isVisitor, isOneOfAll } = contextOf(options)
+    return isHousekeeping(reason) || isVisitor || isOneOfAll
+      ? this.#commits.commitAndWait(options, commit, wasLive)
+      : this.#commits.commitLogout(options, commit, wasLive)
   }
 
   /**
@@ -217,14 +229,19 @@ export class Ends {
    * call uses a session before the scan reaches it, that session is ended early, so that the call sees it ended.
    * @param answersWithinMs the time limit of a single call
    */
-  endAll(
+  async endAll(
     reason: EndReason,
-    options: WriteOptions,
+    given: WriteOptions,
     liveKeysIn: (slice: number) => Promise<readonly SessionKey[]>,
     answersWithinMs: number,
   ): Promise<number> {
     const { store, clock, subjects } = this.#runtime
     const { order } = this.#commits
+    const options = withContext(given, { isOneOfAll: true })
+    let lastEnd: CommitResult | undefined
+    const onCommit = (commit: CommitResult) => {
+      lastEnd = commit
+    }
     const endedEarly = new Map<SessionKey, Promise<boolean>>()
     const spared = new Set<SessionKey>()
     const mustEnd = (key: SessionKey, reading: RecordRead) =>
@@ -236,7 +253,7 @@ export class Ends {
       // Set a placeholder first, because ordering the end may call `endEarly` for this key again.
       endedEarly.set(key, NOT_COUNTED)
       const ended = order.runUntilCommitted([key], options, async (orderedOptions) =>
-        mustEnd(key, await store.read(key)) ? this.endByKey(key, reason, orderedOptions) : false,
+        mustEnd(key, await store.read(key)) ? this.endByKey(key, reason, orderedOptions, onCommit) : false,
       )
       // The error is reported later, when the last slice counts this session.
       ended.catch(() => {})
@@ -251,9 +268,9 @@ export class Ends {
       if (spared.has(key)) return NOT_COUNTED
       const earlyEnd = endedEarly.get(key)
       if (earlyEnd) endedEarly.set(key, NOT_COUNTED)
-      return earlyEnd ?? this.endByKey(key, reason, options)
+      return earlyEnd ?? this.endByKey(key, reason, options, onCommit)
     }
-    return order.runEndAll({ endEarly, spared }, () =>
+    const endedCount = await order.runEndAll({ endEarly, spared }, () =>
       endAll({
         clock,
         slices: [...slices, async () => [...endedEarly.keys()]],
@@ -261,5 +278,13 @@ export class Ends {
         stallMs: STALL_MARGIN_MS + answersWithinMs,
       }),
     )
+    // Ends reach the disk and the links in their order, so one wait covers all.
+    const confirmLast = (last: CommitResult) =>
+      this.#commits.commitLogout(
+        withLinkWait(reason, given),
+        () => last,
+        () => endedCount,
+      )
+    return lastEnd ? confirmLast(lastEnd) : endedCount
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Asks the peers about an id in a cookie or a write that opens nothing here (ADR 83).
+ * Asks the peers about an id or a handle that opens nothing here (ADR 83).
  *
  * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
@@ -9,7 +9,15 @@
  * not use up that of the users' cookies.
  */
 import type { Duration, ResolvedId } from '@sojourn/core/internal'
-import { DEFAULT_LIMITS, deferred, isVisible, matchSecret, pause, SojournError } from '@sojourn/core/internal'
+import {
+  DEFAULT_LIMITS,
+  deferred,
+  isVisible,
+  lacksDataError,
+  matchSecret,
+  pause,
+  SojournError,
+} from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
@@ -20,6 +28,8 @@ const UNKNOWN_FOR_MS = 60_000
 const REPORT_INTERVAL_MS = 600_000
 const FLOOD_TEXT =
   'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
+const UNFILLED_TEXT =
+  'this region is new, and has no link from which to get the sessions, so it cannot tell if this one exists. Check the links with `sojourn status`. The first region of a new cluster waits for the second, or starts without `peers`'
 
 type IdState = 'open' | 'ended' | 'unknown'
 type IdSource = 'cookie' | 'write'
@@ -50,8 +60,20 @@ export class UnknownIds {
     this.#perSecond = runtime.settings.limits.maxUnknownIdsPerSecond ?? DEFAULT_LIMITS.maxUnknownIdsPerSecond
   }
 
-  /** Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error. */
+  /**
+   * Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error.
+   * @throws UNAVAILABLE if this region knows that it cannot tell
+   */
   async opensAfterAsking(id: ResolvedId, source: IdSource): Promise<boolean> {
+    if (await this.#opens(id, source)) return true
+    if ((await this.#stateOf(id)) !== 'unknown') return false
+    this.#runtime.reads.checkStored(id.key)
+    if (this.#runtime.links.syncTracker.isEmptyAndAlone)
+      throw lacksDataError(UNFILLED_TEXT, this.#runtime.settings.peers.keys())
+    return false
+  }
+
+  async #opens(id: ResolvedId, source: IdSource): Promise<boolean> {
     const state = await this.#stateOf(id)
     if (state !== 'unknown' || this.#runtime.links.syncTracker.isAlone) return state === 'open'
     const now = this.#runtime.clock.monotonic()

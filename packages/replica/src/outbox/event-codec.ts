@@ -1,6 +1,9 @@
 /**
  * Encodes and decodes outbox events. A journal entry has them in its `annotation`, next to its commits.
  * An event is its kind, key and id, then a tag and a value for each field that is set, and then 0 (see formats.md).
+ *
+ * `origin` has no tag, because version 0.10.0 reads the same journals and refuses an unknown one. It does accept a
+ * repeated tag, and keeps the last value. So `origin` is a first `data` field, followed by the real, possibly empty one.
  */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'
 import { ID_BYTES, newEvent, type OutboxEvent } from './outbox-events.js'
@@ -10,14 +13,15 @@ const REASONS = ['idle', 'absolute', ...END_REASONS] as const
 const TAG = { time: 1, reason: 2, lifetime: 3, subject: 4, login: 5, data: 6, sender: 7 } as const
 
 export const writeEvent = (writer: ByteWriter, event: OutboxEvent): void => {
-  const { kind, key, id, time, reason, lifetime, subject, login, data, sender } = event
+  const { kind, key, id, time, reason, lifetime, subject, login, data, sender, origin } = event
   writer.u8(EVENT_KINDS.indexOf(kind)).hex(key).hex(id)
   if (time !== undefined) writer.u8(TAG.time).f64(time)
   if (reason) writer.u8(TAG.reason).u8(REASONS.indexOf(reason))
   if (lifetime) writer.u8(TAG.lifetime).f64(lifetime.createdAt).f64(lifetime.expiresAt)
   if (subject) writer.u8(TAG.subject).hex(subject.hash).bytes(subject.encrypted)
   if (login) writer.u8(TAG.login).bytes(login)
-  if (data) writer.u8(TAG.data).text(data)
+  if (origin) writer.u8(TAG.data).text(origin)
+  if (origin || data) writer.u8(TAG.data).text(data ?? '')
   if (sender) writer.u8(TAG.sender).hex(sender.feed).f64(sender.at)
   writer.u8(0)
 }
@@ -38,8 +42,10 @@ const readEvent = (reader: ByteReader): OutboxEvent => {
     else if (tag === TAG.lifetime) event.lifetime = { createdAt: reader.f64(), expiresAt: reader.f64() }
     else if (tag === TAG.subject) event.subject = { hash: reader.hex(KEY_BYTES), encrypted: reader.bytes(reader.left) }
     else if (tag === TAG.login) event.login = reader.bytes(reader.left)
-    else if (tag === TAG.data) event.data = reader.text(reader.left)
-    else if (tag === TAG.sender) event.sender = { feed: reader.hex(FEED_BYTES), at: reader.f64() }
+    else if (tag === TAG.data) {
+      event.origin = event.data
+      event.data = reader.text(reader.left) || undefined
+    } else if (tag === TAG.sender) event.sender = { feed: reader.hex(FEED_BYTES), at: reader.f64() }
     else reader.fail('an event has an unknown field')
   return event
 }

@@ -100,7 +100,9 @@ export class EventReader {
     return decodeEvents(bytes).flatMap((stored, index) => {
       if (index < firstIndex || !acceptsKind(filter, stored.kind)) return []
       const event = this.#envelopes.toEvent(stored, selection, time, position + index)
-      const origin = stored.sender ? progress.regionOf(stored.sender.feed) : settings.region
+      // Each region notices an expiry by itself. Its `sender` only delivers it, and may have renewed the session instead.
+      const sender = stored.kind === 'expired' ? undefined : stored.sender
+      const origin = stored.origin ?? (sender ? progress.regionOf(sender.feed) : settings.region)
       return { event, next: { entry, index: index + 1 }, time, origin }
     })
   }

@@ -47,6 +47,10 @@ export interface OutboxEvent {
   data?: string | undefined
   /** Undefined if this region delivers the event. */
   sender?: Sender | undefined
+  /** The feed in which the event happened, if the record says so. It is not stored. */
+  author?: FeedId | undefined
+  /** The region of `author`. Undefined if that is the region which delivers the event. */
+  origin?: string | undefined
 }
 
 /** Creates an event with all fields set, so that all events share one hidden class in V8. */
@@ -61,7 +65,14 @@ export const newEvent = (kind: OutboxEvent['kind'], key: SessionKey, id: string)
   login: undefined,
   data: undefined,
   sender: undefined,
+  author: undefined,
+  origin: undefined,
 })
+
+const withAuthor = (event: OutboxEvent, author: FeedId | undefined): OutboxEvent => {
+  event.author = author
+  return event
+}
 
 /** Derives an event's id. `cause` distinguishes the event from others of the same kind and session. */
 export const eventId = (kind: EventKind, key: string, cause: string | number): string =>
@@ -131,6 +142,13 @@ const updateEvent = (key: SessionKey, record: LiveRecord, head: string): OutboxE
   return event
 }
 
+/** A record names no creator, so the author is the region of the login or, without one, of the last use. */
+const creationEvent = (key: SessionKey, record: LiveRecord): OutboxEvent => {
+  const { createdAt } = record.limit
+  const { timestamp } = record.identity?.authentication ?? record.idle
+  return withAuthor(eventOf('created', key, createdAt, record, createdAt), timestamp.actor)
+}
+
 /** Returns the events that lead from one state of a record to the next. A merge of several writes can yield several. */
 export const transitionEvents = (
   key: SessionKey,
@@ -142,25 +160,24 @@ export const transitionEvents = (
     const { reason, timestamp } = after.end
     // A session above the subject's limit is ended by each region under its own timestamp, so the id omits the
     // timestamp.
-    return [
-      eventOf('ended', key, reason === 'displaced' ? reason : timestampText(timestamp), before, timestamp.time, reason),
-    ]
+    const cause = reason === 'displaced' ? reason : timestampText(timestamp)
+    return [withAuthor(eventOf('ended', key, cause, before, timestamp.time, reason), timestamp.actor)]
   }
-  if (before === undefined) return [eventOf('created', key, after.limit.createdAt, after)]
+  if (before === undefined) return [creationEvent(key, after)]
   const events = identityEvents(key, before, after)
   for (const head of newHeads(after, before)) events.push(updateEvent(key, after, head))
   return events
 }
 
-const identityEvents = (
-  key: SessionKey,
-  { identity: previousIdentity }: LiveRecord,
-  after: LiveRecord,
-): OutboxEvent[] => {
+const identityEvents = (key: SessionKey, before: LiveRecord, after: LiveRecord): OutboxEvent[] => {
   const login = after.identity?.authentication
-  if (login && compareAuthentications(previousIdentity?.authentication, login) !== 0)
-    return [eventOf('elevated', key, timestampText(login.timestamp), after, login.timestamp.time)]
-  return newSecrets(after.identity?.credentials, previousIdentity?.credentials).map((secret) =>
-    eventOf('rotated', key, secret, after),
-  )
+  if (login && compareAuthentications(before.identity?.authentication, login) !== 0) {
+    const { timestamp } = login
+    return [withAuthor(eventOf('elevated', key, timestampText(timestamp), after, timestamp.time), timestamp.actor)]
+  }
+  return newSecrets(after.identity?.credentials, before.identity?.credentials).map(({ secret, added }) => {
+    // A secret names no author, but a rotation often renews the session, too.
+    const { time, actor } = after.idle.timestamp
+    return withAuthor(eventOf('rotated', key, secret, after, added), time === added ? actor : undefined)
+  })
 }

@@ -8,6 +8,7 @@ import { applyItem, dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojou
 import type { Commit, Entry, Origin, RecordRead, RecordStore, TransactOptions } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
 import { maxMergedBytesOf } from '../options.js'
+import type { ReplicationProgress } from '../peering/sync/replication-progress.js'
 import type { AnnouncedSessions } from './announced.js'
 import { writeEvent } from './event-codec.js'
 import {
@@ -27,8 +28,12 @@ const REUSE_PERIOD_MS = 1_000
 /** A new store remembers this many expired sessions, which should outlast its initial sync. */
 const MAX_EXPIRED_KEYS = 10_000
 
+interface RecorderContext extends ReplicaContext {
+  readonly progress: Pick<ReplicationProgress, 'regionOf'>
+}
+
 export class Recorder {
-  readonly #context: ReplicaContext
+  readonly #context: RecorderContext
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** All sessions that have ever expired in this store. Undefined after a restart, or once they are too many. */
@@ -37,7 +42,7 @@ export class Recorder {
   readonly #overtaken: OvertakenSessions
   #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
-  constructor(context: ReplicaContext, announced: AnnouncedSessions) {
+  constructor(context: RecorderContext, announced: AnnouncedSessions) {
     const { store, settings } = context
     // Data that no reader's filter allows is not recorded.
     const filters = [settings.events, ...settings.events.sinks.filter(({ records }) => !records)]
@@ -189,7 +194,15 @@ export class Recorder {
     const { store } = this.#context
     event.sender = sender
     event.data = entry && selectedDataJson(store, entry, this.#selections.get(event.kind))
+    event.origin = this.#originOf(event)
     writeEvent(store.annotations.out, event)
+  }
+
+  /** Returns the region in which an event happened, unless that region delivers it. A relay also delivers events. */
+  #originOf({ author, sender }: OutboxEvent): string | undefined {
+    const { store, settings, progress } = this.#context
+    if (author === undefined || author === (sender?.feed ?? store.actor)) return undefined
+    return this.#ownFeeds.has(author) ? settings.region : progress.regionOf(author)
   }
 }
 

@@ -16,7 +16,7 @@ export const reportReuse = (context: AutomaticEndsContext, key: SessionKey): voi
   const { settings, clock, events, outbox, totals, reportFault } = context
   totals.reused++
   outbox.recordReuse(key).catch(reportFault)
-  events.emit('reused', { handle: key, key, origin: 'local' })
+  events.emit('reused', { handle: key, origin: 'local' })
   if (settings.reuse === 'end') clock.soon(() => endAutomatically(context, key, 'reused').catch(reportFault))
 }
 

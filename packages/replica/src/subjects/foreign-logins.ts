@@ -1,6 +1,6 @@
 /**
  * Notices *foreign logins*: live sessions whose subject (user) was stored under another `subjectKey`, so that no logout
- * finds them. They follow a restore or a restart with the wrong key, or come from a peer of an earlier version. The
+ * finds them. They follow a restore or a restart with the wrong key. The
  * encrypted subject of each login proves its key, so this also works for data that has no fingerprint (ADR 76).
  */
 import { encryptedSubjectIn, isVisible, type SessionKey, type SessionRecord, warnOnce } from '@sojourn/core/internal'

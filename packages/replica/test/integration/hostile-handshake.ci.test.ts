@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp } from 'node:net'
 import type { LinkChange } from '@sojourn/replica'
-import { computeProof, encodeMessage, LINK_DIALECT, LINK_MAGIC, type Message, type Transcript } from '@sojourn/wire'
+import { computeProof, encodeMessage, LINK_MAGIC, LINK_OFFER, type Message, type Transcript } from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { attend, authenticate, connect, greetOf, helloOf, hex, linkAs, type Remote } from '#support/hostile/peer.js'
@@ -55,7 +55,7 @@ describe('unauthenticated callers', () => {
   say('a frame longer than a `greet`', 'FRAME_TOO_LARGE', () => [randomBytes(2_000)])
   say('a frame beyond maxFrameBytes', 'FRAME_TOO_LARGE', () => [randomBytes(MAX_FRAME_BYTES + 1)])
   say('another version', 'LINK_VERSION', () => [
-    encodeMessage({ ...greetOf('b'), min: LINK_DIALECT.newest + 1, max: LINK_DIALECT.newest + 7 }),
+    encodeMessage({ ...greetOf('b'), min: LINK_OFFER.max + 1, max: LINK_OFFER.max + 7 }),
   ])
   say('versions that are none', 'LINK_VERSION', () => [encodeMessage({ ...greetOf('b'), min: 2, max: 1 })])
   say('many capabilities', 'LINK_VERSION', () => [
@@ -98,7 +98,7 @@ describe('unauthenticated callers', () => {
 
   /** Both sides know the secret; a message is changed on its way. */
   const changed: [string, (greet: Message & { type: 'greet' }) => Message & { type: 'greet' }][] = [
-    ['the version', (greet) => ({ ...greet, max: 1 })],
+    ['the version', (greet) => ({ ...greet, max: greet.max + 1 })],
     ['the oldest version', (greet) => ({ ...greet, min: 2 })],
     ['the capabilities', (greet) => ({ ...greet, capabilities: [] })],
   ]
@@ -132,10 +132,26 @@ describe('unauthenticated callers', () => {
     },
   )
 
-  test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
+  test.each([
+    ['an older', 1, 8],
+    ['a newer', 10, 11],
+  ])('[HOST-1] [WIRE-4] a region refuses %s caller, and names the versions of both', async (_, min, max) => {
     const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min: 10, max: 11 }))
-    expect(remote.ended?.reason).toContain('the other side speaks versions 10 to 11, this side versions 1 to 9')
+    await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min, max }))
+    expect(remote.ended?.reason).toContain(
+      `versions ${min} to ${max}, and the listener version 9. Upgrade the older one`,
+    )
+  })
+
+  test('[WIRE-4] a region links with a later release, which names no capabilities', async () => {
+    const peer = await linkAs(a, 'b', {}, { max: LINK_OFFER.max + 1, capabilities: [] })
+    await expectService()
+    await peer.next('segment')
+    expect(a.status().links.b!.version).toBe(LINK_OFFER.max)
+    expect(peer.received.map(({ type }) => type)).not.toContain('format')
+    peer.socket.terminate()
+    await until(() => a.status().links.b!.state === 'down', 'the link to be gone')
+    await expectService()
   })
 
   test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
@@ -282,7 +298,7 @@ describe('hostile listeners', () => {
   /** A peer that knows the secret, and proves this name and this side. */
   const proving = (region: string, side: 'listener' | 'dialer', more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) => {
-      const listener = { version: 2, capabilities: [], region, nonce: hex(32), ...more }
+      const listener = { version: LINK_OFFER.max, capabilities: [], region, nonce: hex(32), ...more }
       remote.send({ type: 'prove', ...listener, proof: computeProof(SECRET, side, { dialer: greet, listener }) })
     }
   }
@@ -300,14 +316,18 @@ describe('hostile listeners', () => {
       'a made-up proof',
       'LINK_SECRET',
       (remote) =>
-        remote.send({ type: 'prove', version: 2, capabilities: [], region: 'b', nonce: hex(32), proof: hex(32) }),
+        remote.send({
+          type: 'prove',
+          version: LINK_OFFER.max,
+          capabilities: [],
+          region: 'b',
+          nonce: hex(32),
+          proof: hex(32),
+        }),
     ],
-    [
-      'an older version, to a `greet` that was changed on the way',
-      'LINK_SECRET',
-      provingTo({ max: 1, capabilities: [] }, { version: 1 }),
-    ],
+    ['its version, to a `greet` whose versions were changed on the way', 'LINK_SECRET', provingTo({ min: 1 })],
     ['no capabilities, to a `greet` that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
+    ['an older version', 'LINK_VERSION', proving('b', 'listener', { version: LINK_OFFER.min - 1 })],
     ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 10 })],
     ['a capability that it did not name', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['flight'] })],
     ['a capability twice', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['digest', 'digest'] })],

@@ -212,8 +212,9 @@ describe('hostile authenticated peers', () => {
         for (let index = 0; index < 50_000; index++) peer.socket.ping(randomBytes(125))
       }))
     test('[BOUND-1] a region keeps serving when a peer asks it to resend from beyond its last write, or repeatedly from the start', async () => {
-      peer.send({ type: 'resume', epoch: 1, from: Number.MAX_SAFE_INTEGER, linked: [] })
-      for (let round = 0; round < 500; round++) peer.send({ type: 'resume', epoch: 1, from: 0, linked: [] })
+      peer.send({ type: 'seek', scanned: 0, isPaused: false, epoch: 1, from: Number.MAX_SAFE_INTEGER, linked: [] })
+      for (let round = 0; round < 500; round++)
+        peer.send({ type: 'seek', scanned: 0, isPaused: false, epoch: 1, from: 0, linked: [] })
       await expectService()
       expect(a.status().links.b!.bufferedBytes).toBeLessThan(8 * MAX_BUFFERED)
       const from = peer.received.length

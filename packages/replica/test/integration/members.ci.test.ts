@@ -25,11 +25,11 @@ describe('[MEM-1] addPeer', () => {
     await using d = await alone('d', { a: urlOf(regions.a), b: urlOf(regions.b), c: null })
     // d connects to a and b, which do not have it as a peer yet.
     await until(() => regions.a.status().totals.refused.LINK_REGION, 'd to be refused')
-    expect(await d.get(id)).toBeUndefined()
+    await expect(d.get(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 
     regions.a.addPeer('d', urlOf(d))
     regions.b.addPeer('d', urlOf(d))
-    await until(async () => await d.get(id), 'the session to reach d')
+    await until(() => d.get(id, { read: 'local' }), 'the session to reach d')
     // a, b and d are a majority of four.
     await regions.a.increment(id, '/n', 1, { write: 3, timeout: '10s' })
     expect((await regions.b.get(id, { read: 'majority' }))!.data.n).toBe(2)

@@ -25,7 +25,6 @@ const cases = fc.record({
     fc.record({
       state: fc.constantFrom('sound', 'sound', 'sound', 'sound', 'unverified', 'unverified', 'corrupt', 'unlinked'),
       revision: revisions,
-      capabilities: fc.constantFrom<string[][]>([], ['lanes'], ['lanes', 'keys']),
     }),
     { minLength: 1, maxLength: 4 },
   ),
@@ -46,8 +45,7 @@ const regionOf = ({ local, peers }: Pick<Case, 'local' | 'peers'>, journalWrite 
   const links = peers.map((each, index) => {
     const sent: string[] = []
     const send = ({ type }: { type: string }) => sent.push(type)
-    const can = (name: string) => each.capabilities.includes(name)
-    return { ...each, peer: { region: String(index) } as Peer, sent, send, can, phase: 'unasked' }
+    return { ...each, peer: { region: String(index) } as Peer, sent, send, phase: 'unasked' }
   })
   const mergeRecords = async ([{ record }]: [{ record: Uint8Array }]) => {
     await journalWrite()
@@ -126,7 +124,7 @@ const play = async (given: Case) => {
     const link = links[pick % links.length]!
     const { peer, sent } = link
     const isAwaited = link.phase === 'asked'
-    if (isAwaited) assert.deepEqual(sent.splice(0), [typeof level !== 'number' && link.can('lanes') ? 'search' : 'ask'])
+    if (isAwaited) assert.deepEqual(sent.splice(0), [typeof level === 'number' ? 'ask' : 'search'])
     else assert.deepEqual(sent, [])
     if (isAwaited && event !== 'reconnects') link.phase = event === 'responds' ? 'responded' : 'lost'
     const { readable, revision, awaited } = predict(given, links)
@@ -155,7 +153,7 @@ test('[QUO-1] [QUO-3] a read whose merges overlap counts each region once its re
   const turns = fc.shuffledSubarray([0, 0, 1, 1, 2, 2], { minLength: 6 })
   return fc.assert(
     fc.asyncProperty(turns, fc.integer({ min: 2, max: 4 }), fc.subarray([0, 1, 2]), async (order, need, failing) => {
-      const peers = [2, 3, 4].map((revision) => ({ state: 'sound' as const, revision, capabilities: [] }))
+      const peers = [2, 3, 4].map((revision) => ({ state: 'sound' as const, revision }))
       const endMerge = new Map<number, () => void>()
       let turn = 0
       const journalWrite = () =>

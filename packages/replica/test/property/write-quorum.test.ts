@@ -67,9 +67,7 @@ test('[QUO-1] [QUO-2] [QUO-5] [QUO-7] a write waits exactly until enough members
             .run(
               () => commit,
               () => 'confirmed',
-              need,
-              1,
-              caller,
+              { need, timeoutMs: 1, caller },
             )
             .catch(({ code, mayHaveApplied }) => (mayHaveApplied ? `${code}, but stored` : code))
             .then((actual) => Object.assign(write, { actual }))

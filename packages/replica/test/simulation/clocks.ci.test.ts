@@ -155,7 +155,7 @@ describe('[CLOCK-2] deadlines from a wrong clock', () => {
     await scenario.expectConverged()
     for (const other of ['us', 'ap']) {
       expect(scenario.at(other).status().totals.refusedItems).toBeGreaterThan(0)
-      expect(await scenario.at(other).get(id)).toBeUndefined()
+      expect(await scenario.at(other).get(id, { read: 'local' })).toBeUndefined()
     }
     expect(scenario.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
 

@@ -26,7 +26,7 @@ import { until } from '#support/until.js'
 
 /**
  * The session is changed concurrently: the links are cut, eu does the first operation and us the second, and the links
- * heal. All three regions must then agree on the result in the table below, from which the tables of docs/reference/conflicts.md
+ * heal. All three regions must then agree on the result in the table below, from which the tables of docs/internals/merges.md
  * are generated.
  */
 
@@ -265,7 +265,7 @@ describe('expiry across regions', () => {
 
 // The documentation page.
 
-const PAGE = new URL('../../../../docs/reference/conflicts.md', import.meta.url)
+const PAGE = new URL('../../../../docs/internals/merges.md', import.meta.url)
 
 const DATA = OPS.slice(OPS.indexOf('set a field'), OPS.indexOf('increment'))
 const CALLS = ['end', 'rotate', 'elevate', 'idle expiry', 'absolute expiry'] as const
@@ -294,7 +294,7 @@ const TABLES: { readonly [mark: string]: () => string } = {
     ]),
 }
 
-it('[MATRIX-2] the tables of docs/reference/conflicts.md match the tested outcomes', async () => {
+it('[MATRIX-2] the tables of docs/internals/merges.md match the tested outcomes', async () => {
   // Statements of the page outside its tables.
   for (const x of [...DATA, 'touch' as const])
     expect([cellOf(x, 'increment'), cellOf(x, 'touch')]).toEqual(['both stay', 'both stay'])

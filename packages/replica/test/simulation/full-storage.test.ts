@@ -49,7 +49,7 @@ const start = async () => {
 }
 
 describe('[ROOM-6] a storage that refuses every write', () => {
-  it('[ROOM-7] two regions that fill during a partition serve all sessions but the logged-out ones, and recover', async () => {
+  it('[ROOM-7] two regions that fill during a partition serve all sessions that the other has not changed, and recover', async () => {
     const { time, network, eu, us, done, login, read, fullParts } = await start()
     const [kept, changed, ended] = [await login(eu, 'ada'), await login(eu, 'bob'), await login(eu, 'cy')]
     await time.advance(500)
@@ -62,7 +62,10 @@ describe('[ROOM-6] a storage that refuses every write', () => {
     const readAll = async (replica: Replica) => (await read(replica, kept, changed, ended, onlyInEu)).join(' ')
     for (const ms of [2_000, 30_000]) {
       await time.advance(ms)
-      expect([await readAll(eu), await readAll(us)]).toEqual(['1 1 ended UNAVAILABLE', '1 2 UNAVAILABLE ended'])
+      expect([await readAll(eu), await readAll(us)]).toEqual([
+        '1 UNAVAILABLE ended UNAVAILABLE',
+        '1 2 UNAVAILABLE UNAVAILABLE',
+      ])
     }
     expect(eu.status().links.us).toMatchObject({ state: 'lagging', standing: 'alone' })
 

@@ -35,7 +35,9 @@ it('[CONFLICT-1] a region counts an edit lost to a concurrent write, and emits i
   await replica.update(id, { step: 'b' })
   const key = await overlap(replica, 'wizard', 'step')
   await until(() => emitted.length > 0, 'the event')
-  expect(emitted).toEqual([{ handle: key, key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten' }])
+  expect(emitted).toEqual([
+    { handle: key, origin: 'local', pointer: '/wizard/step', kind: 'overwritten', option: 'lock' },
+  ])
   expect(replica.status()).toMatchObject({ conflicts: { '/wizard/step': 1 }, totals: { conflicts: 1 } })
 })
 
@@ -48,7 +50,7 @@ it('[CONFLICT-1] a conflict between regions names the other region, and is not c
   regions.healAll()
   await regions.settled()
   await until(() => emitted.length > 0, 'the event')
-  expect(emitted).toEqual([{ handle, key: handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
+  expect(emitted).toEqual([{ handle, origin: 'us', pointer: '/theme', kind: 'overwritten' }])
   await regions.reopen('eu')
   await regions.settled()
   expect(regions.eu.status().totals.conflicts).toBe(0)
@@ -62,7 +64,7 @@ it('[CONFLICT-1] a region with several processes and shards emits each conflict 
   await until(() => first.refresh().then(() => second.replicas.size === 2), 'half of the shards to move')
   const keys = await Promise.all(Array.from({ length: 12 }, () => overlap(second, 'step')))
   await until(() => emitted.flat().length >= keys.length, 'the events')
-  expect(emitted.flatMap((events) => events.map(({ key }) => key)).sort()).toEqual(keys.sort())
+  expect(emitted.flatMap((events) => events.map(({ handle: key }) => key)).sort()).toEqual(keys.sort())
   const statuses = [first, second].flatMap(({ replicas }) => [...replicas.values()].map((each) => each.status()))
   expect(joinStatuses('eu', statuses)).toMatchObject({ conflicts: { '/step': 12 }, totals: { conflicts: 12 } })
 })
@@ -99,30 +101,21 @@ it('[CONFLICT-2] the status keeps only the most frequent conflict pointers, and 
   const texts = warning.mock.calls.map(([text]) => String(text))
   expect(new Set(texts).size).toBe(20)
   expect(texts).toHaveLength(20)
-  expect(texts[0]).toMatch(/field \/often was lost.*`atomic`.*`lock`.*`merge`.*`counters`/)
+  expect(texts[0]).toMatch(/field \/often was lost.*`lock`/)
   expect(texts.join()).not.toContain(' value')
 })
 
-it('[CONFLICT-2] the conflict warning does not recommend `merge` for a field that is already declared in it', async () => {
-  vi.resetModules()
-  const { openReplica } = await import('@sojourn/replica')
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { merge: ['/cart'] } })
-  const { id } = await replica.create({})
-  await replica.update(id, { step: 1 }, { merge: ['/wishes'] })
-  for (const key of ['cart', 'wishes', 'others']) await overlap(replica, key, 'note')
-  await until(() => replica.status().totals.conflicts === 3, 'the counts')
-  expect(warning.mock.calls.map(([text]) => String(text).includes('`merge`'))).toEqual([false, false, true])
-})
-
-it('[CONFLICT-2] the conflict warning does not recommend `atomic` for a field that is already atomic', async () => {
-  vi.resetModules()
-  const { openReplica } = await import('@sojourn/replica')
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { atomic: ['/order'] } })
-  const { id } = await replica.create({})
-  await replica.update(id, { step: 1 }, { atomic: ['/address'] })
-  for (const key of ['order', 'address', 'profile']) await overlap(replica, key, 'note')
-  await until(() => replica.status().totals.conflicts === 3, 'the counts')
-  expect(warning.mock.calls.map(([text]) => String(text).includes('`atomic`'))).toEqual([false, false, true])
-})
+it.each(['merge', 'atomic'])(
+  '[CONFLICT-2] the warning recommends `merge` for no object that is in `%s`',
+  async (option) => {
+    vi.resetModules()
+    const { openReplica } = await import('@sojourn/replica')
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { [option]: ['/cart'] } })
+    const { id, data: base } = await replica.create({ cart: 0, wishes: 0, others: 0 })
+    await replica.update(id, { cart: 1, wishes: 1, others: 1 })
+    await replica.replace(id, { cart: { n: 2 }, wishes: { n: 2 }, others: { n: 2 } }, { base, [option]: ['/wishes'] })
+    await until(() => replica.status().totals.conflicts === 3, 'the counts')
+    expect(warning.mock.calls.map(([text]) => String(text).includes('declare merge'))).toEqual([false, false, true])
+  },
+)

@@ -1,5 +1,5 @@
 /** Tests a region that lags behind a peer after a gap in their link, and ids that have not arrived. */
-import { readFromPeers, withContext } from '@sojourn/core/internal'
+import { withContext } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
@@ -64,7 +64,7 @@ const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => 
   }
 }
 
-const presented = (replica: Replica, id: string) => readFromPeers((read) => replica.getNow(id, read))
+const presented = (replica: Replica, id: string) => replica.get(id)
 
 describe('[CATCH-4] a gap in a link', () => {
   it('[CATCH-21] a region is lagging until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
@@ -116,7 +116,7 @@ describe('[CATCH-10] having caught up', () => {
     const { time, eu, us, done, heal, crowd } = await linked(true)
     await crowd()
     await done(us.create({}))
-    expect(await us.isCaughtUp()).toBe(true)
+    expect(await us.isCaughtUp()).toBe(false)
     await heal()
     await time.advance(4 * LATENCY_MS)
     expect([await eu.isCaughtUp(), await us.isCaughtUp()]).toEqual([true, false])
@@ -124,13 +124,13 @@ describe('[CATCH-10] having caught up', () => {
 })
 
 describe('[CATCH-11] an id that opens nothing here', () => {
-  it('a presented id finds its session or login behind a backlog, while a plain read does not ask', async () => {
+  it('a presented id finds its session or login behind a backlog, while a local read does not ask', async () => {
     const { time, eu, us, done, crowd } = await linked()
     const guest = await done(eu.create({}))
     await time.advance(500)
     await crowd()
     for (const { id } of await done(Promise.all([eu.create({}), eu.elevate(guest.id, { subject: 'ada' })])))
-      expect([us.getNow(id), await done(presented(us, id))]).toMatchObject([undefined, { id }])
+      expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])
   })
 
   it('[CATCH-24] an ended id causes no question, an unknown one only one, and those are limited per second', async () => {
@@ -165,7 +165,7 @@ describe('[CATCH-11] an id that opens nothing here', () => {
     expect(await done(presented(us, id))).toBeUndefined()
     network.unblock('eu', 'us')
     await time.advance(3_000)
-    expect([us.getNow(id), await done(presented(us, id))]).toMatchObject([undefined, { id }])
+    expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])
   })
 
   it('a region that is alone takes an unknown id for a guest at once', async () => {

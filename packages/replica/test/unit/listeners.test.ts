@@ -10,7 +10,7 @@ it('[SUBJ-2] a listener that throws keeps no later one from its event, such as t
     throw new Error('a bug of the app')
   })
   events.on('created', later)
-  const event = { key: 'a'.repeat(32), origin: 'local' }
+  const event = { handle: 'a'.repeat(32), origin: 'local' }
   events.emit('created', event)
   expect(later.mock.calls).toEqual([[event]])
   expect(soon.mock.calls[0]![0]).toThrow('a bug of the app')

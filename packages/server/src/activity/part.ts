@@ -2,7 +2,7 @@
  * Records a server's activity for the console and `sojourn activity`. It samples this process every second. Every five
  * minutes it sums the samples of all the region's servers into one step of the history.
  */
-import { isSojournError, type Timer } from '@sojourn/core/internal'
+import type { Timer } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
 import { readIfExists } from '@sojourn/store'
@@ -83,8 +83,6 @@ export class ActivityPart implements Part {
   }
 
   readonly #logFailure = (error: unknown): void => {
-    // Expected while the servers of a region are upgraded.
-    if (isSojournError(error, 'LINK_VERSION')) return
     this.#server.throttle.warn('history', { why: String(error) }, 'the history of session figures has a gap')
   }
 }

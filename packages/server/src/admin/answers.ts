@@ -60,6 +60,19 @@ const withKeepAlives = async function* <T>(values: AsyncIterable<T>, clock: Cloc
   }
 }
 
+/**
+ * Passes values through, and turns an error of their source into a last value. It catches nothing else: when the caller
+ * disconnects, Node.js throws an error into the response's generator, and that is no fault to report.
+ */
+const endingWithError = <T>(source: AsyncIterator<T>, toValue: (error: unknown) => T): AsyncIterableIterator<T> => ({
+  [Symbol.asyncIterator]() {
+    return this
+  },
+  // An iterator that has thrown is done, so no value follows.
+  next: () => source.next().catch((error: unknown) => ({ value: toValue(error) })),
+  return: async () => (await source.return?.()) ?? { done: true, value: undefined },
+})
+
 /** Streams Server-Sent Events. An error becomes the last event, with the name `failed`. */
 export const answerEvents = (
   events: AsyncIterable<ServerSentEvent>,
@@ -67,16 +80,13 @@ export const answerEvents = (
 ): HttpAnswer => {
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     yield Buffer.from(`retry: ${RETRY_MS}\n\n`)
-    try {
-      for await (const event of withKeepAlives(events, clock)) {
-        checkAccess()
-        yield event ? encodeEvent(event) : Buffer.from(':\n\n')
-      }
-    } catch (error) {
-      yield encodeEvent({ event: 'failed', data: toErrorAnswer(error, onError).json })
+    for await (const event of withKeepAlives(events, clock)) {
+      checkAccess()
+      yield event ? encodeEvent(event) : Buffer.from(':\n\n')
     }
   }
-  return { stream: encode(), type: 'text/event-stream', headers: NO_BUFFERING_HEADERS }
+  const encodeError = (error: unknown) => encodeEvent({ event: 'failed', data: toErrorAnswer(error, onError).json })
+  return { stream: endingWithError(encode(), encodeError), type: 'text/event-stream', headers: NO_BUFFERING_HEADERS }
 }
 
 /** Without this header, nginx holds a stream back until its buffer is full. */
@@ -89,12 +99,10 @@ const NO_BUFFERING_HEADERS = { 'x-accel-buffering': 'no' }
 export const answerLines = async (lines: AsyncIterable<unknown>, onError: ErrorHandler): Promise<HttpAnswer> => {
   const source = lines[Symbol.asyncIterator]()
   const first = await source.next()
-  // An iterator that has thrown is done, so the error is the last line.
-  const nextLine = () =>
-    source.next().catch((error: unknown) => ({ done: false, value: toErrorAnswer(error, onError).json }))
+  const rest = endingWithError(source, (error) => toErrorAnswer(error, onError).json)
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     try {
-      for (let result: { done?: boolean; value: unknown } = first; !result.done; result = await nextLine())
+      for (let result = first; !result.done; result = await rest.next())
         yield Buffer.from(`${JSON.stringify(result.value)}\n`)
     } finally {
       await source.return?.()

@@ -67,7 +67,7 @@ export const verifyCluster = async (
 }
 
 const fetchUpdate = async (target: RegionTarget, after: number): Promise<RegionUpdate> => {
-  // Older versions lack the activity call, and the status is useful without it.
+  // The status is useful without the activity.
   const activity = target.client.ask('activity', { after }).catch(() => undefined)
   const update = await askStatus(target)
   return update.status ? { ...update, activity: await activity } : update

@@ -2,7 +2,14 @@
  * The handlers of the admin API, independent of HTTP. Two hosts run them: a server, behind its admin listener, and a
  * CLI command that attaches to a region with `--location`.
  */
-import { type EndReceipt, type SessionApi, systemRandom, VERSION } from '@sojourn/core/internal'
+import {
+  type EndReceipt,
+  hasHandleForm,
+  refuseOption,
+  type SessionApi,
+  systemRandom,
+  VERSION,
+} from '@sojourn/core/internal'
 import {
   joinActivities,
   type ProcessCalls,
@@ -40,7 +47,7 @@ export type HostHandlers = Pick<
 >
 
 export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers): AdminHandlers => {
-  const { region, wholeRegion, sessions, clock, showData } = host
+  const { region, wholeRegion, sessions, clock } = host
   // This region comes first, and is called in process.
   const allRegions = (caller: AdminCaller): RegionTarget[] => [
     { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
@@ -50,10 +57,7 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
     ...hostHandlers,
     activity: ({ after }) => activityAfter(host, after),
     live: (_, caller) => streamLiveUpdates(() => allRegions(caller), caller, clock),
-    inspect: async ({ handle }) => {
-      const shard = shardOf(handle, wholeRegion.shardCount)
-      return (await wholeRegion.onShards('inspect', [handle, showData], [shard])).get(shard)!
-    },
+    inspect: (request) => inspectSession(host, request),
     session: (request) => callSession(sessions, request),
     sessions: ({ subject }) => sessions.sessionsOf(subject),
     recent: (request) => listRecentSessions(wholeRegion, request),
@@ -84,6 +88,20 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
 
 const activityAfter = async ({ wholeRegion }: AdminHost, sampledAt = 0) =>
   joinActivities([...(await wholeRegion.onProcesses('activity', sampledAt)).values()])
+
+/** @throws INVALID_OPTION if several handles begin with the given digits */
+const inspectSession = async (
+  { wholeRegion, showData }: AdminHost,
+  { handle: digits, secretHash }: AdminRequest<'inspect'>,
+): Promise<AdminAnswer<'inspect'>> => {
+  const shard = shardOf(digits, wholeRegion.shardCount)
+  const inspect = async (handle: string) =>
+    (await wholeRegion.onShards('inspect', [handle, showData, secretHash], [shard])).get(shard)!
+  if (hasHandleForm(digits)) return inspect(digits)
+  const [handle, another] = (await wholeRegion.onShards('handles', [digits], [shard])).get(shard)!
+  if (another) refuseOption('handle', 'several handles begin with these digits. Give more of them')
+  return handle === undefined ? { state: 'unknown' } : { handle, ...(await inspect(handle)) }
+}
 
 const backUp = async (host: AdminHost, { seal: encryptionMode = 'ring', corrupt }: AdminRequest<'backup'>) => {
   const { region, wholeRegion, clock, log } = host

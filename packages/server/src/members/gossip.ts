@@ -10,12 +10,12 @@ import type { IncomingMessage, RequestListener } from 'node:http'
 import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import {
   certificateRefusal,
+  type DialTarget,
   type HostOf,
   parseJson,
   readBody,
   sendHttpRequest,
   sendHttpResponse,
-  type TlsOptions,
   verifiedCertificate,
 } from '@sojourn/net'
 import type { NotifyResult } from '@sojourn/wire'
@@ -34,7 +34,7 @@ export interface GossipOptions {
   readonly secret: string
   readonly acceptedSecret?: string | undefined
   readonly clock: Clock
-  readonly credentials: () => TlsOptions
+  readonly dialTarget: (url: string) => DialTarget
   /** Returns the host name that a region's certificate must have. Undefined without `links.tls.bindRegion`. */
   readonly hostOf: HostOf | undefined
   readonly onError: (error: SojournError) => void
@@ -110,8 +110,9 @@ export class Gossip {
   }
 
   async #exchange(region: string, url: string): Promise<NotifyResult> {
-    const { members, credentials } = this.#options
-    const target = new URL(url)
+    const { members, dialTarget } = this.#options
+    const dialed = dialTarget(url)
+    const target = new URL(dialed.url)
     const body = JSON.stringify(members.entries)
     const answer = await sendHttpRequest(target, {
       method: 'POST',
@@ -119,7 +120,7 @@ export class Gossip {
       headers: { [PROOF_HEADER]: this.#sign('request', body) },
       body,
       timeoutMs: TIMEOUT_MS,
-      tls: credentials(),
+      tls: dialed.tls,
     })
     const refusal = this.#certificateProblem(answer, region)
     if (refusal !== undefined) throw new SojournError('LINK_CERTIFICATE', refusal)

@@ -48,7 +48,7 @@ export class OwnerAddresses {
 
   async #requestAddress(id: string): Promise<void> {
     this.#addresses.set(id, undefined)
-    // An older server does not support this call.
+    // An app in the same region has no address for clients, and lacks this call.
     const address = await this.#server.opened.wholeRegion.onProcess(id, 'clients').catch(() => '')
     // A server that is starting is asked again later.
     if (typeof address !== 'string') this.#addresses.delete(id)

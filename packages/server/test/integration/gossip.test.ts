@@ -12,7 +12,7 @@ import { Members } from '../../src/members/members.js'
 const gossipOf = (own: string) =>
   new Gossip({
     members: new Members({ ownRegion: own, peers: {}, adminPeers: {}, file: undefined, onChange() {} }),
-    ...{ secret: SECRET, clock: systemClock, credentials: () => ({}), hostOf: undefined, onError() {} },
+    ...{ secret: SECRET, clock: systemClock, dialTarget: (url) => ({ url, tls: {} }), hostOf: undefined, onError() {} },
   })
 
 it('[MEM-3] a peer gets one gossip request at a time, and gossip calls made meanwhile share the next request', async () => {

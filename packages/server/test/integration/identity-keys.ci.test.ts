@@ -103,8 +103,8 @@ describe('[OAUTH-7] keys from files', () => {
     await server.stop()
     const path = keys.write('public.json', jwksOf(OWN_KEY), 0o644)
     await (await start(path)).stop()
-    // UTF-16 with a byte-order mark, as Windows saves text.
-    writeFileSync(path, `\ufeff${JSON.stringify(jwksOf(OWN_KEY))}`, 'utf16le')
+    // Some Windows editors add a byte order mark.
+    writeFileSync(path, `\ufeff${JSON.stringify(jwksOf(OWN_KEY))}`)
     await (await start(path)).stop()
   })
 

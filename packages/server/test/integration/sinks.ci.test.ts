@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadConfig } from '@sojourn/server'
-import { connect } from 'sojourn/client'
+import { connect } from 'sojourn'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startServer, TOKENS } from '#support/regions/servers.js'
 import { eventsInFile, openReceiver, scratchDirectory, WEBHOOK_SECRET } from '#support/services/sinks.js'

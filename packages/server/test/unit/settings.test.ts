@@ -50,7 +50,7 @@ describe('[CFG-1] sources of settings', () => {
     expect(settings).toMatchObject({
       region: 'eu',
       fsync: 'always',
-      links: { port: 2, heartbeat: 4_000, host: '127.0.0.1' },
+      links: { port: 2, heartbeat: 4_000, timeout: 5_000 },
       log: { level: 'warn' },
     })
     expect(secret).toBe(SECRET)

@@ -111,7 +111,7 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
     ...times(5, (at) => callStep(15_000 + 1_000 * at, 'ap', 'add')),
   ],
   // All apps update one field at the same moments. In many plans, two of them use the same region.
-  'write-like-an-old-client': ({ clients }) =>
+  'update-without-a-condition': ({ clients }) =>
     Object.keys(clients!.apps).flatMap((app, index) =>
       times(5, (at) => callStep(3_000 + 1_000 * at + index, '', 'set', { app, field: 'f0' })),
     ),

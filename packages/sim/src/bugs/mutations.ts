@@ -14,7 +14,7 @@ export const BUGS_FOLDER = 'packages/sim/bugs'
 export interface SeededBug {
   /** The name of the patch file, without `.patch`. */
   readonly name: string
-  /** Who must detect the bug: a kind of world, `found` for a stored plan, or `nemesis`. */
+  /** The bug's detector: a kind of world, `found` for a stored plan, `requests` for their property, or `nemesis`. */
   readonly folder: string
   /** The path of the patch file, relative to the repository. */
   readonly path: string
@@ -71,7 +71,7 @@ export const SEEDED_BUGS: readonly SeededBug[] = readdirSync(new URL(BUGS_FOLDER
   .map((path) => readBug(...(path.split(/[/\\]/) as [string, string])))
 
 /** The bugs that random worlds must detect. */
-export const ALL_MUTATIONS = SEEDED_BUGS.filter(({ folder }) => folder !== 'found' && folder !== 'nemesis')
+export const ALL_MUTATIONS = SEEDED_BUGS.filter(({ folder }) => !['found', 'nemesis', 'requests'].includes(folder))
 
 /** Finds a bug by `NAME` or `FOLDER/NAME`. @throws for an unknown name */
 export const bugNamed = (name: string): SeededBug => {

@@ -3,21 +3,9 @@
  * removed [LIST-2], and elements are neither duplicated nor lose their changes [LIST-3]. Every element has a unique id,
  * so each observed array can be compared with the recorded edits.
  */
-import { isApplied, isLostBetween, sessionLogOf, violation } from '../world/expectations.js'
-import type {
-  ArrayEffect,
-  Checker,
-  History,
-  ListElement,
-  ObservedSession,
-  Operation,
-  Violation,
-} from '../world/history.js'
-import { isInNewFormat } from './formats.js'
+import { isApplied, isLostBetween, violation } from '../world/expectations.js'
+import type { ArrayEffect, Checker, History, ListElement, Operation, Violation } from '../world/history.js'
 import { type ObservedData, observedDataIn } from './views.js'
-
-/** The maximum age of near-cache data, milliseconds. */
-const MAX_STALE_MS = 4_000
 
 /** An observed array, with the edits that it must include and those that it may include. */
 interface ArrayView extends Pick<ObservedData, 'requiredWrites' | 'allowedWrites'> {
@@ -25,46 +13,21 @@ interface ArrayView extends Pick<ObservedData, 'requiredWrites' | 'allowedWrites
 }
 
 export const checkArrays: Checker = function* (history) {
-  const mergingSessions = new Set(history.sessions.filter((session) => alwaysMerges(history, session)))
-  for (const { where, session, data, requiredWrites, allowedWrites } of observedDataIn(history)) {
+  for (const { where, data, requiredWrites, allowedWrites } of observedDataIn(history)) {
     const { list } = data
     if (list === undefined) continue
     const view = {
       list,
       allowedWrites,
-      requiredWrites: requiredWrites.filter((op) => isEdit(op) && isInNewFormat(history, op)),
+      requiredWrites: requiredWrites.filter(isEdit),
     }
-    for (const { rule, what } of [
-      ...findInventedElements(view),
-      ...(mergingSessions.has(session) ? findMergeViolations(history, view) : []),
-    ])
+    for (const { rule, what } of [...findInventedElements(view), ...findMergeViolations(history, view)])
       yield violation(rule, `${where} has [${list.map(({ id }) => id).join(' ')}]: ${what}`)
   }
 }
 
 /** Returns true if the call edits the array. The edit `pair` only sets two fields beside it. */
 const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && array!.edit !== 'pair'
-
-/**
- * Returns true if all edits of a session's array must merge. The old storage format and old clients write an array as
- * one value, which overwrites concurrent edits. Such writes must have reached every region before any other edit began.
- */
-const alwaysMerges = (history: History, session: ObservedSession): boolean => {
-  if (history.clients?.hasOldProtocol) return false
-  const edits = sessionLogOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
-  const isReplicatedBefore = (wholeWrite: Operation, edit: Operation) =>
-    wholeWrite.outcome === 'ok' &&
-    wholeWrite.need === wholeWrite.members &&
-    wholeWrite.returnedAt! + MAX_STALE_MS < (edit.array!.base ?? edit).invokedAt &&
-    history.losses.length === 0
-  const mergingEdits = edits.filter((op) => isInNewFormat(history, op) === true)
-  const wholeWrites = edits.filter((op) => isInNewFormat(history, op) === false)
-  return (
-    wholeWrites.length === 0 ||
-    (mergingEdits.length > 0 &&
-      wholeWrites.every((wholeWrite) => mergingEdits.every((op) => isReplicatedBefore(wholeWrite, op))))
-  )
-}
 
 /**
  * Returns the possible effects of an edit. Its draft function may have run several times; if the call was applied, only

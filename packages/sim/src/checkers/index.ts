@@ -14,7 +14,6 @@ import { checkCallOrder } from './call-order.js'
 import { checkClients } from './clients.js'
 import { checkConvergence } from './convergence.js'
 import { checkExpiry } from './expiry.js'
-import { checkFormats } from './formats.js'
 import { checkLaterWrites } from './later-writes.js'
 import { checkLiveness } from './liveness.js'
 import { checkMajorityReads } from './majority-reads.js'
@@ -46,7 +45,6 @@ export const CHECKERS: readonly Checker[] = [
   checkObjects,
   checkArrays,
   checkLaterWrites,
-  checkFormats,
   checkSessionGuarantees,
   checkUniqueness,
   checkProcesses,

@@ -7,8 +7,6 @@ import { answersWithData, violation } from '../world/expectations.js'
 import type { Checker, SessionData, Violation } from '../world/history.js'
 
 export const checkObjects: Checker = function* (history) {
-  // Older protocol versions cannot mark an object as new.
-  if (history.clients?.hasOldProtocol) return
   for (const { op, seen } of answersWithData(history))
     yield* findMixedUser(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
   for (const { region, sessions } of history.settledStates ?? [])

@@ -28,13 +28,6 @@ export const checkUpdates: Checker = function* (history) {
   for (const session of history.sessions) yield* findLostUpdates(history, session)
 }
 
-/** The first version of the client protocol in which the write of an update has a condition. */
-const CONDITIONS_SINCE = 17
-
-/** Decided by the plan, and not by the request, so that a client which omits the condition by mistake is found. */
-const predatesConditions = ({ clients }: History, { app, region }: Operation): boolean =>
-  app !== undefined && [app, region].some((name) => (clients?.maxVersions[name] ?? CONDITIONS_SINCE) < CONDITIONS_SINCE)
-
 /** Reports writes that a shard accepted from its former owner after another process had opened it. */
 const findWritesOfFormerOwners = function* (openings: readonly ShardOpening[]) {
   const lastOpenings = new Map<string, ShardOpening>()
@@ -61,7 +54,7 @@ interface Answer {
 const findLostUpdates = function* (history: History, session: ObservedSession) {
   const updateByReadValue = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
-    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined || predatesConditions(history, op)) continue
+    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
     const readKey = `${op.region} ${op.field} ${op.found}`
     const other = updateByReadValue.get(readKey)
     updateByReadValue.set(readKey, op)

@@ -3,7 +3,7 @@
  * each answer, so that checkers can match the answer with the server that gave it.
  */
 
-import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
+import { type Client, type ClientOptions, type ConnectionChange, connect } from '@sojourn/client'
 import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import type { DialedConnection } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
@@ -24,7 +24,7 @@ export interface AppHost {
   readonly wallClocks: () => ReadonlyMap<string, number>
   /** True if wall clocks step or drift strongly in this run. */
   readonly hasClockFaults: boolean
-  readonly onLinkChange: (app: App, change: LinkChange) => void
+  readonly onLinkChange: (app: App, change: ConnectionChange) => void
   /** Called when a process of the app has ended, for any reason. */
   readonly onExit: (app: App) => void
 }

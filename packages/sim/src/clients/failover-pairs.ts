@@ -24,11 +24,14 @@ const STATES = {
     return () => {}
   },
   'cut off': (cluster, name) => cluster.cutOff(name),
-  /** A replaced machine, whose links are not open yet. */
+  /** A replaced machine, whose links are not open yet. It accepts no clients until they are. */
   async empty(cluster, name) {
     const heal = cluster.cutOff(name)
-    await cluster.restartServer(name, { isEmpty: true })
-    return heal
+    await cluster.restartProcess(name, { isEmpty: true })
+    return () => {
+      heal()
+      void cluster.listenOnceReady(name)
+    }
   },
   full: (cluster, name) => cluster.fillDisk(name),
   silent(cluster, name) {

@@ -196,8 +196,6 @@ const SITUATIONS = {
 
   '[NET-25] returns at once within a region': returnsAtOnce({ servers: ['eu-1', 'eu-2'] }),
   '[NET-25] returns at once to a server that is no peer': returnsAtOnce({ hasPeers: false }),
-  '[NET-25] returns at once to an old server': returnsAtOnce({ oldServer: 'eu-1' }),
-  '[NET-25] returns at once from an old server': returnsAtOnce({ oldServer: 'us-1' }),
 
   '[NET-26] finds a server soon after an outage, and dials at a bounded rate': async (cluster) => {
     await cluster.start({ servers: ['eu-1'] })

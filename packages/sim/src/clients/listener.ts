@@ -84,7 +84,6 @@ export class RegionListener {
       tokens: { check: () => APP_IDENTITY },
       listen: { host: region, port: CLIENT_PORT },
       limits: plan.limits,
-      ...(plan.maxVersion !== undefined && { maxVersion: plan.maxVersion }),
       clock: process.clock,
       random,
       listenForSockets: simulatedSockets(process, sendHook),

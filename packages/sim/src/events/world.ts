@@ -153,7 +153,8 @@ class EventWorld {
       world.unexpectedErrors.push(`no agreement: ${world.describeDisagreement()}`)
     const survivors = new Map<string, number>()
     const collectSurvivors = async () => {
-      for await (const { key, expiresAt } of world.openRegions[0]!.replica!.sessions()) survivors.set(key, expiresAt)
+      for await (const { handle: key, expiresAt } of world.openRegions[0]!.replica!.sessions())
+        survivors.set(key, expiresAt)
     }
     await world.runUntilDone(collectSurvivors())
     return survivors

@@ -251,7 +251,7 @@ class LinkWorld {
     const us = this.#replica('us')!
     user.isOut = true
     await new Promise<void>((resolve, reject) => {
-      const onEnded = ({ key }: { readonly key: string }) => key === user.handle && resolve()
+      const onEnded = ({ handle }: { readonly handle: string }) => handle === user.handle && resolve()
       us.on('ended', onEnded)
       this.#world.time.schedule(deadline - this.#world.time.now, () => us.off('ended', onEnded))
       this.#replica('eu')!.end(user.id).catch(reject)

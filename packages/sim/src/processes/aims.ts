@@ -52,7 +52,6 @@ export const aimedAtLeases = (bug: string, plan: Plan): Plan => {
     ...plan,
     // With a peer, the next owner would wait for the link that the former one still has.
     regions: [region],
-    held: [],
     processes: { sites: { [region]: site }, shards: 1, leaseMs: LEASE_MS, nearMs: 0.1, expires: false },
     steps: [
       { ...callStep('create', CUT_AT - 2_000, 0), idleMs: 10 * LEASE_MS },

@@ -46,7 +46,7 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
-  /** True if the process supports generations. Default: false, as in older versions. */
+  /** True if the process supports generations. Default: false. */
   readonly hasGenerations?: boolean
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly onShardOpened: (shard: number) => () => void

@@ -33,8 +33,8 @@ const FIRST_STEP = 50_001
 const FIRST_SLOT = 300
 
 /**
- * Returns the plan with episodes for each directory. In some directories, some or all processes run an older version
- * without generations.
+ * Returns the plan with episodes for each directory. In some directories, some or all processes have no file of
+ * generations.
  */
 export const withGenerations = (plan: Plan): Plan => {
   const random = new Prng(`marks of processes ${plan.seed}`)

@@ -104,7 +104,7 @@ export interface SitePlan {
     readonly clock: number
     readonly drift: number
     readonly role?: Role
-    /** True if the process supports generations. Default: false, as with a database and in older versions. */
+    /** True if the process supports generations. Default: false, as with a database. */
     readonly hasMarks?: boolean
   }[]
   /** The average duration of a statement, milliseconds. */

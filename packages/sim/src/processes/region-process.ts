@@ -155,7 +155,6 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     return {
       memory: FIXED_MEMORY,
       ...plan.options[region],
-      ...this.formatLimit,
       region,
       location: region,
       shards,

@@ -90,7 +90,6 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
     return openReplica({
       memory: FIXED_MEMORY,
       ...options,
-      ...this.formatLimit,
       region: name,
       location: name,
       ...linkOptions(name, this.members),

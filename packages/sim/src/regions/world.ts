@@ -123,7 +123,7 @@ export class RegionWorld extends World {
       const scan = async () => {
         sessions.clear()
         unknownKeys.length = 0
-        for await (const { key, data, createdAt, expiresAt } of replica.sessions()) {
+        for await (const { handle: key, data, createdAt, expiresAt } of replica.sessions()) {
           const name = sessionNameByKey.get(key)
           if (name === undefined) unknownKeys.push(key)
           sessions.set(name ?? key, { data: data as SessionData, createdAt, expiresAt })

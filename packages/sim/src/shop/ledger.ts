@@ -131,6 +131,7 @@ export class Ledger {
     this.#latestSession[region] = Math.max(this.#latestSession[region], session)
     const isLoggedOut = cart === undefined && writes.some(({ action }) => action === 'logout')
     const shownWriteNumbers = new Set([deliveryNumber, ...(cart ?? []).map(({ order }) => order)])
+    const loggedOutRegions = isLoggedOut ? this.#regionsWithout(session) : []
     for (const write of writes) {
       const fate = this.fates.get(write)!
       if (region === write.region && write !== delivery && write.action === delivery?.action) this.#markReplaced(write)
@@ -138,6 +139,8 @@ export class Ledger {
       const isShown =
         isLoggedOut || (cart !== undefined && (write.action === 'login' || shownWriteNumbers.has(write.number)))
       if (isShown) fate.arrivals[region] ??= at
+      // A write changes nothing in a region that a logout has reached before it, so no read there reports it.
+      if (region === write.region) for (const other of loggedOutRegions) fate.arrivals[other] ??= at
       // A later logout does not make up for a loss.
       if (region !== write.region || (fate.isLost && isLoggedOut)) continue
       fate.isEnded = isLoggedOut && write.action !== 'logout'
@@ -148,6 +151,11 @@ export class Ledger {
       fate.lostTo = isShown ? undefined : winner
       this.#lostCount += isShown ? -1 : 1
     }
+  }
+
+  /** Returns the regions whose last read of a session found it ended. */
+  #regionsWithout(session: number): RegionName[] {
+    return REGIONS.filter((region) => this.#lastReads[region].has(session) && !this.#lastReads[region].get(session))
   }
 
   /** A later choice does not make up for a loss. */

@@ -96,6 +96,8 @@ const createShop = (sessions: SessionApi, id: string) => ({
     ),
   /** The value ends with the number of its write, so that the ledger can tell the winner. */
   chooseDelivery: (delivery: string) => sessions.update(id, { delivery }),
-  show: () => sessions.get<{ cart?: CartLine[]; delivery?: string }>(id),
-  logOut: () => sessions.end(id, { reason: 'logout' }),
+  /** The page shows what each region holds, so the read asks no peer. */
+  show: () => sessions.get<{ cart?: CartLine[]; delivery?: string }>(id, { read: 'local' }),
+  /** The ledger must have the acknowledgement before another region shows the logout, so it waits for none. */
+  logOut: () => sessions.end(id, { reason: 'logout', write: 'local' }),
 })

@@ -223,10 +223,6 @@ export interface ClientHistory {
   readonly leftovers: readonly ListenerState[]
   /** Connections that one side closed because it could not accept the other's messages. */
   readonly protocolErrors: readonly string[]
-  /** True if a client or server uses an older protocol version. */
-  readonly hasOldProtocol: boolean
-  /** The highest version of the client protocol, for each app and region that the plan limits. */
-  readonly maxVersions: { readonly [appOrRegion: string]: number | undefined }
   /** Regions whose reply cache is large enough to keep every answer for as long as a call lasts. */
   readonly withFullReplyCache: readonly string[]
 }
@@ -320,8 +316,6 @@ export interface StateSample {
   readonly head: number
   /** The number of commits that the replica holds of each feed. */
   readonly vector: { readonly [feed: string]: number }
-  /** The storage format: 4 is the old one, and 5 the new one. */
-  readonly format?: number | undefined
   readonly pendingCommits: number
   readonly pendingQuorums: number
   readonly recentBytes: number
@@ -389,14 +383,6 @@ export interface History {
   readonly adminCalls?: AdminHistory | undefined
   /** Set if regions move or split. */
   readonly moves?: MovesHistory | undefined
-  readonly formats?: {
-    /** Until this time, all processes of some region were limited to the old storage format. */
-    readonly oldFormatUntil: number
-    /** The shortest `links.timeout` of any region: how long a new store waits for its peers. */
-    readonly linkTimeoutMs: number
-    /** The sample times at which all stores of all regions had the new format. */
-    readonly newFormatSampleTimes: readonly number[]
-  }
   /** Errors that no injected fault explains. */
   readonly unexpectedErrors: readonly string[]
   /** The state of each region after all faults were repaired and replication caught up; undefined if not reached. */

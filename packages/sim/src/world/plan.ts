@@ -89,15 +89,6 @@ export interface OperationStep {
   readonly isDeclared?: boolean
 }
 
-/** Restarts a process without `maxFormat`, so that it allows the new storage format. */
-export interface UpgradeStep {
-  readonly do: 'upgrade'
-  readonly at: number
-  readonly region: string
-  /** The number of the process in its region. */
-  readonly process: number
-}
-
 /** Faults of a region's clock and disk. */
 export const MACHINE_FAULTS = [
   'clock-step', // the wall clock jumps once
@@ -206,8 +197,6 @@ export interface AppPlan {
 /** The server settings of a region. */
 export interface ListenerPlan {
   readonly limits: Partial<ClientLimits>
-  /** The highest protocol version that the server speaks. */
-  readonly maxVersion?: number
   /** Time to answer clients before a stop, milliseconds. */
   readonly drainMs: number
 }
@@ -218,8 +207,6 @@ export interface ClientsPlan {
   readonly doors: { readonly [region: string]: ListenerPlan }
   /** The network between apps and regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
-  /** True if a client or server uses an older protocol version, which cannot mark objects as new. */
-  readonly speaksOld: boolean
 }
 
 /** Steps that run when a region's move to other storage reaches a given phase. Their times count from that moment. */
@@ -245,7 +232,6 @@ export type Step =
   | ClientFaultStep
   | ProcessFaultStep
   | BatchStep
-  | UpgradeStep
   | AccountStep
   | TriggeredStep
 
@@ -275,8 +261,6 @@ export interface Plan {
   readonly clients?: ClientsPlan
   /** Undefined if each region has one process. */
   readonly processes?: ProcessesPlan
-  /** Regions that are held at the old storage format (`maxFormat: 4`) until their `UpgradeStep`. */
-  readonly held?: readonly string[]
   readonly steps: readonly Step[]
   /** The time at which all faults are repaired, milliseconds. */
   readonly endsAt: number

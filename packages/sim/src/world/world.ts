@@ -9,14 +9,7 @@ import { Prng } from '../machine/prng.js'
 import { WorldTime } from '../machine/time.js'
 import type { CallTarget } from './calls.js'
 import type { FaultWindow, FinalState, History, IncarnationRecord, Loss, StateSample } from './history.js'
-import {
-  MAX_CLOCK_ERROR_MS,
-  type OperationStep,
-  type Plan,
-  type PlannedOptions,
-  type Step,
-  type UpgradeStep,
-} from './plan.js'
+import { MAX_CLOCK_ERROR_MS, type OperationStep, type Plan, type PlannedOptions, type Step } from './plan.js'
 import type { RunResult } from './result.js'
 import { Trace } from './trace.js'
 import { Users } from './users.js'
@@ -43,11 +36,8 @@ export abstract class World {
   readonly unexpectedErrors: string[] = []
   readonly #losses: Loss[] = []
   readonly #samples: StateSample[] = []
-  readonly #newFormatSampleTimes: number[] = []
-  /** The stores that have the new format in the current sample. */
   /** The stores that were seen with split rows, after a sweep. */
   readonly sweepingStores = new Set<string>()
-  readonly #newFormatStores = new Set<string>()
   /** The distinct Automerge changes seen on the network, keyed by their bytes as text. */
   readonly #changes = new Map<string, Uint8Array>()
 
@@ -79,11 +69,10 @@ export abstract class World {
     start(): void
     stop(): void
     kill(): void
-    upgrade(): void
   }[]
   abstract readonly faults: { readonly faultWindows: FaultWindow[] }
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
-  protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
+  protected abstract inject(fault: Exclude<Step, OperationStep>): void
   /** Selects the process for a user's call, and runs `perform` in it. */
   protected abstract call(step: OperationStep, perform: (target: CallTarget) => void): void
   /** Called at regular intervals to sample the status of all replicas. */
@@ -112,14 +101,8 @@ export abstract class World {
 
   /** Carries out a step now. */
   protected runStep(step: Step): void {
-    if (step.do === 'upgrade') this.#upgrade(step)
-    else if ('slot' in step) this.call(step, (target) => void this.users.perform(step, target))
+    if ('slot' in step) this.call(step, (target) => void this.users.perform(step, target))
     else this.inject(step)
-  }
-
-  #upgrade({ region, process, at }: UpgradeStep): void {
-    this.faults.faultWindows.push({ region, ways: [], from: at, until: at })
-    this.programs.filter((program) => program.region === region)[process]!.upgrade()
   }
 
   /** Lets background work finish. Called after the regions have converged, before their sessions are read. */
@@ -180,11 +163,7 @@ export abstract class World {
 
   #scheduleSample(): void {
     this.time.schedule(SAMPLE_MS, () => {
-      this.#newFormatStores.clear()
       this.sampleReplicas()
-      // Some rules hold only once every shard of every region has switched to the new storage format.
-      if (this.#newFormatStores.size === this.plan.regions.length * this.shardCount)
-        this.#newFormatSampleTimes.push(this.time.now)
       this.#scheduleSample()
     })
   }
@@ -196,8 +175,6 @@ export abstract class World {
     shard = 0,
   ): void {
     const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
-    const format = status.format?.current
-    if (format === 5) this.#newFormatStores.add(`${region} ${shard}`)
     if (store.bodies?.sweptBytes) this.sweepingStores.add(`${region} ${shard}`)
     this.#samples.push({
       at: this.time.now,
@@ -205,7 +182,6 @@ export abstract class World {
       feed,
       head,
       vector,
-      format,
       pendingCommits: pending.commits,
       pendingQuorums: pending.writes + pending.reads,
       recentBytes,
@@ -231,9 +207,7 @@ export abstract class World {
 
   /** Returns the history of the run, completed by its final states. */
   history(finalStates: Pick<History, 'settledStates' | 'disagreement' | 'statesAfterExpiry'>): History {
-    const { regions, options, wires, disks, held: oldFormatRegions = [], steps } = this.plan
-    const upgradedAt = (region: string) =>
-      steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
+    const { regions, options, wires, disks } = this.plan
     const regionOptions = Object.values(options)
     return {
       ...finalStates,
@@ -244,11 +218,6 @@ export abstract class World {
       incarnations: this.incarnations,
       samples: this.#samples,
       changes: [...this.#changes.values()],
-      formats: {
-        oldFormatUntil: Math.max(0, ...oldFormatRegions.map(upgradedAt)),
-        linkTimeoutMs: Math.min(...regionOptions.map(({ links }) => (links?.timeout as number | undefined) ?? 5_000)),
-        newFormatSampleTimes: this.#newFormatSampleTimes,
-      },
       unexpectedErrors: this.unexpectedErrors,
       bounds: boundsOf(regions.length - 1),
       maxHealthyDelayMs: Math.max(

@@ -127,7 +127,7 @@ export class DirectoryLock {
 
   /**
    * Writes the owner file. Call it after the storage engine has opened the directory, because the engine's own lock may
-   * reveal an owner of an earlier version that this process cannot see.
+   * reveal an owner that has no kernel lock, and that this process cannot see.
    * @throws STORE_LOCKED, STORE_FAILED
    */
   writeOwnerFile(): void {
@@ -205,7 +205,7 @@ const latestOwnerFile = (directory: string): OwnerFile => {
 }
 
 const SHARING_ADVICE =
-  'To share its sessions between processes, open it with `openRegion` in each of them, or run `sojourn serve` and connect to it. `openReplica`, and versions without `openRegion`, need the directory alone. Processes with separate directories do not share their users.'
+  'To share its sessions between processes, open it with `openRegion` in each of them, or run `sojourn serve` and connect to it. Processes with separate directories do not share their users.'
 const ONE_MACHINE_ADVICE =
   'A directory serves one machine. For several machines, give a database as `location`, or run `sojourn serve` and connect to it. Containers on one machine can share the directory, if each opens it with `openRegion`.'
 
@@ -228,7 +228,7 @@ const isHeld = (directory: string, { owner }: OwnerFile): boolean => {
   if (owner === undefined) return false
   const lockPath = join(directory, 'owner', 'LOCK')
   if (owner.pid === process.pid) return isOpenIn('self', lockPath)
-  // A thread that ends leaves its process alive, but closes the lock file. Earlier versions have no lock file.
+  // A thread that ends leaves its process alive, but closes the lock file. An owner that is not secured has none yet.
   return isAlive(owner, describeThisProcess(directory)) && (!owner.isSecured || isOpenIn(owner.pid, lockPath))
 }
 

@@ -57,7 +57,7 @@ export const regionIn = (directory: string): string | undefined => {
   return name && unquotedName(name.replace(SHARDED_SUFFIX, ''))
 }
 
-/** Strips the quotes and spaces of an env file, which earlier versions included in the name. */
+/** Strips the quotes and spaces of an env file, which a stored name may include. */
 const unquotedName = (name: string): string =>
   name
     .trim()

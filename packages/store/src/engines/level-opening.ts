@@ -50,7 +50,7 @@ export const translateError = (error: unknown, operation: string): SojournError 
   const reason = unwrapOpenError(error)
   const text = `${operation}: ${(reason as Error).message}`
   if (isLocked(error))
-    return new SojournError('STORE_LOCKED', `${text}. An earlier version has it open. Stop it first`, { cause: error })
+    return new SojournError('STORE_LOCKED', `${text}. Another program has it open. Stop it first`, { cause: error })
   if (codeOf(reason) === 'LEVEL_CORRUPTION') return new SojournError('STORE_CORRUPT', text, { cause: error })
   return fileError(operation, reason)
 }

@@ -11,8 +11,8 @@ import { SLOT_BYTES } from './columns.js'
 import type { SessionIndex } from './session-index.js'
 
 /**
- * Earlier versions do not maintain the log. They take this row for the start of their own copy, and delete it when they
- * open the store. Its checksum has another seed, so that neither version loads the other's copy.
+ * A stored directory may have a whole copy of the index in these rows, instead of a log. The header's checksum has its
+ * own seed, so that such a copy is never loaded.
  */
 const HEADER_KEY = indexRowKey(0)
 const HEADER_SEED = Buffer.from('index log')

@@ -10,7 +10,7 @@ import { decodeCommits, type JournalCommit } from './entry.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64
-/** The first byte of a row whose positions have bookmarks. Rows of earlier versions start with the length of a name. */
+/** The first byte of a row whose positions have bookmarks. A stored row without them starts with the length of a name. */
 const WITH_BOOKMARKS = 0xff
 /** An oversized journal is shortened in this many steps, so that readers lose little more than necessary. */
 const DROP_STEPS = 16

@@ -1,7 +1,7 @@
 /**
  * When a region moves or splits, each shard is *frozen* (stops writing) and replaced by *successors* (ADR 52). Both
  * carry a *move marker*, so that neither is opened before the region has decided if that *attempt* to move succeeded.
- * The marker wraps the state row and looks like an unknown format, so that earlier versions refuse the shard.
+ * The marker wraps the state row and looks like an unknown format, so that a reader which misses it refuses the shard.
  */
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -16,7 +16,7 @@ const FILLED_PREFIX = 'for-'
 export interface MoveMarker {
   /** The attempt in which the shard was frozen. Undefined for a successor. */
   readonly attempt?: string | undefined
-  /** The attempt for which a successor was completed. Earlier versions did not record it. */
+  /** The attempt for which a successor was completed. A stored marker may lack it. */
   readonly filledFor?: string | undefined
   /** The wrapped state row. Undefined before a shard's first checkpoint, and while a successor is being filled. */
   readonly stateRow?: Uint8Array | undefined

@@ -4,7 +4,7 @@
  * them keeps records small, but after a rollback or in a clone, two different changes would get the same id.
  *
  * The replica's *handoff state* needs no such proof, so every engine passes it on. It comes first in the row, after a
- * zero byte, which earlier versions take for a fingerprint that does not match.
+ * zero byte, which tells such a row from one that begins with the fingerprint.
  */
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'

@@ -1,6 +1,6 @@
 /**
  * A *memo* is a row of opaque bytes, in which a part of the replica keeps its state across restarts and moves. Backups
- * leave memos out, and earlier versions ignore them, so a memo may be missing or outdated.
+ * leave memos out, so a memo may be missing or outdated.
  */
 import type { Rows, RowWrite } from '@sojourn/core/internal'
 import { checkedWrite, verifyChecksum } from './row.js'

@@ -142,7 +142,7 @@ it('[ROT-5] a region that has dropped its index with a truncated table serves no
   await using ap = await openPeer('ap', eu)
   await ap.create({})
   await until(() => refusalAt(ap) ?? linkOf(ap, 'eu')?.standing === 'level', 'the answer of eu')
-  expect(await ap.get(ended)).toBeUndefined()
+  await expect(ap.get(ended)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   expect(refusalAt(ap)).toMatch(/truncated table.*remove lost regions$/)
   await expectRefusal()
   await using _filled = await openPeer('us', eu)

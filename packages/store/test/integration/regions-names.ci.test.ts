@@ -86,9 +86,9 @@ describe('[REGION-2] duplicate region names', () => {
     const { us, first, second } = await twins()
     await first.close()
     await until(() => second.status().links.us?.state === 'live', 'the second one')
+    await until(() => second.status().takenAt.length === 0, 'it to know')
     const { id } = await second.create({ by: 'the second' }, { write: 'all', timeout: '5s' })
     expect((await us.get(id))?.data).toEqual({ by: 'the second' })
-    await until(() => second.status().takenAt.length === 0, 'it to know')
   })
 
   it('a process that restarts repeatedly is not reported as a duplicate of its region', async () => {

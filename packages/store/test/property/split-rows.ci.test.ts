@@ -1,12 +1,18 @@
 /** Compares split rows with a plain map, on an engine whose writes fail, and whose power cuts keep any of its batches. */
-import { ByteWriter, type Clock, DEFAULT_LIMITS, FORMATS, type RowWrite, SojournError } from '@sojourn/core/internal'
+import {
+  ByteWriter,
+  type Clock,
+  DEFAULT_LIMITS,
+  type RowWrite,
+  SojournError,
+  SPLIT_FORMAT,
+} from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
 import { decodeHead } from '../../src/bodies/head.js'
 import { applyPatch, writePatch } from '../../src/bodies/patch.js'
-import type { RowLayout } from '../../src/bodies/split-rows.js'
 import { Sweeper } from '../../src/bodies/sweeper.js'
 import type { CompleteStorage } from '../../src/engines/complete.js'
 import {
@@ -27,7 +33,7 @@ const nameOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1')
 
 /** Counts the mechanisms that all cases together have exercised. */
-const reached = { patches: 0, sweptBytes: 0, joins: 0, crossedUp: 0, crossedDown: 0, skips: 0, paddings: 0 }
+const reached = { patches: 0, sweptBytes: 0, crossedUp: 0, crossedDown: 0, skips: 0, paddings: 0 }
 
 type Stored = Map<string, Uint8Array>
 
@@ -182,7 +188,6 @@ const step = fc.oneof(
       do: fc.constant('crash'),
       isPowerCut: fc.boolean(),
       ticks: fc.nat(150),
-      layout: fc.constantFrom<RowLayout>('split', 'split', 'split', 'whole', 'unchanged'),
       logRow: fc.constantFrom('intact', 'intact', 'intact', 'lost', 'corrupt', 'outdated'),
     }),
   },
@@ -205,7 +210,6 @@ class World {
   readonly #logRows: Uint8Array[] = []
   #timers: (() => void)[] = []
   #sweeper!: Sweeper
-  #layout: RowLayout = 'split'
 
   constructor(seed: number) {
     this.#random = seeded(seed)
@@ -222,8 +226,7 @@ class World {
     this.#sweeper = (await Sweeper.open(this.#engine.open(), {
       clock: { after } as Clock,
       limits: { ...DEFAULT_LIMITS, minBodyBytes: MIN_BODY_BYTES, minSweepBytes: this.#random.below(3) ? 1 : 50_000 },
-      isSplit: this.#storedFormat === FORMATS.split,
-      layout: () => this.#layout,
+      isSplit: this.#storedFormat === SPLIT_FORMAT,
       failed: (error) => expect(error).toMatchObject({ code: 'STORE_FAILED' }),
     }))!
     const scanned = new Map<string, Uint8Array>()
@@ -322,7 +325,7 @@ class World {
     return decodeHead(KEYS[number]!, this.#engine.rows.get(nameOf(KEYS[number]!)))
   }
 
-  async #crash({ isPowerCut, ticks, layout, logRow }: Extract<Step, { do: 'crash' }>): Promise<void> {
+  async #crash({ isPowerCut, ticks, logRow }: Extract<Step, { do: 'crash' }>): Promise<void> {
     const engine = this.#engine
     for (let left = ticks; left > 0; left--) await undefined
     reached.sweptBytes += this.#sweeper.figures?.sweptBytes ?? 0
@@ -335,7 +338,6 @@ class World {
     else if (logRow === 'corrupt' && engine.rows.has(name)) engine.rows.set(name, Uint8Array.of(1, 2, 3, 4, 5))
     else if (logRow === 'outdated' && outdated && engine.rows.has(name)) engine.rows.set(name, outdated)
     engine.sync()
-    this.#layout = layout
     await this.open()
   }
 
@@ -382,17 +384,16 @@ class World {
     return [...this.#engine.rows].filter(([key]) => key.startsWith('b')).map(([, body]) => body)
   }
 
-  /** An earlier version must never open a directory that has a body. */
+  /** The format row must say so if the directory has a body. */
   #checkMarked(): void {
-    if (this.#bodies.length > 0) expect(this.#storedFormat).toBe(FORMATS.split)
+    if (this.#bodies.length > 0) expect(this.#storedFormat).toBe(SPLIT_FORMAT)
   }
 
-  /** Ends all faults, and checks that a lap leaves exactly the current rows, and that a join leaves the plain map. */
+  /** Ends all faults, and checks that a lap leaves exactly the current rows. */
   async finish(): Promise<void> {
     this.#engine.failures = []
     this.#engine.unreadable.clear()
     this.#engine.freeBytes = undefined
-    this.#layout = 'unchanged'
     // A sweep that has begun may still meet a fault.
     await this.#tryLap()
     await this.#sweeper.lap()
@@ -403,17 +404,6 @@ class World {
     expect(this.#bodies).toHaveLength(named.length)
     const liveBytes = named.reduce((sum, { bodyBytes }) => sum + bodyBytes, 0)
     if (this.#sweeper.isSplit) expect(this.#sweeper.figures).toMatchObject({ liveBytes, deadBytes: 0 })
-
-    this.#engine.freeBytes = 1e9
-    await this.write([{ key: 0, change: 'huge' }], true)
-    this.#layout = 'whole'
-    if (!this.#sweeper.isSplit) return
-    await this.#sweeper.join()
-    reached.joins++
-    expect(this.#storedFormat).toBe(FORMATS.newest)
-    expect([...this.#engine.rows.keys()].filter((key) => !/^[rf]/.test(key))).toEqual([])
-    for (const [number, key] of KEYS.entries())
-      this.#check(number, this.#engine.rows.get(nameOf(key)), this.#histories[number]!.readable)
   }
 }
 
@@ -449,7 +439,7 @@ it.each([1, 16])(
     const local = { ...storage.rows.local!, compactRange, buffer: undefined }
     const sweeper = (await Sweeper.open(
       { ...storage, rows: { ...storage.rows, write, local } },
-      { clock: {} as Clock, limits: DEFAULT_LIMITS, sharedBy, isSplit: false, layout: () => 'split', failed: () => {} },
+      { clock: {} as Clock, limits: DEFAULT_LIMITS, sharedBy, isSplit: false, failed: () => {} },
     ))!
     const keys = Array.from({ length: 2_000 }, (_, number) => recordRowKey(`${number}`.padStart(32, '0')))
     await sweeper.storage.rows.write(

@@ -79,10 +79,10 @@ describe('[PROC-6] write ids', () => {
     expect(next(ids, 7).has(idOf(2))).toBe(false)
   })
 
-  it('a write id is encoded in the journal like a purge, so that earlier versions can read the entry', () => {
+  it('a write id is encoded in the journal like a purge', () => {
     const writeIds = [{ caller, number: 0x0102, settled: 0x0100 }]
     const entry = encodeEntry({ incarnation: undefined, commits: [], writeIds, progress: undefined })
-    expect(Buffer.from(entry).toString('hex')).toBe(`040400${caller}0000000001020002`)
+    expect(Buffer.from(entry).toString('hex')).toBe(`050400${caller}0000000001020002`)
     expect(decodeEntry(entry)).toMatchObject({ commits: [], writeIds })
   })
 })

@@ -26,6 +26,11 @@ const sample = struct({
   calls: record(callFigures),
   /** For each peer, the age in milliseconds of the oldest commit that it has not acknowledged. */
   lag: record(finiteNumber),
+  /**
+   * The live sessions, and the share of the region's shards in which they were counted. The share is below 1 during a
+   * handover, and if the process that counted the others has left since.
+   */
+  live: maybe(struct({ sessions: count, share: finiteNumber })),
   ...lifecycleCounts,
 })
 

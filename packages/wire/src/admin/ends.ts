@@ -7,13 +7,14 @@ import type { AdminLine, AdminReceipt, Inspection } from './admin.js'
 const EXPLANATIONS: { readonly [cause: string]: string } = {
   logout: 'The user logged out, or the app ended the session.',
   revoked: 'An operator, the app or the identity provider revoked the session.',
-  rotated: 'A login or a rotation moved the data to a new session with another handle.',
+  rotated: 'A login or a rotation replaced the session, and moved the data to a new one with another handle.',
   displaced: 'The subject had more sessions than session.maxPerSubject allows.',
   reused:
     'Somebody presented a superseded id after its grace period, or two parties kept rotating ids. An id may have been stolen.',
   idle: 'Nobody used the session within its idle timeout.',
   absolute: 'The session reached its maximum lifetime. Only a login extends it.',
-  unknown: 'This region has no record of the handle. It was purged, has not arrived yet, or never existed.',
+  unknown:
+    'This region has no record of the handle. Most likely, the session has expired and was purged. Otherwise, it ended long ago, has not arrived yet, or never existed.',
   corrupt: 'The record failed its checksum in this region. A peer repairs it if it has a copy.',
 }
 

@@ -1,5 +1,5 @@
 /** Names the states of links for operators, so that commands, the console, warnings and metrics use the same words. */
-import type { LinkStatus, ReplicaStatus } from './status.js'
+import type { AdminStatus, LinkStatus, ReplicaStatus } from './status.js'
 
 /** A link's state, or `stalled` for an open link whose catch-up makes no progress. */
 export type LinkCondition = LinkStatus['state'] | 'stalled'
@@ -30,13 +30,26 @@ const isDead = (link: LinkStatus): boolean => ['down', 'stalled'].includes(condi
 export const isCutOff = ({ links }: Pick<ReplicaStatus, 'links'>): boolean =>
   Object.keys(links).length > 0 && Object.values(links).every(isDead)
 
+/** The lag at which even a live link is reported. It is well above the heartbeat, which carries an idle peer's acks. */
+export const SLOW_LINK_MS = 5_000
+
+/** Returns a warning for the result of a lookup, if the region that answers is not in sync with all its peers. */
+export const partialViewText = ({ region, replica }: Pick<AdminStatus, 'region' | 'replica'>): string | undefined => {
+  const peers = Object.entries(replica.links)
+    .filter(([, link]) => !isKeepingUp(link) || link.lag >= SLOW_LINK_MS)
+    .map(([peer]) => peer)
+  if (peers.length === 0) return undefined
+  const names = new Intl.ListFormat('en').format(peers.sort())
+  return `This is the view of ${region}, which is not in sync with ${names}. Sessions may have been created, renewed or ended there.`
+}
+
 /** Returns the lag to show. A dead link on which nothing waits has none, because 0 would say that it keeps up. */
 export const shownLagOf = (link: LinkStatus): number | undefined =>
   isDead(link) && link.lag === 0 ? undefined : link.lag
 
 /**
- * Sets the state of the relayed links in a status. Version 0.4 refuses a state that it does not know, so they travel
- * between processes as `down`, and `via` tells them apart.
+ * Sets the state of the relayed links in a status. Between processes, they travel as `down`, and `via` tells them
+ * apart.
  */
 export const withRelayedAs = (state: 'down' | 'relayed', status: ReplicaStatus): ReplicaStatus => ({
   ...status,

@@ -1,8 +1,15 @@
 /**
- * Recognizes session ids in text that an operator has pasted into the console. Ids are secret, so only their hashes,
- * the handles, are sent to the server.
+ * Recognizes session ids in text that an operator has pasted into the console. Ids are secret, so only their hashes
+ * are sent to the server.
  */
-import { sessionKey } from '@sojourn/core/edge'
+import { resolveId } from '@sojourn/core/edge'
+
+/** The console shows this many digits of a handle, and the admin API finds a session by them. */
+export const SHORT_HANDLE_DIGITS = 12
+
+/** True for a handle, or for enough of its first digits. */
+export const isHandlePrefix = (text: string): boolean =>
+  text.length >= SHORT_HANDLE_DIGITS && /^[\da-f]{1,32}$/.test(text)
 
 /** Limits the candidate ids in one text. A Cookie header has few cookies, and each candidate costs a request. */
 const MAX_CANDIDATES = 16
@@ -16,16 +23,32 @@ const COOKIE_PATTERNS = [
   // Sojourn's cookie with an id that middleware chose.
   /^(\*?[\w.-]+)![\da-z.]*![\da-z]+(?:![\w-]{43})?$/,
   // The signed cookies of express-session and @fastify/session.
-  /^(?:s:)?(.+)\.[\w+/]{43}$/,
+  /^(?:(?:[\w.-]+:)?s:)?(.+)\.[\w+/]{43}$/,
 ]
 
 /** The ids that other libraries choose: random text, or a UUID. User ids can look the same. */
 const RANDOM_TEXT = /^[\w+/=,%.:-]{20,}$/
 
+/** An id that Sojourn generated, whatever touches it. The lookahead lets matches overlap. */
+const EMBEDDED_ID = /(?=([\w-]{22}\.[\w-]{22}))/g
+
+/** Random text inside a word, as in a path, or in a cookie that was cut off. */
+const EMBEDDED_TOKEN = /[\w-]{20,}/g
+
+/** The same in any alphabet of ids. It has no dot, so that most email addresses count as plain text. */
+const POSSIBLE_SECRET = /[\w+/=,%-]{20}/
+
+/** The delimiter of a pasted cookie: any character that is not part of a cookie or an email address. */
+const SEPARATORS = /[^\w+/=,%.:!*@-]+/
+
 export interface PastedId {
-  /** The handle of each candidate id in the text, the most likely first. */
-  readonly handles: readonly string[]
-  /** `id`: certainly an id or a cookie. `token`: either an id or a user's name. `text`: unlikely to be an id. */
+  /** The hashes of each candidate id in the text, the most likely first. Only ids that Sojourn made have a secret. */
+  readonly candidates: readonly { readonly handle: string; readonly secretHash?: string }[]
+  /**
+   * - `id`: has an id that Sojourn made, or a signed cookie.
+   * - `token`: has random text, which may be an id, or a user's name.
+   * - `text`: is unlikely to have an id.
+   */
   readonly form: 'id' | 'token' | 'text'
 }
 
@@ -52,19 +75,36 @@ const extractId = (value: string): string | undefined => {
   return id && decodeOrKeep(decodeStarredId, id)
 }
 
+/** Returns the parts of a text that could be the value of a cookie: each word, with and without a name before it. */
+const valuesIn = (text: string): string[] =>
+  text
+    // Some JSON encoders escape slashes, which signatures contain.
+    .replaceAll('\\/', '/')
+    .split(SEPARATORS)
+    .map((word) => word.replace(/[,.:]+$/, ''))
+    .flatMap((word) => [word.replace(/^.*?=(?=[^=])/, ''), word.replace(/^.*?[:,]/, ''), word])
+
+const hashesOf = (id: string): PastedId['candidates'][number] => {
+  const { key: handle, secret: secretHash } = resolveId(id)
+  return secretHash === undefined ? { handle } : { handle, secretHash }
+}
+
 /**
- * Parses an id, a cookie's value, `name=value`, or a whole Cookie header. It does not verify signatures.
- * @example parsePastedId('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
+ * Finds the ids in a text, such as a cookie's value, a Cookie header or a row of DevTools. It does not verify signatures.
+ * @example parsePastedId('connect.sid=s%3Aabc.…').candidates[0].handle === sessionKey('abc')
  */
 export const parsePastedId = (pasted: string): PastedId => {
   const text = unquote(pasted.slice(0, MAX_CHARS))
-  const cookies = text.split(';').flatMap((pair) => (pair.includes('=') ? pair.slice(pair.indexOf('=') + 1) : []))
-  const values = cookies.length > 0 ? [...cookies.map(unquote), text] : [text]
-  const ids = values.flatMap((value) => extractId(value) ?? [])
-  const tokens = values.filter((value) => RANDOM_TEXT.test(value))
-  const candidates = new Set([...ids, ...tokens, text])
+  const values = valuesIn(text)
+  // `decodeURIComponent` would refuse the whole text for one damaged escape.
+  const decoded = text.replace(/%[0-7][\da-f]/gi, decodeURIComponent)
+  const ids = [
+    ...values.flatMap((value) => extractId(value) ?? []),
+    ...Array.from(decoded.matchAll(EMBEDDED_ID), ([, id]) => id!),
+  ]
+  const tokens = [...values.filter((value) => RANDOM_TEXT.test(value)), ...(decoded.match(EMBEDDED_TOKEN) ?? [])]
   return {
-    handles: [...candidates].slice(0, MAX_CANDIDATES).map(sessionKey),
-    form: ids.length > 0 ? 'id' : tokens.length > 0 ? 'token' : 'text',
+    candidates: [...new Set([...ids, ...tokens, text])].slice(0, MAX_CANDIDATES).map(hashesOf),
+    form: ids.length > 0 ? 'id' : tokens.length > 0 || POSSIBLE_SECRET.test(pasted) ? 'token' : 'text',
   }
 }

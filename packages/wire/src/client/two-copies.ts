@@ -1,7 +1,6 @@
 /**
- * The form of a write in the JSON protocol, and before the capability `dataEdits`: the part of the data that was read
- * (`base`), the same part as it is now (`next`), and their identities and lineage as options. Edge functions bundle
- * this file, so it must not need Node.js.
+ * The form of a write in the JSON protocol: the part of the data that was read (`base`), the same part as it is now
+ * (`next`), and their identities and lineage as options. Edge functions bundle this file, so it must not need Node.js.
  */
 import { applyEdit, arrayTokensOf, identifyArrays, identifyAt, isPlainObject, tokensIn } from '@sojourn/core/edge'
 import type { DataEdit, Lineage } from '@sojourn/core/internal'

@@ -53,12 +53,6 @@ const amr = fc.array(fc.constantFrom('pwd', 'otp', 'žluť'), { maxLength: 16 })
 const subject = text.filter((name) => name.length <= 256)
 const ends = options({ reason: maybe(fc.constantFrom('logout', 'revoked', 'rotated', 'displaced', 'reused')) })
 
-const field = maybe(
-  fc
-    .oneof(short, fc.integer(), fc.boolean(), fc.constantFrom(null, 0.5))
-    .filter((value) => !`${value}`.startsWith('\ufeff')),
-)
-const path = fc.array(fc.constantFrom('a', '', 'žluť', 'constructor'), { minLength: 1, maxLength: 8 })
 const position = hex.map((feed) => `${feed}.1z`)
 const revised = {
   written: position,
@@ -70,17 +64,8 @@ const revised = {
 }
 const tokens = fc.array(object)
 const revision = fc.record({ ...revised, size: number, edit: bytes, objects: tokens })
-const scalarRevision = fc.record({ ...revised, values: fc.array(fc.record({ path, is: field })) })
 
 const fromClient = fc.oneof(
-  message('edit', {
-    number,
-    id: text,
-    at: maybe(position),
-    edits: fc.array(fc.record({ path, was: field, is: field })),
-    counters: pointers,
-    options: replacements,
-  }),
   message('edits', {
     number,
     id: text,
@@ -183,8 +168,6 @@ const fromServer = fc.oneof(
   }),
   message('impaired', {}),
   message('changed', { keys: fc.array(hex) }),
-  message('found', { number, watched: fc.boolean(), ...shown }),
-  message('made', { number, id: text, ...shown }),
   message('counted', { number, count: number }),
   message('page', { number, sessions: fc.array(fc.record({ key: hex, ...answered })), isLast: fc.boolean() }),
   message('failed', {
@@ -222,7 +205,6 @@ const fromServer = fc.oneof(
   message('revised', { number, watched: fc.boolean(), opensUntil: maybe(number), revision }),
   message('ends', { number, positions: fc.array(position, { maxLength: 3 }), handles: maybe(fc.array(hex)) }),
   message('needsBase', { number }),
-  message('pushedScalars', { key: hex, from: position, revision: scalarRevision }),
   message('pushed', { key: hex, from: position, revision }),
 )
 

@@ -69,7 +69,6 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
     vector: held,
     linked: few(id),
   }),
-  resume: message('resume', { epoch: number, from: number, linked: few(id) }),
   search: message('search', { request: number, key: id, version: maybe(id) }),
   lookup: message('lookup', { request: number, key: id, version: maybe(id) }),
   keys: message('keys', { keys: bytes }),
@@ -179,15 +178,16 @@ describe('messages between regions', () => {
   it('[WIRE-3] a message fails with FRAME_INVALID if a list or byte string differs from its announced length', () => {
     const [one, two] = [bin(...Buffer.alloc(16)), bin(...Buffer.alloc(32))]
     const segment = (items: Uint8Array, tail: Uint8Array) => array(5, 0, 0, 1, 0, array(), array(), items, tail)
-    expect(read(array(8, 1, 1, 1, one))).toMatchObject({ linked: ['0'.repeat(32)] })
+    const seek = (count: number | Uint8Array, ...feeds: Uint8Array[]) => array(26, 1, 1, 0, count, false, ...feeds)
+    expect(read(seek(1, one))).toMatchObject({ linked: ['0'.repeat(32)] })
     expect(read(segment(array(2, 1), bin(1, 2, 3)))).toMatchObject({ items: [Buffer.of(1, 2), Buffer.of(3)] })
     const bad = [
-      array(8, 1, 1, 1, two),
-      array(8, 1, 1, 2, one),
-      array(8, 1, 1, 1),
-      array(8, 1, 1, 0, bin()),
-      array(8, 1, 1, 2 ** 31, one),
-      array(8, 1, 1, array(1), one),
+      seek(1, two),
+      seek(2, one),
+      seek(1),
+      seek(0, bin()),
+      seek(2 ** 31, one),
+      seek(array(1), one),
       array(6, array(1, 2, 3), bin(...Buffer.alloc(33))),
       array(6, 1, bin(...Buffer.alloc(33))),
       segment(array(2, 2), bin(1, 2, 3)),

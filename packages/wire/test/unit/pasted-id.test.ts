@@ -1,6 +1,6 @@
 /** Session ids in the forms in which operators copy them. */
 import { createHmac } from 'node:crypto'
-import { newSessionId, sessionKey, systemRandom } from '@sojourn/core/internal'
+import { newSessionId, resolveId, sessionKey, systemRandom } from '@sojourn/core/internal'
 import { sessionCookie } from '@sojourn/identity'
 import { parsePastedId } from '@sojourn/wire/edge'
 import { describe, expect, it } from 'vitest'
@@ -26,26 +26,58 @@ describe('[CON-9] text pasted into the session search', () => {
     ['the same, decoded', `s:${signed(CHOSEN)}`, CHOSEN],
     ['a cookie of @fastify/session', `sessionId=${encodeURIComponent(signed(CHOSEN))}`, CHOSEN],
     ['a Cookie header', `Cookie: theme=dark; bad=%; connect.sid=${encodeURIComponent(`s:${signed(MADE)}`)}`, MADE],
+    ['a row of DevTools', `${pair(MADE).replace('=', '\t')}\tshop.example.net\t/\tSession\t93\t✓\tLax`, MADE],
+    ['a row of DevTools with a signed cookie', `sid ${encodeURIComponent(`s:${signed(CHOSEN)}`)} localhost /`, CHOSEN],
+    ['a name and a value', pair(MADE).replace('=', ': '), MADE],
+    ['a name and a value without a space', `sid:${MADE}`, MADE],
+    ['a name and a signed value', `connect.sid:"s:${signed(CHOSEN)}"`, CHOSEN],
+    ['JSON', JSON.stringify([{ name: 'sid', value: pair(MADE).split('=')[1], path: '/' }]), MADE],
+    ['JSON with escaped slashes', `{"sid":"s:${CHOSEN}.${'a\\/'.repeat(21)}a"}`, CHOSEN],
+    ['a command', `curl -H 'Cookie: ${pair(MADE)}' localhost`, MADE],
+    ['in curly quotes', `“${pair(MADE)}”`, MADE],
+    ['a signed cookie in curly quotes', `“s:${signed(CHOSEN)}”`, CHOSEN],
+    ['a list with commas', `user=ada,${pair(MADE)},eu`, MADE],
+    ['a row with pipes', `ada|${MADE}|eu`, MADE],
+    ['percent-encoded', encodeURIComponent(pair(MADE)), MADE],
+    ['cut off by an ellipsis', `${MADE}…`, MADE],
+    ['joined to other letters', `session_${MADE}_lock`, MADE],
+    ['a sentence', `My cookie is ${MADE}.`, MADE],
   ])('the session search recognizes a session id in pasted text that is %s', (_, text, id) => {
-    const { form, handles } = parsePastedId(text)
-    expect([form, handles[0]]).toEqual(['id', sessionKey(id)])
+    const { form, candidates } = parsePastedId(text)
+    const { key: handle, secret: secretHash } = resolveId(id)
+    expect([form, candidates[0]]).toEqual(['id', { handle, secretHash }])
   })
 
-  it.each([CHOSEN, `koa.sess=${CHOSEN}; lang=en`])(
-    'the session search tries pasted text as an id if it looks like one that an app chose: %s',
-    (text) => {
-      const { form, handles } = parsePastedId(text)
-      expect([form, handles[0]]).toEqual(['token', sessionKey(CHOSEN)])
-    },
-  )
+  it.each([
+    CHOSEN,
+    `koa.sess=${CHOSEN}`,
+    `koa.sess=${CHOSEN}; lang=en`,
+    `koa.sess: ${CHOSEN}`,
+    `{"koa.sess":"${CHOSEN}"}`,
+    `connect.sid=s%3A${CHOSEN}.abc…`,
+    `/sockets/${CHOSEN}@eu`,
+  ])('the session search tries pasted text as an id if it looks like one that an app chose: %s', (text) => {
+    const { form, candidates } = parsePastedId(text)
+    expect(form).toBe('token')
+    expect(candidates).toContainEqual({ handle: sessionKey(CHOSEN) })
+  })
+
+  it('no character before or after an id makes it plain text, and neither does a long text before it', () => {
+    const characters = [...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code)), ...'“…：\u200bé']
+    const texts = [MADE, CHOSEN].flatMap((id) => [
+      ...characters.map((character) => `a${character}${id}${character}b`),
+      `${'word '.repeat(4_000)}${id}`,
+    ])
+    expect(texts.filter((text) => parsePastedId(text).form === 'text')).toEqual([])
+  })
 
   it.each(['ada', '42', 'ada.lovelace.of.london@example.net', 'Ada King, Countess of Lovelace', '100%'])(
     'the session search treats this as plain text, not as an id: %s',
-    (text) => expect(parsePastedId(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
+    (text) => expect(parsePastedId(text)).toEqual({ form: 'text', candidates: [{ handle: sessionKey(text) }] }),
   )
 
   it('a pasted text yields at most 16 candidate sessions, however long it is', () => {
     const cookies = Array.from({ length: 50_000 }, (_, index) => `c=${CHOSEN}${index}`)
-    expect(parsePastedId(cookies.join('; ')).handles).toHaveLength(16)
+    expect(parsePastedId(cookies.join('; ')).candidates).toHaveLength(16)
   })
 })

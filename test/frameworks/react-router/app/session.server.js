@@ -1,5 +1,5 @@
 import { createContext } from 'react-router'
-import { connect } from 'sojourn/client'
+import { connect } from 'sojourn'
 import { session } from 'sojourn/react-router'
 import { onDropped } from '../routes.mjs'
 
@@ -8,6 +8,7 @@ export const sessionMiddleware = session(sessionContext, {
   sessions: () => connect({ url: process.env.SOJOURN_URL }),
   subject: (data) => data.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
   onDropped,
 })

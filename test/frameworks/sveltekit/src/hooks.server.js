@@ -1,6 +1,6 @@
 import { error, redirect } from '@sveltejs/kit'
 import { sequence } from '@sveltejs/kit/hooks'
-import { connect } from 'sojourn/client'
+import { connect } from 'sojourn'
 import { session } from 'sojourn/sveltekit'
 import { onDropped, respondTo } from '../routes.mjs'
 
@@ -8,6 +8,7 @@ const options = {
   sessions: () => connect({ url: process.env.SOJOURN_URL }),
   subject: (data) => data.user,
   counters: ['/views'],
+  merge: ['/fields'],
   cookie: { url: 'http://localhost', keys: ['signs the cookies of the tests, at length'] },
   onDropped,
 }

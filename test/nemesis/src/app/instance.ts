@@ -61,8 +61,14 @@ export interface Request {
 export interface Response {
   readonly status: number
   readonly text: string
-  /** The name and value of the first cookie that it sets. */
+  /** If it sets any cookie: the `Cookie` header of the browser's next request. */
   readonly cookie: string | undefined
+}
+
+/** Returns a `Cookie` header after a response's `Set-Cookie` lines. The session's cookie stays the first. */
+export const withCookies = (header: string | undefined, lines: readonly string[]): string => {
+  const pairs = [...(header ? header.split('; ') : []), ...lines.map((line) => line.split(';')[0]!)]
+  return [...new Map(pairs.map((pair) => [pair.split('=')[0], pair])).values()].join('; ')
 }
 
 export class Instance extends Child {
@@ -127,8 +133,9 @@ export class Instance extends Child {
     const target = { host: '127.0.0.1', port: this.#addresses!.port, agent: this.#agent }
     return new Promise((resolve, reject) => {
       request({ ...target, method, path, headers, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
-        const cookie = response.headers['set-cookie']?.[0]?.split(';')[0]
-        text(response).then((text) => resolve({ status: response.statusCode!, text, cookie }), reject)
+        const lines = response.headers['set-cookie']
+        const next = lines && withCookies(cookie, lines)
+        text(response).then((text) => resolve({ status: response.statusCode!, text, cookie: next }), reject)
       })
         .on('error', reject)
         .end(body && JSON.stringify(body))

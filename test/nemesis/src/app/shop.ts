@@ -78,7 +78,8 @@ export class Shop {
     const ledger = new Ledger({ user, region, cart, at: Date.now(), idleMs, lifetimeMs })
     const body = { user, ...(hasTokens && { tokens: newTokens() }) }
     const shown = await this.send(region, { method: 'POST', path: '/login', cookie: guestCookie, body })
-    if (shown?.cookie && shown.cookie !== guestCookie && shown.user === user && String(shown.cart) === String(cart))
+    const hasNewId = shown?.cookie?.split(';')[0] !== guestCookie?.split(';')[0]
+    if (shown?.cookie && hasNewId && shown.user === user && String(shown.cart) === String(cart))
       return { name: user, cookie: shown.cookie, ledger, history: [] }
     if (shown)
       this.observer.violated(`[WEB-3] the login of ${user} in ${region} has no new cookie, or the cart ${shown.cart}`)

@@ -1,4 +1,4 @@
-/** The scenario of `npm run nemesis:days`: takes the production app and its rival through the same bad days. */
+/** The scenario of `npm run nemesis -- days`: takes the production app and its rival through the same bad days. */
 
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync } from 'node:fs'
@@ -20,7 +20,7 @@ import { Deployment } from './deployment.js'
 const ABOUT = `Runs examples/production, and the same app with express-session, in two instances each, all on 127.0.0.1.
 Sojourn runs in two set-ups at once: embedded in the instances, and in two servers.
 
-  npm run nemesis:days -- [day…] [flags]
+  npm run nemesis -- days [day…] [flags]
 
 ${Object.entries(DAYS)
   .map(([name, { what }]) => `  ${name.padEnd(17)} ${what}`)

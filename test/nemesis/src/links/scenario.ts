@@ -1,4 +1,4 @@
-/** The scenario of `npm run nemesis:links`: takes the production app through a list of bad links. */
+/** The scenario of `npm run nemesis -- links`: takes the production app through a list of bad links. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { installApp } from '../app/instance.js'
@@ -21,7 +21,7 @@ const NAMES = [...Object.keys(SITUATIONS), TRAVEL]
 
 const ABOUT = `Runs examples/production in two and three regions, over bad links with a round trip of 80 ms, all on 127.0.0.1.
 
-  npm run nemesis:links -- [flags]
+  npm run nemesis -- links [flags]
 
 ${Object.entries(SITUATIONS)
   .map(([name, { what }]) => `  ${name.padEnd(10)} ${what}`)

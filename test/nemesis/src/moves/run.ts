@@ -1,4 +1,4 @@
-/** The code shared by the cases of `npm run nemesis:moves`. */
+/** The code shared by the cases of `npm run nemesis -- moves`. */
 
 import type { RegionOptions } from '@sojourn/region'
 import { moveText } from '@sojourn/wire'

@@ -1,4 +1,4 @@
-/** The scenario of `npm run nemesis:moves`: moves and splits regions of real processes, under load and faults. */
+/** The scenario of `npm run nemesis -- moves`: moves and splits regions of real processes, under load and faults. */
 
 import { scratchDirectory } from '../cleanup.js'
 import { Porcupine } from '../processes/porcupine.js'
@@ -12,7 +12,7 @@ import { type Figure, none, type Run } from './run.js'
 
 const ABOUT = `Moves and splits regions on this machine, with a PostgreSQL that it starts. Prints each figure beside its target.
 
-  npm run nemesis:moves -- [case…] [flags]
+  npm run nemesis -- moves [case…] [flags]
 
   large     from one shard in a directory to 16 on PostgreSQL, under 1,000 calls a second
   linked    three linked regions, from 1 to 4 to 16 shards

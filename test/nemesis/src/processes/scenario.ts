@@ -1,4 +1,4 @@
-/** The scenario of `npm run nemesis:processes`: kills, pauses and restarts the processes of one region under load. */
+/** The scenario of `npm run nemesis -- processes`: kills, pauses and restarts the processes of one region under load. */
 
 import { resolve } from 'node:path'
 import { ALL_MUTATIONS } from '@sojourn/sim'
@@ -31,7 +31,7 @@ const SERVERS: { readonly [name: string]: { readonly settings?: readonly string[
 
 const ABOUT = `Runs one region in several processes of this machine, and judges what its visitors saw.
 
-  npm run nemesis:processes -- --rounds 200 --seed 7 --shards 4 --lease 3000 --faults kill,pause
+  npm run nemesis -- processes --rounds 200 --seed 7 --shards 4 --lease 3000 --faults kill,pause
 
 Servers: ${Object.keys(SERVERS).join(', ')}.
 Faults: kill a process, pause one for longer than its lease, close one, drain one and then kill it,

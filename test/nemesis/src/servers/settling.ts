@@ -105,7 +105,7 @@ const stateOf = async (region: Region, { crowd, archive }: Settling): Promise<Se
   let status: ReplicaStatus
   for (let tries = 0; ; tries++) {
     byKey.clear()
-    for await (const { key, data, createdAt, expiresAt } of client.sessions())
+    for await (const { handle: key, data, createdAt, expiresAt } of client.sessions())
       byKey.set(key, { data: data as SessionData, createdAt, expiresAt })
     status = (await statusOf(region))!
     // A session that falls due meanwhile may be listed, counted, or both.

@@ -1,4 +1,4 @@
-/** The scenario of `npm run soak`: runs the production app for hours under faults, or ages regions by time or work. */
+/** The soak scenario: runs the production app for hours under faults, or ages regions by time or work. */
 
 import { installApp } from '../app/instance.js'
 import { Regions } from '../app/regions.js'
@@ -19,12 +19,12 @@ const ABOUT = `Runs examples/production in three regions of two instances, on a 
 Users log in, shop and log out, while instances are restarted and killed, and links are cut.
 A run fails if an answer broke a promise of the specification. A request that fails or times out is only counted.
 
-  npm run soak -- --days 120 --plot months.svg
+  npm run nemesis -- soak --days 120 --plot months.svg
 
 With --days, two regions live through that time on a clock that skips: in directories, and then in PostgreSQL and Redis.
 A run fails unless memory, storage, idle traffic and the cost of a start level off, within the bounds of docs/reference/scaling.md.
 
-  TMPDIR=/dev/shm npm run soak -- --tables 100000
+  TMPDIR=/dev/shm npm run nemesis -- soak --tables 100000
 
 With --tables, one server works without a restart until LevelDB has written that many tables. A peer and a client reconnect after every ten.
 A run fails unless every file, the descriptors, the memory and the cost of a start level off. It needs Linux, and a tmpfs saves it the wait for the disk.`

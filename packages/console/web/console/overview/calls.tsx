@@ -69,9 +69,7 @@ export const Calls = ({ regions }: { regions: readonly Region[] }) => {
     >
       {samples.length > 1 && <Charts samples={samples} />}
       {why || samples.length === 0 ? (
-        <Empty title={`No current figures from ${name}`}>
-          {why ? sentence(why) : 'It has just started, or runs an older version.'}
-        </Empty>
+        <Empty title={`No current figures from ${name}`}>{why ? sentence(why) : 'It has just started.'}</Empty>
       ) : rates.length === 0 ? (
         <Empty title="No calls in the last minute">Calls appear here when an app uses this region.</Empty>
       ) : (

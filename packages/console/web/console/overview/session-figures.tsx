@@ -23,14 +23,11 @@ const isTooShort = ({ steps }: AdminAnswer<'history'>): boolean =>
 
 const nameOf = (figure: Figure): string => (figure === 'live' ? figure : `${figure} a minute`)
 
-/** Replaces the history chart for a new region. Samples lack the live count, so it is computed backwards from now. */
-const RecentChart = ({ region: { status, samples }, figure }: { region: Region; figure: Figure }) => {
-  const sum = (from: number, to: number, pick: (sample: (typeof samples)[number]) => number) =>
-    samples.slice(Math.max(0, from), to).reduce((total, sample) => total + pick(sample), 0)
-  const values = samples.map((_, index) => {
-    if (figure !== 'live') return sum(index - 59, index + 1, (sample) => sample[figure])
-    const since = sum(index + 1, samples.length, ({ created, ended, expired }) => created - ended - expired)
-    return status && Math.max(0, status.replica.sessions - since)
+/** Replaces the history chart for a new region. It has a gap where the live sessions of some shards are unknown. */
+const RecentChart = ({ region: { samples }, figure }: { region: Region; figure: Figure }) => {
+  const values = samples.map(({ live }, index) => {
+    if (figure === 'live') return live?.share === 1 ? live.sessions : undefined
+    return samples.slice(Math.max(0, index - 59), index + 1).reduce((sum, sample) => sum + sample[figure], 0)
   })
   const lines = [{ name: nameOf(figure), colour: 'accent', values }]
   return <Chart title="Last minutes" times={samples.map(({ at }) => at)} lines={lines} format={number} height={170} />

@@ -2,7 +2,7 @@
 import { deviceName } from '@sojourn/core/edge'
 import type { ComponentChild, ComponentChildren } from 'preact'
 import { useId } from 'preact/hooks'
-import { dateTime, relative, sentence } from '../format.js'
+import { dateTime, relative, sentence, shortHandle } from '../format.js'
 import type { Tone } from '../health.js'
 
 interface Titled {
@@ -127,6 +127,6 @@ export const Choice = <T extends string>({ label, options, value, choose, tile }
 
 export const HandleLink = ({ handle }: { handle: string }) => (
   <a href={`#sessions/${handle}`} title={handle}>
-    <code>{handle.slice(0, 12)}</code>
+    <code>{shortHandle(handle)}</code>
   </a>
 )

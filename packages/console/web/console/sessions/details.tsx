@@ -2,7 +2,7 @@
 import { deviceName } from '@sojourn/core/edge'
 import type { AdminRequest, Inspection } from '@sojourn/wire'
 import { explainEnd } from '@sojourn/wire/edge'
-import { dateTime } from '../format.js'
+import { dateTime, shortHandle } from '../format.js'
 import { Card, Facts, Table } from '../parts/blocks.js'
 
 export interface SessionActions {
@@ -61,34 +61,50 @@ const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
   )
 }
 
+const ReplacedId = ({ opensUntil }: NonNullable<Inspection['replacedId']>) => (
+  <p class="notice warn" role="status">
+    A login or a rotation has replaced this id.{' '}
+    {opensUntil ? `It opens the session only until ${dateTime(opensUntil)}.` : 'It no longer opens the session.'} The
+    session below lives on under a newer id.
+  </p>
+)
+
+const UncheckedId = () => (
+  <p class="notice warn" role="status">
+    A login or a rotation may have replaced this id. The process that has the session runs an older version, which
+    cannot check that.
+  </p>
+)
+
 export const SessionDetails = ({
   handle,
   session,
   isById,
+  secretHash,
   openSubject,
   end,
-}: { handle: string; session: Inspection; isById?: boolean } & SessionActions) => {
-  const { state, cause, subject, device } = session
+}: { handle: string; session: Inspection; isById?: boolean; secretHash?: string } & SessionActions) => {
+  const { state, cause, subject, device, replacedId, isCurrentId } = session
   const time = (at: number | undefined) => at && dateTime(at)
   const isLive = state === 'live'
   return (
     <Card
-      title={TITLES[state]}
+      title={replacedId ? 'Replaced id' : TITLES[state]}
       aside={
         isLive && (
           <button
             type="button"
             class="danger"
-            onClick={() => end({ call: 'handle', handle }, `the session ${handle.slice(0, 12)}`)}
+            onClick={() => end({ call: 'handle', handle }, `the session ${shortHandle(handle)}`)}
           >
             End this one
           </button>
         )
       }
     >
-      {isById && (
-        <p class="muted">You pasted a session id. It is a secret, so the console sent and shows only its handle.</p>
-      )}
+      {isById && <p class="muted">You pasted a session id. It is a secret, so the console sent only hashes of it.</p>}
+      {replacedId && <ReplacedId {...replacedId} />}
+      {isLive && secretHash && !replacedId && !isCurrentId && <UncheckedId />}
       {!isLive && (
         <p class={cause === 'reused' || state === 'corrupt' ? 'notice warn' : 'notice'} role="status">
           {explainEnd(session)}

@@ -2,8 +2,10 @@
 import type { AdminAnswer } from '@sojourn/wire'
 import { useEffect, useState } from 'preact/hooks'
 import { ask } from '../api.js'
+import { shortHandle } from '../format.js'
 import { Card, Device, Empty, Failure, Table, Time } from '../parts/blocks.js'
 import { loginText, type SessionActions } from './details.js'
+import type { Found } from './find.js'
 
 type Page = AdminAnswer<'recent'>
 
@@ -27,28 +29,28 @@ const List = ({ sessions, openSubject, openHandle }: Pick<Page, 'sessions'> & Se
       Expires: ({ expiresAt }) => <Time at={expiresAt} />,
       Handle: ({ handle }) => (
         <button type="button" class="link" title={handle} onClick={() => openHandle(handle)}>
-          <code>{handle.slice(0, 12)}</code>
+          <code>{shortHandle(handle)}</code>
         </button>
       ),
     }}
   />
 )
 
-/** Keeps its page number while hidden, and reloads when shown again. It never refreshes while somebody reads it. */
-export const Recent = ({ isHidden, ...actions }: { isHidden: boolean } & SessionActions) => {
+/** Keeps its page number while it is hidden, and reloads for each new `view`. It never refreshes by itself. */
+export const Recent = ({ view, ...actions }: { view: Found | undefined } & SessionActions) => {
   /** The position of each page after the first, up to the current one. */
   const [trail, setTrail] = useState<readonly string[]>([])
   const [loaded, setLoaded] = useState<{ trail: readonly string[]; page?: Page; error?: Error }>()
   useEffect(() => {
-    if (isHidden) return undefined
+    if (view === undefined) return undefined
     const request = new AbortController()
     ask('POST', 'recent', { before: trail.at(-1) }, request.signal).then(
       (page) => request.signal.aborted || setLoaded({ trail, page }),
       (error: Error) => request.signal.aborted || setLoaded({ trail, error }),
     )
     return () => request.abort()
-  }, [isHidden, trail])
-  if (isHidden || loaded === undefined) return null
+  }, [view, trail])
+  if (view === undefined || loaded === undefined) return null
   const { trail: shown, page, error } = loaded
   // Uses `aria-disabled`, because `disabled` would take the focus from the button on the last page.
   const pageButton = (label: string, to: readonly string[] | undefined) => (

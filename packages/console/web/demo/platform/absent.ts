@@ -108,7 +108,7 @@ export class ForeignLogins {
 }
 
 export const eventSettings = () => ({ isOn: false, sinks: [] })
-export const reportUnsafeLinks = (): void => {}
+export const reportWeakSecret = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
 export const ERASURE_INTERVAL_MS = Infinity
@@ -150,7 +150,6 @@ export {
   absent as decryptBytes,
   absent as EndLog,
   absent as cookieKeysOf,
-  absent as listensWithTls,
   absent as endAll,
   absent as ExcessSessions,
   absent as inspectSession,

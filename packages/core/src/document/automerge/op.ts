@@ -54,7 +54,7 @@ export interface Change {
   readonly startOp: number
   /** The hashes of the latest changes that the author had seen (the heads), sorted. */
   readonly deps: readonly ChangeHash[]
-  /** The writer's hybrid clock, in milliseconds since the epoch. Changes of document format 1 have none. */
+  /** The writer's hybrid clock, in milliseconds since the epoch. Stored changes, and those that create a session, may have none. */
   readonly time?: number | undefined
   readonly ops: readonly Op[]
 }

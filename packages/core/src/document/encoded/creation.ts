@@ -26,7 +26,7 @@ const writer = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Returns a document with a single change by `actor` that sets the data, identical to the result of `mutate`.
- * @param time the change's time, which needs document format 2. It settles concurrent creations of the same session
+ * @param time the change's time, which settles concurrent creations of the same session
  * @throws INVALID_DATA, SESSION_TOO_LARGE
  */
 export const createDocument = (data: unknown, actor: ActorId, options: CreationOptions, time?: number): Uint8Array => {

@@ -22,7 +22,7 @@ import type { Edit } from '../edit.js'
 import type { ChangeContext, Head } from '../fold.js'
 import type { ChangeDelta, MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
-import { isArrayScalar, isContentMap, isFormat2Scalar } from '../value.js'
+import { isArrayScalar, isContentMap, isListOrWholeMarker } from '../value.js'
 import type { FieldAssignment, ScalarAssignment } from '../view.js'
 import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
@@ -153,7 +153,7 @@ export const spliceEdits = (
     if (!isInPlaceEdit || !path.every(isAscii)) return undefined
     const isArray = edit.kind === 'set' && isArrayScalar(edit.value)
     // A document that has converted many arrays to lists gets new arrays as lists at once, which only the general path
-    // can write. Lists need document format 2, and `timeAfter` is given only in that format.
+    // can write. A change without a time writes no lists.
     const mustBeList = isArray && timeAfter !== undefined && hasMaxConversions(actors.map(({ id }) => id))
     if (mustBeList) return undefined
     const action = edit.kind === 'set' ? 'set' : 'inc'
@@ -227,7 +227,7 @@ export const spliceChange = (
   const targets: FieldTarget[] = []
   for (const op of ops) {
     const { action, key, obj } = op
-    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isFormat2Scalar(op.value)) return undefined
+    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isListOrWholeMarker(op.value)) return undefined
     const actor = obj && actors.findIndex(({ id }) => id === obj.actor)
     targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
   }

@@ -28,7 +28,7 @@ export const addSessionCounters = (instruments: Instruments, ownShards: OwnShard
   })
   ownShards.on('ended', (event) => ended.inc({ reason: event.reason, origin: origin(event.origin) }))
   ownShards.on('expired', (event) => expired.inc({ cause: event.cause }))
-  return { created, ended, expired }
+  return { created, ended }
 }
 
 /** Registers the metrics of records, memory and queues. */
@@ -42,12 +42,6 @@ export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards):
     set({ state: 'expired' }, expired)
     set({ state: 'ended' }, endedSessionsOf(status()))
   })
-  instruments.gauge(
-    'sojourn_format',
-    'The earliest format of the shards that this process runs',
-    () => status().format?.current,
-    'min',
-  )
   instruments.gauge(
     'sojourn_move_progress',
     'The share of the records that a move or split has copied, by its state. No series without one',

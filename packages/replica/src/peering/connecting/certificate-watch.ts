@@ -3,7 +3,7 @@ import { type Clock, SojournError, type Timer } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 
 export interface CertificateWatchOptions {
-  /** Undefined without certificates. */
+  /** Undefined without certificates and keys. */
   readonly certificates: { readonly files: TlsFiles; readonly reloadIntervalMs: number } | undefined
   readonly clock: Clock
   /** Called if a file is invalid; the previous one stays in use. */
@@ -14,7 +14,7 @@ const MAX_REPORTED_REASONS = 16
 
 /**
  * Checks the files periodically. A server does this itself, together with the files of its other listeners.
- * @example new CertificateWatch({ certificates: certificatesOf(tls, 'eu', ['us']), clock, onError }).start()
+ * @example new CertificateWatch({ certificates: certificatesOf(settings), clock, onError }).start()
  */
 export class CertificateWatch {
   readonly #options: CertificateWatchOptions

@@ -62,7 +62,7 @@ export class KnownStores {
     const { linked } = this.#of(region)
     // A full lineage may have dropped the runs that we know, as in a crash loop.
     if (linked.length === 0 || run.lineage.length >= MAX_ANCESTORS) return false
-    // The vector also has the feeds that a third region has relayed, or that an earlier version has linked with.
+    // The vector also has the feeds that a third region has relayed, or that a stored memo lacks.
     return !feedsOf(run).some((feed) => linked.includes(feed) || this.#context.progress.vector.has(feed))
   }
 
@@ -98,7 +98,7 @@ export class KnownStores {
     return this.#regions.size === 1 && this.#regions.has(this.#context.settings.region)
   }
 
-  /** Saves {@link hasBegunAlone} as an empty entry for our own region, which earlier versions never look up. */
+  /** Saves {@link hasBegunAlone} as an empty entry for our own region. */
   markBegunAlone(): void {
     this.#regions.set(this.#context.settings.region, { linked: [], clones: [] })
     this.#save()

@@ -1,4 +1,4 @@
-/** The default transport for links between regions: WebSockets, optionally over TLS. */
+/** The default transport for links between regions: WebSockets, with TLS between machines. */
 import {
   type Clock,
   type Connection,
@@ -37,8 +37,7 @@ export interface WebSocketOptions {
   /** Returns the options for `tls.connect`. Called for each connection, so that new certificates are used. */
   readonly dialOptions?: () => TlsOptions
   /**
-   * @internal Certificate files for both directions, from which `createServer` and `dialOptions` are created by
-   * default.
+   * @internal The certificates or keys for both directions, unless `createServer` or `dialOptions` is given.
    */
   readonly tls?: TlsFiles
   /**
@@ -75,15 +74,16 @@ export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {})
   checkOption(clock, 'clock', CLOCK_RULE)
   checkOptions(options, OPTION_TABLE, 'webSocketTransport')
   const { tls, hostOf, name = 'listen', option = 'listen', allowedOrigins = [] } = options
-  const { createServer = tls?.createServer, dialOptions = tls && (() => tls.dialOptions) } = options
+  const { createServer = tls?.createServer, dialOptions } = options
   return {
     dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
-      const connection = dialWebSocket(url, withTlsErrorCode(handler, tls), {
+      const target = tls && !dialOptions ? tls.dialTarget(url) : { url, tls: dialOptions?.() }
+      const connection = dialWebSocket(target.url, withTlsErrorCode(handler, tls), {
         protocol: LINK_PROTOCOL,
         maxFrameBytes,
         connectTimeoutMs,
         isGuarded: true,
-        tls: dialOptions?.(),
+        tls: target.tls,
         clock,
       })
       return forLink(connection, hostOf)
@@ -118,7 +118,7 @@ const forLink = (connection: SocketConnection, hostOf: HostOf | undefined): Conn
   })
 }
 
-const PROTOCOL_ADVICE = 'Check ws:// or wss:// in peers. If the peer has tls.fromSecret, set it here, too'
+const PROTOCOL_ADVICE = 'Check ws:// or wss:// in peers, and the option tls on both sides'
 
 /**
  * Maps TLS failures to the error code LINK_TLS.

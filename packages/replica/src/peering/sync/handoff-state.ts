@@ -27,16 +27,16 @@ export type WaitedTimes = readonly (readonly [peer: string, ms: number])[]
 export interface HandoffState {
   /** The wall clock when this state was saved, if peers had confirmed that clock. */
   readonly verifiedTime: number | undefined
-  /** The same time, confirmed or not. Version 0.5 leaves neither this field nor the next. */
+  /** The same time, confirmed or not. A stored state may lack each of the optional fields. */
   readonly madeAt?: number | undefined
   readonly waitedMs?: WaitedTimes
   readonly phase: Phase
   readonly past: ShardPast
   /** The peers that have linked or refused since the region's start, and so may have sessions. */
   readonly seenRunning: readonly string[]
-  /** True if all peers have refused the region at its start, and none has linked since. Version 0.8 leaves none. */
+  /** True if all peers have refused the region at its start, and none has linked since. */
   readonly isRefusedByAll?: boolean
-  /** True if the shard has writes that no peer has confirmed (`start-refusals.ts`). Version 0.8 leaves none. */
+  /** True if the shard has writes that no peer has confirmed (`start-refusals.ts`). */
   readonly isAhead?: boolean
   /** The peers with which the shard has been in sync since the start. */
   readonly inSyncWith: readonly string[]

@@ -9,7 +9,7 @@
  * - The *phase* (`phase.ts`) says whether the shard should get users. Only its own absence takes that back.
  */
 import type { FeedId, RowLoss } from '@sojourn/core/internal'
-import { quoted, SojournError, Task } from '@sojourn/core/internal'
+import { lacksDataError, quoted, SojournError, Task } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
 import { feedsOf } from '../connecting/known-stores.js'
@@ -25,6 +25,7 @@ import { absentFrom, isOutOfReach, nextSyncState, type SyncEvent, type SyncState
 /** The part of `Links` that is needed here. */
 interface TrackedLinks {
   readonly isIsolated: boolean
+  readonly peersRefusingOurName: readonly string[]
   readonly knownStores: { markBegunAlone(): void }
   historyOf(region: string): { readonly lastError: LinkFailure | undefined }
   /** Gives up all links, and dials again at once. */
@@ -79,6 +80,8 @@ export class SyncTracker {
   #isAway = false
   /** The store's loss of rows, until a peer has replaced them. Meanwhile, the shard counts as empty (ADR 132). */
   #rowLoss: RowLoss | undefined
+  /** True once a peer has refused our name, until none does. It spares calls the look at each peer. */
+  #mayBeShutOut = false
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
@@ -230,8 +233,10 @@ export class SyncTracker {
   #waitEndOf(peer: PeerState): number {
     const { peerWaitMs } = this.#context.settings
     if (this.#isAway || this.#dependsOnPeers) return Infinity
-    // An empty shard waits without limit for a peer that is known to run. That peer's users would be logged out here.
-    if (this.#past === 'empty' && !this.#hasBeenFilled && this.#seenRunning.has(peer.region)) return Infinity
+    // An empty shard waits without limit for its first peer, and for any that is known to run. Their users would be
+    // logged out here. After a loss of rows, it still has most sessions, and so does not wait for a first peer.
+    const mayRun = (this.#seenRunning.size === 0 && !this.#rowLoss) || this.#seenRunning.has(peer.region)
+    if (this.#past === 'empty' && !this.#hasBeenFilled && mayRun) return Infinity
     const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.syncState) : this.#wokeAt + peerWaitMs
     return Math.max(usualEnd, this.#returnWait.endOf(peer.region))
   }
@@ -338,6 +343,7 @@ export class SyncTracker {
   onHandshakeFailed(region: string, isDialed: boolean): void {
     const { lastError } = this.#links.historyOf(region)
     if (isRefusal(lastError) || isWrongAnswer(lastError)) this.#seenRunning.add(region)
+    if (lastError?.code === 'LINK_REGION_TAKEN') this.#onNameRefused()
     const isStarting = this.#phase.name === 'starting' || this.ageMs < this.#timeoutMs
     if (isDialed && isRefusal(lastError) && isStarting && this.wasFilledByPeers)
       this.startRefusals.add(region, [...this.#peers.keys()])
@@ -451,6 +457,8 @@ export class SyncTracker {
     peer.link = undefined
     this.sinceFullAtLinkLossMs = this.#context.store.sinceFullMs
     this.#changeSyncState(peer, { name: 'lost' })
+    // A peer can refuse us just after our side of the link has opened.
+    if (this.#links.peersRefusingOurName.length > 0) this.#onNameRefused()
   }
 
   /** True if a question to this peer would get no answer, even if there is a link. */
@@ -462,12 +470,6 @@ export class SyncTracker {
   /** True if no peer can be asked, or is expected back. */
   get isAlone(): boolean {
     return [...this.#peers.keys()].every((region) => this.isOutOfReach(region))
-  }
-
-  /** True if there are peers, and none of them has answered in any way within `links.timeout`. */
-  get hasMetNobody(): boolean {
-    const hasWaited = this.#peers.size > 0 && this.ageMs >= this.#timeoutMs && this.isAlone && !this.isFilling
-    return hasWaited && this.#seenRunning.size === 0
   }
 
   /** True if the shard has stopped waiting for its peers, and has linked with none since the region's start. */
@@ -534,6 +536,36 @@ export class SyncTracker {
         'UNAVAILABLE',
         'this region was restored from a backup, and serves no session until every peer has reported what ended since. Check the links. A lost peer can be removed if another one has reported',
       )
+  }
+
+  #onNameRefused(): void {
+    this.#mayBeShutOut = true
+    this.#invalidateCaches()
+  }
+
+  /**
+   * Refuses a call while peers refuse this store, because another one runs as its region, and none has accepted it. It
+   * would open sessions that have ended, and confirm logins and logouts that count nowhere else.
+   * @throws UNAVAILABLE
+   */
+  checkAccepted(): void {
+    this.#mayBeShutOut &&= this.#links.peersRefusingOurName.length > 0
+    if (!this.#mayBeShutOut || [...this.#peers.values()].some(({ link }) => link?.heartbeat.rttMs !== undefined)) return
+    // A peer that is down cannot take its refusal back. A store that was in sync in this run then serves, as in a partition.
+    const stillRefuses = (region: string) =>
+      ['LINK_REGION_TAKEN', 'LINK_DUPLICATE'].includes(this.#links.historyOf(region).lastError?.code ?? '')
+    if (this.#inSyncWith.size > 0 && !this.#links.peersRefusingOurName.some(stillRefuses)) return
+    throw lacksDataError(
+      `the peers refuse this store, because another machine runs as region ${quoted(this.#context.settings.region)}. The machines of a region need a server or a database. If this one replaces the other, stop that one. Give staging its own \`secret\` and \`peers\``,
+      this.#peers.keys(),
+    )
+  }
+
+  /** True while the shard waits for its first sync, and can ask nobody. It then cannot say that a session does not exist. */
+  get isEmptyAndAlone(): boolean {
+    const isEmpty =
+      this.isFilling || (this.#phase.name === 'starting' && this.#past === 'empty' && !this.#hasBeenFilled)
+    return isEmpty && !this.#rowLoss && [...this.#peers.values()].every(({ link }) => link === undefined)
   }
 
   /** True while this replica has never been filled, and knows that a peer has more. */

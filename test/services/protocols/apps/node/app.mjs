@@ -3,8 +3,9 @@ import express from 'express'
 import session from 'express-session'
 
 const { REDIS_URL, GATE_URL, COOKIE_SECRET } = process.env
-const usesIoredis = process.argv[2] === 'ioredis'
-const { RedisStore } = await import(usesIoredis ? 'connect-redis-8' : 'connect-redis')
+const [driver, connectRedis = 'connect-redis'] = process.argv.slice(2)
+const usesIoredis = driver === 'ioredis'
+const { RedisStore } = await import(connectRedis)
 const client = usesIoredis
   ? new (await import('ioredis')).Redis(REDIS_URL)
   : await (await import('redis')).createClient({ url: REDIS_URL }).connect()

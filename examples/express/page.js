@@ -1,0 +1,45 @@
+/** The shop's page, as HTML. */
+import { formatPrice, linesOf, PRODUCTS, totalOf } from './catalog.js'
+
+const escapeHtml = (text) => text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
+
+const renderAccount = (user) =>
+  user === undefined
+    ? `<form class="row" method="post" action="/login">
+        <label>Name <input name="user" required maxlength="40" pattern=".*\\S.*" autocomplete="username"></label>
+        <button>Log in</button>
+      </form>`
+    : `<form class="row" method="post" action="/logout">
+        <span>Logged in as <bdi>${escapeHtml(user)}</bdi></span> <a href="/devices">Your devices</a>
+        <button>Log out</button>
+      </form>`
+
+const renderProduct = ({ id, name, cents }) => `<li>
+  <span>${name}</span> ${formatPrice(cents)}
+  <form method="post" action="/cart/${id}"><button aria-label="Add ${name}">Add</button></form>
+</li>`
+
+const renderLine = ({ id, name, cents, quantity }) => `<li>
+  <span>${quantity} × ${name}</span> ${formatPrice(quantity * cents)}
+  <form method="post" action="/cart/${id}/remove"><button aria-label="Remove ${name}">Remove</button></form>
+</li>`
+
+const renderCart = (lines) =>
+  lines.length === 0
+    ? '<p>Your cart is empty.</p>'
+    : `<ul>${lines.map(renderLine).join('')}</ul> <p><strong>Total: ${formatPrice(totalOf(lines))}</strong></p>`
+
+export const renderShop = ({ user, cart }) => `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>Shop</title>
+<link rel="icon" href="data:,">
+<link rel="stylesheet" href="/shop.css">
+<main>
+  <h1>Shop</h1>
+  <section><h2>Account</h2> ${renderAccount(user)}</section>
+  <section><h2>Products</h2> <ul>${PRODUCTS.map(renderProduct).join('')}</ul></section>
+  <section id="cart"><h2>Cart</h2> ${renderCart(linesOf(cart))}</section>
+</main>
+</html>`

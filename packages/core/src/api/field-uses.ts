@@ -1,0 +1,49 @@
+/**
+ * The top-level fields that a request has read and assigned. Its save carries them to the shard's owner, which
+ * needs them to put overlapping requests in an order (`document/save-order.ts`, ADR 143).
+ */
+import type { OptionRule } from '../options/options.js'
+import { isPositionToken } from './write-position.js'
+
+export interface FieldUses {
+  /** The write position at which the request has read the session. Undefined if that was another session. */
+  readonly readAt?: string | undefined
+  /** The fields that it has read before assigning them, including missing ones. Undefined if it may have read any. */
+  readonly reads?: readonly string[] | undefined
+  /** The fields that it has assigned without reading them, even with the value that they had. */
+  readonly assigns: readonly string[]
+  /** A random number, by which the owner recognizes the earlier saves of the same request. */
+  readonly request: number
+  /** True if the save's base may differ from the stored data in any field. A client then sends all of the base. */
+  readonly isStale: boolean
+  /** True for a login, and for a save under a lock. No overlap drops such a save, and no later save undoes it. */
+  readonly prevails: boolean
+}
+
+/** The most names in `reads`, and in `assigns`. */
+export const MAX_USED_FIELDS = 128
+/** The longest of those names, in UTF-16 code units. */
+export const MAX_USED_FIELD_CHARS = 256
+
+/** True if a save can name this field. */
+export const isUsedFieldName = (name: unknown): boolean =>
+  typeof name === 'string' && name.length <= MAX_USED_FIELD_CHARS && name.isWellFormed()
+
+const isPosition = (value: unknown): boolean => typeof value === 'string' && isPositionToken(value)
+
+const isListOf = (value: unknown, max: number, isItem: (item: unknown) => boolean): boolean =>
+  Array.isArray(value) && value.length <= max && value.every(isItem)
+
+export const FIELD_USES_RULE: OptionRule = {
+  allowed: 'the fields that a request has used',
+  takes: (value) => {
+    const { readAt, reads = [], assigns, request, isStale, prevails } = (value ?? {}) as Partial<FieldUses>
+    return (
+      (readAt === undefined || isPosition(readAt)) &&
+      [reads, assigns].every((names) => isListOf(names, MAX_USED_FIELDS, isUsedFieldName)) &&
+      Number.isSafeInteger(request) &&
+      typeof isStale === 'boolean' &&
+      typeof prevails === 'boolean'
+    )
+  },
+}

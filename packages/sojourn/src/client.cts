@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `client.ts`. */
-export * from './client.js'

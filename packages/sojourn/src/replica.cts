@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `replica.ts`. */
-export * from './replica.js'

@@ -1,0 +1,146 @@
+/**
+ * Two to four requests run random handlers on one session, and read and save in a random order. The oracle runs the
+ * same handlers one after the other, in every order of every subset, on a plain object.
+ */
+import type { AnyData, SessionApi } from '@sojourn/core'
+import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
+import fc from 'fast-check'
+import { afterEach, expect, it } from 'vitest'
+import { closeOpened, open } from '#support/regions/replica.js'
+import { runs } from '#support/runs.js'
+import { openRegions } from '#support/simulation/virtual-regions.js'
+
+afterEach(closeOpened)
+
+const FIELDS = ['a', 'b', 'c', 'd', 'e']
+const DECLARED = { counters: ['/views'], merge: ['/tags'] }
+
+const numberIn = (value: AnyData): number => (typeof value === 'object' ? value.n : (value ?? 0))
+
+interface Step {
+  readonly kind: keyof typeof STEPS
+  readonly from: string
+  readonly to: string
+  readonly constant: number
+}
+
+const STEPS = {
+  assign: (data: AnyData, { to, constant }: Omit<Step, 'kind'>) => Object.assign(data, { [to]: constant }),
+  derive: (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
+    Object.assign(data, { [to]: { n: numberIn(data[from]) * 3 + constant + 1 } }),
+  'assign if missing': (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
+    data[from] === undefined && Object.assign(data, { [to]: constant + 5 }),
+  edit: (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
+    typeof data[to] === 'object' && Object.assign(data[to], { [constant ? 'n' : from]: numberIn(data[from]) + 2 }),
+  delete: (data: AnyData, { to, constant }: Omit<Step, 'kind'>) => data[to] === constant && delete data[to],
+  serialize: (data: AnyData) => JSON.stringify(data),
+}
+
+const field = fc.constantFrom(...FIELDS)
+const kind = fc.constantFrom(...(Object.keys(STEPS) as Step['kind'][]))
+const handler = fc.record({
+  steps: fc.array(fc.record({ kind, from: field, to: field, constant: fc.nat(2) }), { minLength: 1, maxLength: 3 }),
+  editsDeclared: fc.boolean(),
+  /** The request reads at the earlier of these moments, and saves at the later one. */
+  moments: fc.tuple(fc.nat(3), fc.nat(9)),
+})
+type Handler = typeof handler extends fc.Arbitrary<infer Value> ? Value : never
+
+const handlers = fc.array(handler, { minLength: 2, maxLength: 4 })
+const start = fc
+  .tuple(...FIELDS.map(() => fc.constantFrom<AnyData>(0, 1, { n: 1 }, undefined)))
+  .map((values) =>
+    Object.fromEntries(FIELDS.flatMap((key, at) => (values[at] === undefined ? [] : [[key, values[at]]]))),
+  )
+
+const run = ({ steps, editsDeclared }: Handler, name: number, data: AnyData): AnyData => {
+  for (const step of steps) STEPS[step.kind](data, step)
+  if (!editsDeclared) return data
+  data.views++
+  data.tags.push(name)
+  return data
+}
+
+/** A copy in which no two fields share an object. */
+const firstData = (fields: object): AnyData => JSON.parse(JSON.stringify({ ...fields, views: 0, tags: [] }))
+
+const textOf = (value: AnyData): string => JSON.stringify(value ?? null, ['n', ...FIELDS])
+
+type Turn = (state: AnyData) => AnyData
+
+/** Returns a turn that repeats the deletions which a handler makes in this data, if there are any. */
+const deletionsOf = (given: Handler, data: AnyData): Turn[] => {
+  const after = run(given, 0, firstData(data))
+  const deleted = FIELDS.filter((key) => data[key] !== undefined && after[key] === undefined)
+  const turn: Turn = (state) => Object.fromEntries(Object.entries(state).filter(([key]) => !deleted.includes(key)))
+  return deleted.length === 0 ? [] : [turn]
+}
+
+const ordersOf = <T>(items: readonly T[]): T[][] => [
+  [],
+  ...items.flatMap((first, at) => ordersOf(items.toSpliced(at, 1)).map((rest) => [first, ...rest])),
+]
+
+const requestAt = async (sessions: SessionApi, id: string): Promise<RequestSession> =>
+  new SessionMiddleware({ sessions, ...DECLARED }).open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } })
+
+const expectDeclaredEdits = (data: AnyData, given: readonly Handler[]): void => {
+  const names = given.flatMap(({ editsDeclared }, name) => (editsDeclared ? [name] : []))
+  expect([data.views, data.tags.toSorted()]).toEqual([names.length, names])
+}
+
+it('[ORDER-1] [ORDER-2] overlapping requests end as some order of them would, and declared fields keep every edit', async () => {
+  const sessions = await open()
+  const counts = { all: 0, complete: 0 }
+  const property = fc.asyncProperty(start, handlers, async (fields, given) => {
+    const { id } = await sessions.create(firstData(fields))
+    const events = given
+      .flatMap(({ moments }, name) => moments.map((moment) => ({ moment, name })))
+      .sort((a, b) => a.moment - b.moment)
+    const requests = new Map<number, RequestSession>()
+    const read = new Map<number, object>()
+    const deletions: Turn[] = []
+    for (const { name } of events) {
+      const request = requests.get(name)
+      if (request === undefined) {
+        read.set(name, (await sessions.get(id))!.data)
+        requests.set(name, await requestAt(sessions, id))
+        continue
+      }
+      await request.close(run(given[name]!, name, request.session))
+      deletions.push(...deletionsOf(given[name]!, read.get(name)!))
+    }
+    const { data } = (await sessions.get(id))!
+    const isMatch = (order: Turn[]) =>
+      textOf(order.reduce((state, turn) => turn(state), firstData(fields))) === textOf(data)
+    const turns = given.map((each) => (state: AnyData) => run(each, 0, state))
+    const matches = ordersOf(turns).filter(isMatch)
+    // A dropped save keeps its deletions, because they may be a logout.
+    const isExplained = matches.length > 0 || ordersOf([...turns, ...deletions]).some(isMatch)
+    expect(isExplained, `no order gives ${textOf(data)}`).toBe(true)
+    expectDeclaredEdits(data, given)
+    counts.all++
+    if (matches.some(({ length }) => length === given.length)) counts.complete++
+  })
+  await fc.assert(property, { numRuns: Math.max(400, runs(3_000)), unbiased: true })
+  // Whole sessions would also pass the checks above.
+  expect(counts.complete / counts.all).toBeGreaterThan(0.75)
+})
+
+it("[ORDER-3] in regions that have not heard of each other, an undeclared field ends as one request's value", async () => {
+  await using regions = await openRegions(['eu', 'us'])
+  const property = fc.asyncProperty(start, handlers, async (fields, given) => {
+    const { id } = await regions.eu.create(firstData(fields), { write: 'all' })
+    await regions.cut('eu', 'us')
+    const requests = await Promise.all(given.map((_, name) => requestAt(regions.all[name % 2]!, id)))
+    for (const [name, request] of requests.entries()) await request.close(run(given[name]!, name, request.session))
+    await regions.heal('eu', 'us')
+    await regions.settled()
+    const { data } = (await regions.eu.get(id))!
+    const own = given.map((each) => run(each, 0, firstData(fields)))
+    for (const key of FIELDS) expect([fields, ...own].map((state) => textOf(state[key]))).toContain(textOf(data[key]))
+    expectDeclaredEdits(data, given)
+    expect((await regions.us.get(id))?.data).toEqual(data)
+  })
+  await fc.assert(property, { numRuns: runs(200), unbiased: true })
+})

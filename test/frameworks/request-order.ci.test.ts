@@ -1,0 +1,330 @@
+/** Overlapping requests end as if they had run one after the other: in each kind of middleware, and by each way to the owner. */
+import { createServer } from 'node:http'
+import { promisify } from 'node:util'
+import fastifyCookie from '@fastify/cookie'
+import fastifySession from '@fastify/session'
+import type { AnyData, SessionApi } from '@sojourn/core'
+import { openRegion } from '@sojourn/region'
+import express from 'express'
+import expressSession from 'express-session'
+import Fastify from 'fastify'
+import Koa from 'koa'
+import koaSession from 'koa-session'
+import { SojournStore, withLock } from 'sojourn'
+import { connect as connectAtEdge } from 'sojourn/edge'
+import { session } from 'sojourn/express'
+import { createSojournSessionStorage } from 'sojourn/react-router'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { serving } from '#support/adapters/answers.js'
+import { Browser } from '#support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { closeOpened, open, temporary } from '#support/regions/replica.js'
+import { Opened } from '#support/regions/serve.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+afterEach(closeOpened)
+
+const SECRET = 'a secret of more than thirty-two characters'
+const { cookie } = CONTRACT_OPTIONS
+
+type Handler = (session: AnyData, request?: AnyData) => unknown
+/** Runs the handler whose number is in the path. */
+type Dispatch = (path: string, session: AnyData, request?: AnyData) => Promise<unknown>
+type Mount = (options: { sessions: SessionApi }, dispatch: Dispatch) => AnyData
+
+/** Lets a request with the query `socket` look like a long poll of Socket.IO. */
+const markSocket = (request: AnyData, _: unknown, next: () => void) => {
+  if ('socket' in request.query) request._query = {}
+  next()
+}
+
+const inExpress = (middleware: AnyData, dispatch: Dispatch) =>
+  express().use(markSocket, middleware, async (request: AnyData, response: AnyData) =>
+    response.json(await dispatch(request.path, request.session, request)),
+  )
+
+const MOUNTS: Record<string, Mount> = {
+  middleware: (options, dispatch) => inExpress(session({ cookie, ...options }), dispatch),
+  'express-session': (options, dispatch) => {
+    const store = new SojournStore(options)
+    return inExpress(expressSession({ store, secret: SECRET, resave: false, saveUninitialized: false }), dispatch)
+  },
+  '@fastify/session': async (options, dispatch) => {
+    const app = Fastify().register(fastifyCookie)
+    app.register(fastifySession, {
+      store: new SojournStore(options) as never,
+      secret: SECRET,
+      cookie: { secure: false },
+    })
+    await app.get('/*', async (request) => dispatch(request.url, request.session)).ready()
+    return app.routing
+  },
+  'koa-session': (options, dispatch) => {
+    const app = new Koa({ keys: [SECRET] })
+    app.use(koaSession({ store: new SojournStore(options) as never }, app))
+    return app.use(async (ctx) => Object.assign(ctx, { body: await dispatch(ctx.url, ctx.session) })).callback()
+  },
+  "React Router's storage": (options, dispatch) => {
+    const { getSession, commitSession } = createSojournSessionStorage({ cookie, ...options })
+    return async (request: AnyData, response: AnyData) => {
+      const stored = await getSession(request.headers.cookie)
+      const fields = new Proxy(stored, {
+        get: (_, key: string) => stored.get(key),
+        set: (_, key: string, value) => stored.set(key, value) === undefined,
+        deleteProperty: (_, key: string) => stored.unset(key) === undefined,
+      })
+      const body = JSON.stringify(await dispatch(request.url, fields))
+      response.setHeader('set-cookie', await commitSession(stored)).end(body)
+    }
+  },
+}
+
+const openProcess = async (location: string) => opened.add(await openRegion({ region: 'eu', location, secret: SECRET }))
+
+const WAYS: Record<string, () => Promise<SessionApi>> = {
+  'this process': () => open(),
+  'another process': async () => {
+    const location = await temporary()
+    await openProcess(location)
+    return openProcess(location)
+  },
+  'a server': async () => opened.connect({ url: (await opened.serve()).url }),
+  'a server over fetch': async () =>
+    opened.add(await connectAtEdge({ url: (await opened.serve()).url.replace('ws', 'http') })),
+}
+
+const START = { user: { name: 'ada' }, tokens: { refresh: 'old' }, cart: ['tea'], isPaid: false, views: 1, hint: 'new' }
+const SHOWN = [...Object.keys(START), 'path', 'theme']
+
+/** Starts an app, and gives a browser a session with {@link START}. */
+const shop = async (mount: string, sessions: AnyData, options: object = {}) => {
+  const handlers: Handler[] = []
+  const dispatch: Dispatch = async (path, ...args) => ({ value: await handlers[Number(path.slice(1))]!(...args) })
+  const listener = await MOUNTS[mount]!({ sessions, ...options }, dispatch)
+  const { url, stop } = await serving(createServer(listener).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await stop()))
+  const browser = new Browser()
+  const visit = async (handler: Handler, query = '') =>
+    ((await browser.json('GET', `${url}/${handlers.push(handler) - 1}${query}`)) as AnyData).value
+  await visit((data) => void Object.assign(data, structuredClone(START)))
+  return {
+    visit,
+    data: () => visit((data) => Object.fromEntries(SHOWN.map((key) => [key, data[key]]))),
+    /** Starts a request that has read its session. The returned function runs its handler, and lets it end. */
+    async begin(handler: Handler, first?: Handler, query?: string) {
+      let resume!: () => void
+      let answer!: Promise<unknown>
+      await new Promise<void>((arrive) => {
+        answer = visit(async (...args) => {
+          await first?.(...args)
+          await new Promise<void>((resolve) => {
+            resume = resolve
+            arrive()
+          })
+          await handler(...args)
+        }, query)
+      })
+      return async () => {
+        resume()
+        await answer
+      }
+    },
+    /** Runs requests that have all read the session before the first of them saves. */
+    async overlap(...overlapping: Handler[]) {
+      const ends = []
+      for (const handler of overlapping) ends.push(await this.begin(handler))
+      for (const end of ends) await end()
+      return this.data()
+    },
+  }
+}
+
+const pay: Handler = (data) => Object.assign(data, { isPaid: data.cart.length > 0 })
+const add: Handler = (data) => Object.assign(data, { isPaid: data.cart.push('television') < 0 })
+const refresh: Handler = (data) => Object.assign(data.tokens, { refresh: 'new' })
+const page: Handler = (data) => Object.assign(data, { path: data.tokens && '/page' })
+const view: Handler = (data) => data.views++
+const both =
+  (...parts: Handler[]): Handler =>
+  async (...args) => {
+    for (const part of parts) await part(...args)
+  }
+const save: Handler = (data) => promisify(data.save).call(data)
+
+const ADDED = { ...START, cart: ['tea', 'television'] }
+const REFRESHED = { ...START, tokens: { refresh: 'new' } }
+
+const SET_UPS = [
+  ...Object.keys(MOUNTS).map((mount) => [mount, 'this process']),
+  ...['middleware', 'express-session'].flatMap((mount) =>
+    Object.keys(WAYS)
+      .slice(1)
+      .map((way) => [mount, way]),
+  ),
+] as [string, string][]
+
+it.each(SET_UPS)(
+  '[ORDER-1] with %s and %s, a save comes after, before or instead of the others',
+  async (mount, way) => {
+    const sessions = await WAYS[way]!()
+    const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
+    expect(await overlap(pay, add)).toEqual(ADDED)
+    expect(await overlap(refresh, page, page)).toEqual({ ...REFRESHED, path: '/page' })
+    // The payment comes first, so the other request's `isPaid = false` stays, although that has changed nothing.
+    expect(await overlap(add, pay)).toEqual(ADDED)
+    expect(await overlap(both(view, add), both(view, pay))).toEqual({ ...START, views: 2, isPaid: true })
+  },
+)
+
+describe.each(['middleware', 'express-session'])('with %s', (mount) => {
+  it.each<[string, Handler, object]>([
+    ['a deleted field', (data) => delete data.user, { user: undefined }],
+    ['a field that was set to null', (data) => Object.assign(data, { user: null }), { user: null }],
+    ['a field that was cleared', (data) => Object.assign(data, { hint: '' }), { hint: '' }],
+    ['a field that was deleted inside an object', (data) => delete data.user.name, { user: {} }],
+    ['a replaced object', (data) => Object.assign(data, { user: { name: 'bob' } }), { user: { name: 'bob' } }],
+  ])('[ORDER-4] a save is dropped if it would bring back %s', async (_, change, fields) => {
+    const app = await shop(mount, await open())
+    expect(await app.overlap(both(view, change), both(view, pay))).toEqual({ ...START, views: 2, ...fields })
+  })
+
+  it.each<[string, Handler, object]>([
+    ['deletes', (data) => delete data.user, { user: undefined }],
+    ['sets to null', (data) => Object.assign(data, { user: null }), { user: null }],
+    ['sets to false', (data) => Object.assign(data, { user: false }), { user: false }],
+  ])('[ORDER-4] a dropped save still logs out the user whom it %s', async (_, logOut, fields) => {
+    const app = await shop(mount, await open())
+    const dismiss: Handler = (data) => delete data.hint
+    const result = await app.overlap(both(view, dismiss), both(view, pay, logOut))
+    expect(result).toEqual({ ...START, views: 2, hint: undefined, ...fields })
+  })
+
+  it('[ORDER-4] a dropped save deletes a number only if it has changed nothing else', async () => {
+    const sessions = await open()
+    const overlap = async (last: Handler) => (await shop(mount, sessions)).overlap(dismiss, last)
+    const dismiss: Handler = (data) => data.views && data.isPaid === false && delete data.hint
+    const reset: Handler = (data) => data.hint && delete data.views
+    expect(await overlap(reset)).toEqual({ ...START, hint: undefined, views: undefined })
+    expect(await overlap(both(reset, pay))).toEqual({ ...START, hint: undefined })
+  })
+
+  it('[ORDER-4] an edit inside an object does not undo a write of the session API to that object', async () => {
+    const sessions = await open()
+    const app = await shop(mount, sessions)
+    const end = await app.begin((data) => Object.assign(data.user, { seen: 1 }))
+    await sessions.update(await app.visit((data) => data.id), { user: { name: 'demoted' } })
+    await end()
+    expect(await app.data()).toEqual({ ...START, user: { name: 'demoted' } })
+  })
+
+  it('[ORDER-4] a save that wins whole leaves the writes of the session API', async () => {
+    const sessions = await open()
+    const app = await shop(mount, sessions)
+    const end = await app.begin(both(view, pay))
+    await app.visit(view)
+    await sessions.update(await app.visit((data) => data.id), { hint: 'by an operator' })
+    await end()
+    expect(await app.data()).toEqual({ ...START, views: 2, isPaid: true, hint: 'by an operator' })
+  })
+
+  it('[ORDER-5] a lost edit is reported with the option that would have kept it, and a kept one is not', async () => {
+    const sessions = await open()
+    const reports: string[] = []
+    sessions.on('conflict', ({ pointer, option }) => reports.push(`${pointer} ${option}`))
+    await (await shop(mount, sessions)).overlap(refresh, page, pay, add)
+    expect(reports).toEqual([])
+    const addJam: Handler = (data) => data.cart.push('jam')
+    await (await shop(mount, sessions)).overlap(both(view, add, page), both(view, addJam))
+    expect(reports.sort()).toEqual(['/cart merge', '/path lock', '/views counters'])
+  })
+
+  it('[ORDER-6] serializing a session reads none of its fields, but copying it reads all', async () => {
+    const sessions = await open()
+    const show: Handler = (data) => JSON.stringify(data)
+    const theme: Handler = (data) => Object.assign(data, { theme: 'dark' })
+    const kept = await (await shop(mount, sessions)).overlap(both(show, view), both(show, pay), both(show, theme))
+    expect(kept).toEqual({ ...START, views: 2, isPaid: true, theme: 'dark' })
+    const copy: Handler = (data) => ({ ...data })
+    const whole = await (await shop(mount, sessions)).overlap(both(copy, view), both(copy, pay))
+    expect(whole).toEqual({ ...START, isPaid: true })
+  })
+
+  it.each(['this process', 'a server'])('[ORDER-7] the saves of a request count as one, in %s', async (way) => {
+    const sessions = await WAYS[way]!()
+    const paying = await shop(mount, sessions)
+    const charge: Handler = (data) => Object.assign(data, { path: `/charged/${data.cart.length}` })
+    const end = await paying.begin((data) => Object.assign(data, { isPaid: true }), both(charge, save))
+    await paying.visit(add)
+    await end()
+    expect(await paying.data()).toEqual({ ...ADDED, path: '/charged/1' })
+    const slow = both(page, save, view, save, (data) => Object.assign(data, { path: '/last' }))
+    expect(await (await shop(mount, sessions)).overlap(refresh, slow)).toEqual({
+      ...REFRESHED,
+      views: 2,
+      path: '/last',
+    })
+  })
+
+  it.each(['this process', 'a server'])(
+    "[ORDER-7] a save that has written nothing does not take another request's save for its own, in %s",
+    async (way) => {
+      const app = await shop(mount, await WAYS[way]!())
+      const thank: Handler = (data) => Object.assign(data, { path: '/thanks' })
+      expect(await app.overlap(add, both(pay, save, thank))).toEqual({ ...ADDED, path: '/thanks' })
+    },
+  )
+
+  it("[ORDER-7] a socket's saves merge with the requests that overlap them", async () => {
+    const app = await shop(mount, await open())
+    const end = await app.begin((data) => Object.assign(data.user, { seen: 1 }), undefined, '?socket')
+    await app.visit((data) => Object.assign(data.user, { name: 'Ada' }))
+    await end()
+    expect(await app.data()).toEqual({ ...START, user: { name: 'Ada', seen: 1 } })
+  })
+
+  it('[ORDER-7] a request begins afresh at a reload', async () => {
+    const reload: Handler = (data) => promisify(data.reload).call(data)
+    const again = both(view, reload, (_, request) => view(request.session))
+    expect(await (await shop(mount, await open())).overlap(view, again)).toEqual({ ...START, views: 3 })
+  })
+
+  it('[ORDER-8] no later save undoes withLock, and withLock does not excuse the edits before it', async () => {
+    const sessions = await open()
+    const locked =
+      (handler: Handler): Handler =>
+      (data) =>
+        withLock(data, () => handler(data))
+    const refreshing = await shop(mount, sessions)
+    expect(await refreshing.overlap(locked(both(view, refresh)), both(view, page))).toEqual({ ...REFRESHED, views: 2 })
+    const paying = await shop(mount, sessions)
+    expect(await paying.overlap(add, both(pay, locked(view)))).toEqual({ ...ADDED, views: 2 })
+  })
+
+  it('[ORDER-8] a login takes its place in the order, and is never dropped', async () => {
+    const options = { subject: (data: AnyData) => data.theme }
+    const logIn: Handler = (data) => Object.assign(data, { theme: 'dark' })
+    const overlap = async (...handlers: Handler[]) =>
+      (await shop(mount, await open({ secret: SECRET }), options)).overlap(...handlers)
+    expect(await overlap(add, logIn)).toEqual({ ...ADDED, theme: 'dark' })
+    const paid = { ...START, views: 2, isPaid: true, theme: 'dark' }
+    expect(await overlap(both(view, add), both(view, pay, logIn))).toEqual(paid)
+    const dismiss: Handler = (data) => delete data.hint
+    expect(await overlap(both(view, dismiss), both(view, pay, logIn))).toEqual({ ...paid, hint: undefined })
+  })
+
+  it('[ORDER-9] after a handover, a save is dropped unless it can come after the others, or has their fields', async () => {
+    const location = await temporary()
+    const first = await openProcess(location)
+    const second = await openProcess(location)
+    const apps = await Promise.all(
+      [pay, page, view, pay].map(async (last) => ({ last, app: await shop(mount, second) })),
+    )
+    const ends = await Promise.all(apps.map(({ last, app }) => app.begin(last)))
+    for (const [at, earlier] of [add, refresh, view, refresh].entries()) await apps[at]!.app.visit(earlier)
+    await first.close()
+    for (const end of ends) await end()
+    const results = await Promise.all(apps.map(({ app }) => app.data()))
+    expect(results).toEqual([ADDED, REFRESHED, { ...START, views: 2 }, { ...REFRESHED, isPaid: true }])
+  })
+})

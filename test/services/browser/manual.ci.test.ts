@@ -1,0 +1,59 @@
+/** Finding one's way in the manual's site: anchors, the history, the search and the link to the demo. */
+import type { Page } from 'playwright-core'
+import { describe, expect, it } from 'vitest'
+import { hasChromium, useChromium } from '#support/pages/chromium.js'
+import { servePages } from '#support/pages/page-server.js'
+import { until } from '#support/until.js'
+
+const awaitAtTop = (page: Page, id: string) =>
+  until(async () => Math.abs((await page.locator(`#${id}`).boundingBox())?.y ?? Infinity) < 100, `#${id} at the top`)
+
+/** A smooth scroll goes on after its heading is near the top, and would add to the next position. */
+const awaitRest = (page: Page) =>
+  until(() => page.evaluate<boolean>('history.state?.scrollY === scrollY'), 'the position to be saved')
+
+const awaitPosition = (page: Page, y: number) =>
+  until(async () => Math.abs((await page.evaluate<number>('scrollY')) - y) < 2, `the position ${y}`)
+
+describe.runIf(hasChromium)("[DEMO-12] the manual's site", () => {
+  const open = useChromium()
+
+  it('a pasted anchor scrolls in an open tab, and a reload and Back keep the position', async () => {
+    const site = `${await servePages()}/manual/#`
+    const page = await open(`${site}/events`)
+    await page.locator('article h1').waitFor()
+    await page.goto(`${site}/events?id=options`)
+    await awaitAtTop(page, 'options')
+    await awaitRest(page)
+    await until(() => page.evaluate<boolean>('scrollTo(0, 500), history.state?.scrollY === 500'), 'the new position')
+    await page.reload()
+    await awaitPosition(page, 500)
+    await page.goto(`${site}/console?id=sign-in`)
+    await awaitAtTop(page, 'sign-in')
+    await awaitRest(page)
+    await page.goBack()
+    await page.locator('#options').waitFor()
+    await awaitPosition(page, 500)
+    await page.goto(`${site}/expiry`)
+    await awaitPosition(page, 0)
+  })
+
+  it('the search ranks a title first, shows no markup, and leads to the section', async () => {
+    const page = await open(`${await servePages()}/manual/`)
+    await page.locator('article h1').waitFor()
+    await page.keyboard.press('/')
+    await page.keyboard.type('add a region')
+    const first = page.locator('.result').first()
+    await first.getByText(/^Add a \w+ region$/).waitFor()
+    expect(Number(/(\d+) results/.exec(await page.getByRole('status').innerText())![1])).toBeLessThan(100)
+    expect(await page.getByRole('search').innerText()).not.toMatch(/`|\*\*|<a /)
+    await first.click()
+    await awaitAtTop(page, page.url().split('?id=')[1]!)
+  })
+
+  it('the page "Demo" links to the running demo', async () => {
+    const page = await open(`${await servePages()}/manual/#/demo`)
+    await page.getByRole('link', { name: 'open the demo' }).click()
+    await page.getByRole('heading', { name: 'Try to lose a write' }).waitFor()
+  })
+})

@@ -1,0 +1,75 @@
+/** A visit in Chromium that every shop of examples/ with a login form must pass. */
+import type { Page } from 'playwright-core'
+import { expect } from 'vitest'
+import { expectAccessible, type useChromium } from './chromium.js'
+
+export const click = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
+
+/** Waits until the page shows these lines in its cart. */
+export const showsCart = (page: Page, ...lines: string[]) =>
+  page
+    .locator('#cart', { hasText: new RegExp(`^\\s*Cart\\s*${lines.join('[^×]*') || 'Your cart is empty'}[^×]*$`) })
+    .waitFor()
+
+const logIn = async (page: Page, user: string) => {
+  await page.getByLabel('Name').fill(user)
+  await click(page, 'Log in')
+  await page.getByText(`Logged in as ${user}`).waitFor()
+}
+
+const openTab = async (page: Page): Promise<Page> => {
+  const [tab] = await Promise.all([page.waitForEvent('popup'), page.evaluate("void window.open('/')")])
+  await tab.getByLabel('Name').waitFor()
+  return tab
+}
+
+export const goShopping = async (open: ReturnType<typeof useChromium>, url: string): Promise<void> => {
+  const page = await open(url)
+  await showsCart(page)
+  // Without a cookie by now, the first requests of two tabs would each start a session.
+  expect(await page.context().cookies()).not.toEqual([])
+
+  const tab = await openTab(page)
+  await Promise.all([click(page, 'Add Tea'), click(tab, 'Add Honey')])
+  await Promise.all([page.getByText('1 × Tea').waitFor(), tab.getByText('1 × Honey').waitFor()])
+  await click(page, 'Add Käse')
+  await showsCart(page, '1 × Tea', '1 × Honey', '1 × Käse')
+  await page.reload()
+  await showsCart(page, '1 × Tea', '1 × Honey', '1 × Käse')
+  await click(page, 'Remove Honey')
+  await showsCart(page, '1 × Tea', '1 × Käse')
+
+  const withoutUser = await page.locator('form', { hasText: 'Log in' }).getAttribute('action')
+  const refused = await page.request.post(new URL(withoutUser!, url).href, {
+    form: { user: '' },
+    headers: { origin: url },
+  })
+  expect(refused.status()).toBe(400)
+
+  await logIn(page, 'ada')
+  await showsCart(page, '1 × Tea', '1 × Käse')
+  await expectAccessible(page)
+
+  // The other tab still has the form for a login.
+  await logIn(tab, '<i>Zoë</i>')
+  await showsCart(tab)
+  await tab.close()
+
+  const phone = await open(url)
+  await logIn(phone, '<i>Zoë</i>')
+  await page.reload()
+  await page.getByRole('link', { name: 'Your devices' }).click()
+  await click(page, 'Log out all other devices')
+  await page.getByText('All other devices are logged out').waitFor()
+  await phone.reload()
+  await phone.getByLabel('Name').waitFor()
+
+  await page.getByRole('link', { name: 'Back to the app' }).click()
+  await page.getByText('Logged in as').waitFor()
+  // Only this page has this address, so a later response does not replace it in the browser's cache.
+  await page.goto(`${url}/?account`)
+  await click(page, 'Log out')
+  await page.getByLabel('Name').waitFor()
+  await page.goBack()
+  expect(await page.locator('section', { hasText: /Log (in|out)/ }).innerText()).not.toContain('Zoë')
+}

@@ -1,1 +1,0 @@
-export const publicFacts: (root: string, wasExported?: (name: string) => boolean) => string[]
