@@ -8,7 +8,7 @@ spec:
   replicas: 2
   selector:
     matchLabels: { app.kubernetes.io/name: app }
-  # A new pod is ready before an old one stops.
+  # A new pod is ready before an old one stops. That needs a database: with a directory in each pod, use `type: Recreate`.
   strategy:
     rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
   template:

@@ -10,6 +10,7 @@ spec:
   replicas: 3
   # They wait for each other when they start.
   podManagementPolicy: Parallel
+  # Each pod stops before its successor starts. A second store of one region never gets ready while the first one runs.
   updateStrategy: { type: RollingUpdate }
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:

@@ -1,8 +1,7 @@
-/** What a run of the nemesis counts as evidence, and which errors it tolerates in the logs of its servers. */
+/** What a run of the nemesis counts as evidence. */
 import type { Loss, Operation } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { Evidence, MIN_LOGOUTS, MIN_WRITES } from '../../nemesis/src/servers/evidence.js'
-import { isForbiddenLinkError } from '../../nemesis/src/servers/server.js'
 
 const CONFIRMED = { outcome: 'ok', region: 'eu', need: 1, invokedAt: 1, returnedAt: 2, session: { id: 'an id' } }
 
@@ -30,11 +29,4 @@ describe('[NEM-6] the evidence of a nemesis run', () => {
     expect(isEnough({}, {}, losses)).toBe(false)
     expect(isEnough({ need: 2 }, { region: 'us' }, losses)).toBe(true)
   })
-})
-
-it('[REGION-5] the nemesis tolerates LINK_REGION only as the refusal of a region that it has emptied', () => {
-  const refusal = { code: 'LINK_REGION', why: 'LINK_REGION: "ap" has a new store, so it must answer at its address' }
-  expect(isForbiddenLinkError(refusal, ['ap'])).toBe(false)
-  expect(isForbiddenLinkError(refusal, ['eu'])).toBe(true)
-  expect(isForbiddenLinkError({ ...refusal, why: 'LINK_REGION: "ap" is no longer a member' }, ['ap'])).toBe(true)
 })

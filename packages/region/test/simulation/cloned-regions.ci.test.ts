@@ -164,18 +164,39 @@ describe('[REGION-2] two stores with one name', () => {
   )
 })
 
-it('[REGION-5] an empty store of a known region links only when it answers at the address', async () => {
-  const { world, eu, us, openEu, delivered } = await start(EU)
-  await world.stop(eu)
-  const peer = await world.restart(us, us.options)
-  let empty = await openEu('staging-1', 'db-empty')
-  expect(await delivered(empty, peer)).toBe(0)
-  empty = await world.restart(empty, empty.options)
-  expect(await delivered(empty, peer)).toBe(0)
-  expect(statusesOf(empty)[0]!.links.us!.lastError!.why).toContain('must answer at its address')
-  expect([(await empty.region.health()).isHealthy, (await peer.region.health()).isHealthy]).toEqual([false, true])
-  peer.region.addPeer('eu', STAGING)
-  expect(await delivered(empty, peer)).toBe(1)
+describe('[REGION-5] an empty store that does not answer at the address', () => {
+  it('links if the old machine has stopped, and loses the link if that one returns', async () => {
+    const { world, eu, us, openEu, delivered } = await start(EU)
+    await world.stop(eu)
+    const peer = await world.restart(us, us.options)
+    const empty = await openEu('staging-1', 'db-empty')
+    expect([await delivered(empty, peer), ...refusalsOf(empty)]).toEqual([1])
+    const real = await openEu('eu-1', 'db-eu')
+    expect([await delivered(real, peer), await delivered(empty, peer)]).toEqual([1, 0])
+  })
+
+  it('waits while the old machine runs or restarts, says to stop that, and links when it has stopped', async () => {
+    const { world, eu, us, openEu, delivered } = await start(EU)
+    const empty = await openEu('staging-1', 'db-empty')
+    await world.after(20_000)
+    await world.stop(eu)
+    await world.after(3_000)
+    const restarted = await openEu('eu-1', 'db-eu')
+    expect([await delivered(empty, us), await delivered(restarted, us)]).toEqual([0, 1])
+    expect(empty.region.health()).toEqual({ isHealthy: false, reason: expect.stringContaining('stop it first') })
+    await world.stop(restarted)
+    await world.until(() => empty.region.health().isHealthy, 30_000)
+    expect(await delivered(empty, us)).toBe(1)
+  })
+
+  it('stays refused if the machine beside which it has run crashes', async () => {
+    const { world, eu, us, openEu, delivered } = await start(EU)
+    const empty = await openEu('staging-1', 'db-empty')
+    await world.after(20_000)
+    world.kill(eu.host)
+    await world.after(60_000)
+    expect(await delivered(empty, us)).toBe(0)
+  })
 })
 
 describe('[REGION-6] a real region is not refused', () => {

@@ -131,11 +131,11 @@ it('[REGION-2] a server is not ready if all its peers are linked with another pr
   takenAt.push('ap')
   expect(readiness.reasons()).not.toContainEqual(expect.stringContaining('another process'))
   takenAt.push('us')
-  const other = 'another process runs as this region, and is linked with ap, us'
+  const other = 'another process runs as this region, and is linked with ap, us. To replace that machine, stop it first'
   expect(readiness.reasons()).toContain(other)
   expect(readiness.mayOpen).toBe(false)
   takenAt.pop()
-  expect(readiness.reasons()).toContain('another process runs as this region, and is linked with ap')
+  expect(readiness.reasons()).toContain(other.replace('ap, us', 'ap'))
   takenAt.pop()
   links.ap = link('live', 0)
   expect(readiness.reasons()).toEqual([])

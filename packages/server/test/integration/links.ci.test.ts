@@ -96,7 +96,7 @@ it('[REGION-2] [REGION-4] [REGION-7] a second server with the same region name l
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
   const second = await start('eu', 'second', { flags })
-  const reason = 'another process runs as this region, and is linked with us'
+  const reason = 'another process runs as this region, and is linked with us. To replace that machine, stop it first'
   await until(() => second.status().reasons.includes(reason), 'the second one to know')
   expect(await readyz(second)).toMatchObject({ status: 503, text: expect.stringContaining(reason) })
   expect(second.status().listeners.clients).toBeUndefined()

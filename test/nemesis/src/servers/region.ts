@@ -7,7 +7,7 @@ import type { Wires } from '../wires.js'
 import { REGIONS, type RegionName } from '../wires.js'
 import { RegionClock } from './region-clock.js'
 import type { Settings } from './schedule.js'
-import { Server, type ServerHost } from './server.js'
+import { Server } from './server.js'
 
 /** The time after a full disk was freed during which a process may still end because of it, milliseconds. */
 const FREED_MS = 3_000
@@ -16,7 +16,6 @@ export interface RegionHost {
   readonly wires: () => Wires
   readonly settings: (region: RegionName) => Settings
   readonly bugEnv: NodeJS.ProcessEnv
-  readonly emptied: ServerHost['emptied']
   opened(region: Region): void
   complain(what: string): void
 }
@@ -50,7 +49,6 @@ export class Region {
       }),
       env: () => ({ ...this.clock.env, ...host.bugEnv }),
       opened: () => host.opened(this),
-      emptied: host.emptied,
       complain: host.complain,
       mayEnd: () => this.isFull || performance.now() - this.#freedAt < FREED_MS,
     })

@@ -124,7 +124,6 @@ export class Run {
           wires: () => this.#wires!,
           settings: (region) => this.#plan.settings[region],
           bugEnv: env,
-          emptied: () => this.#roundLosses.flatMap(({ region, cause }) => (cause === 'empty' ? region : [])),
           opened: (region) => {
             this.totals.starts++
             void this.#watch.opened(region)

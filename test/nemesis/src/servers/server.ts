@@ -33,20 +33,10 @@ const FORGED = [
   'LINK_REGION',
 ]
 
-/**
- * Returns true for a log line with such an error. Only a region that has started empty may be refused, until it has
- * answered at its address [REGION-5]. Both sides log that refusal.
- */
-export const isForbiddenLinkError = ({ code = '', why = '' }: LogLine, emptied: readonly string[]): boolean =>
-  FORGED.includes(code) &&
-  !(code === 'LINK_REGION' && emptied.some((region) => why.includes(`"${region}" has a new store`)))
-
 export interface ServerHost {
   /** The flags of the next process. */
   readonly settings: () => Settings
   readonly env: () => NodeJS.ProcessEnv
-  /** The regions that have lost their directories in this round. */
-  readonly emptied: () => readonly string[]
   /** Called when it answers probes. */
   opened(): void
   /** Called after behaviour that is never allowed. */
@@ -132,7 +122,7 @@ export class Server {
     const { level, msg, listeners } = fields
     this.#log.write(`${line}\n`)
     if (listeners && msg === 'open') this.#host.opened()
-    const isForbidden = level === 'fatal' ? !this.#host.mayEnd() : isForbiddenLinkError(fields, this.#host.emptied())
+    const isForbidden = level === 'fatal' ? !this.#host.mayEnd() : FORGED.includes(fields.code ?? '')
     if (msg === 'unexpected' || isForbidden) this.#host.complain(`${this.region} says: ${line}`)
   }
 

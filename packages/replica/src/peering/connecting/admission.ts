@@ -5,7 +5,8 @@
  * 1. Of two stores that claim a name, the one that answers at the address wins. Otherwise, the one that linked first.
  *    But a linked store may still have users, so the winner waits until it has closed, unless it is a dump of the winner.
  * 2. A store that has run beside the real one stays refused, until it answers at the address.
- * 3. A store that has started empty under the name of a known region must answer at the address, if there is one.
+ * 3. An empty store need not answer there, because an orchestrator's name leads only to ready instances. It links if no
+ *    other store is linked or answers. If it has run beside the old machine, that must have closed its link, and not crashed.
  *
  * Every restart and handover also brings a new feed, often while the previous link is still open. So a store counts as a
  * clone only if the other one keeps running for longer than a former owner of the shard would.
@@ -53,6 +54,8 @@ interface Evidence {
   stray?: { readonly feed: FeedId; readonly isHandover: boolean } | undefined
   /** When the last link has ended (monotonic). */
   closedAt?: number
+  /** True if the region has closed that link itself, as a machine does when it is stopped. */
+  hasLeft?: boolean
 }
 
 /** Dials a region without linking. Resolves with the store that answers, if any. */
@@ -97,9 +100,8 @@ export class LinkAdmission {
    */
   prepare(peer: AuthenticatedPeer): Promise<void> | undefined {
     const { region, hello } = peer
-    if (!this.#isDoubtful(peer) || this.#known.isClone(region, hello)) return undefined
-    const maxMs = this.#context.settings.linkTimeoutMs / 2
-    const waitMs = this.#known.isStranger(region, hello) ? maxMs : Math.min(maxMs, OUTDATED_WAIT_MS)
+    if (!this.#isDoubtful(peer) || this.#isBarred(region, hello)) return undefined
+    const waitMs = Math.min(this.#context.settings.linkTimeoutMs / 2, OUTDATED_WAIT_MS)
     // An earlier answer may be from a run that has ended since.
     this.#evidenceOf(region).atAddress = undefined
     return Promise.race([this.#checkAddress(region), this.#task.sleep(waitMs)])
@@ -107,25 +109,26 @@ export class LinkAdmission {
 
   /**
    * Returns if the peer may link, and replace the current link. Call it before creating the link, which retires feeds.
-   * @throws LINK_REGION_TAKEN, LINK_REGION; LINK_DUPLICATE until it is known whether the linked process still runs
+   * @throws LINK_REGION_TAKEN; LINK_DUPLICATE until it is known whether the linked process still runs
    */
   admit(peer: AuthenticatedPeer, current: Link | undefined): void {
     const { region, hello, dialed } = peer
-    if (dialed) this.#recordAnswer(this.#evidenceOf(region), hello)
-    if (!this.#hasAnswered(region, hello.feed) && this.#known.isClone(region, hello)) this.#refuseClone(region, hello)
+    const evidence = this.#evidenceOf(region)
+    if (dialed) this.#recordAnswer(evidence, hello)
+    if (this.#isBarred(region, hello)) this.#refuseClone(region, hello)
     if (current && !current.isClosed && current.peer.feed !== hello.feed) this.#contest(current, hello)
     else if (this.#known.isClone(region, hello)) this.#awaitHandover(region, current)
-    if (this.#isDoubtful(peer)) {
-      if (this.#evidenceOf(region).atAddress) throw nameTakenError(region)
-      if (this.#known.isStranger(region, hello))
-        throw new SojournError(
-          'LINK_REGION',
-          `${quoted(region)} has a new store, so it must answer at its address in the \`peers\` of ${quoted(this.#context.settings.region)}`,
-        )
-    }
+    if (this.#isDoubtful(peer) && evidence.atAddress) throw nameTakenError(region)
     const isHandover = this.#isHandover(region, hello, current)
     this.#known.addLinked(region, hello)
-    if (!this.#evidenceOf(region).answeredAt.has(hello.feed)) void this.#checkStray(region, hello, isHandover)
+    evidence.hasLeft = false
+    if (!evidence.answeredAt.has(hello.feed)) void this.#checkStray(region, hello, isHandover)
+  }
+
+  /** True for a clone that has not answered at the address, unless it is empty and the old machine has left. */
+  #isBarred(region: string, run: StoreRun): boolean {
+    if (!this.#known.isClone(region, run) || this.#hasAnswered(region, run.feed)) return false
+    return !(this.#evidenceOf(region).hasLeft && this.#known.isStranger(region, run))
   }
 
   /** True if a store continues one that was linked a moment ago, and that was no stray. */
@@ -158,8 +161,8 @@ export class LinkAdmission {
     }
   }
 
-  onLinkLost(region: string): void {
-    this.#evidenceOf(region).closedAt = this.#context.clock.monotonic()
+  onLinkLost(region: string, hasLeft: boolean): void {
+    Object.assign(this.#evidenceOf(region), { closedAt: this.#context.clock.monotonic(), hasLeft })
   }
 
   /** How long a process that runs may be silent, or take to answer. */
@@ -227,7 +230,7 @@ export class LinkAdmission {
       if (clock.monotonic() - claim.since >= OVERLAP_AT_ADDRESS_MS && !isLinkSilent) this.#known.addClone(region, run)
       throw previousStoreError()
     }
-    // An empty store must answer at the address anyway. As a clone, it would then wait for the dump to close.
+    // An empty store may be the real region, whose address has yet to follow. As a clone, it would wait for the dump to close.
     const mayBeReal = isLinkDump && settings.peers.get(region) && this.#known.isStranger(region, run)
     const hasOverlapped = heartbeat.answeredSince(claim.since + OVERLAP_ON_LINK_MS)
     if (hasOverlapped && !mayBeReal && this.#known.hasBranchedOff(region, run, peer))
