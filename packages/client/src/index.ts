@@ -5,7 +5,7 @@ import {
   type DeclaredData,
   isUnencryptedRemote,
   reportUnsafe,
-  withCallWarnings,
+  withCallChecks,
   withTraces,
 } from '@sojourn/core/internal'
 import { withRegionCapabilities } from '@sojourn/wire'
@@ -25,7 +25,7 @@ import { SocketTransport } from './socket-transport.js'
  * `connectTimeout`)
  */
 export const connect = async <D = AnyData>(options: ClientOptions | FetchOptions): Promise<Client<DeclaredData<D>>> => {
-  const client = withCallWarnings(isForFetch(options) ? fetchClient(options) : await connectOverSocket(options))
+  const client = withCallChecks(isForFetch(options) ? fetchClient(options) : await connectOverSocket(options))
   if ((options.urls ?? [options.url!]).some(isUnencryptedRemote))
     reportUnsafe(
       'Calls to a server on another machine are not encrypted, so the network can read the token, ids and data. Set clients.tls on the server, and connect to wss:// or https://',

@@ -2,10 +2,9 @@
 
 export { SessionCalls, subjectText } from './api/call.js'
 export { addContext, contextOf, withContext } from './api/call-context.js'
+export { withCallChecks } from './api/call-mistakes.js'
 export { SUBJECT_RULE } from './api/call-options.js'
-export { CALL_SIGNATURES } from './api/call-signatures.js'
 export { CALLS, checkCall, isLogout } from './api/calls.js'
-export { withArgumentWarnings } from './api/ignored-arguments.js'
 export { LazySession } from './api/lazy-session.js'
 export { withNextId } from './api/next-id.js'
 export { ASK_PEERS_FOR_WRITE, isUnanswered } from './api/presented-id.js'

@@ -6,6 +6,7 @@ import {
   isSojournError,
   printWarning,
   quoted,
+  SojournError,
   warnOnce,
   yieldToLoop,
 } from '@sojourn/core/internal'
@@ -62,9 +63,9 @@ export class RegionEvents {
     checkOption(name, 'event', NAME_RULE)
     checkOption(listener, 'listener', FUNCTION_RULE)
     if (name !== 'move' && name !== 'fault' && !this.#settings.processes.runsShards && !this.#host.notice)
-      warnOnce(
-        'SOJOURN_NO_EVENTS',
-        `the listener for ${quoted(name)} is never called, because processes.runsShards is false. Listen in the process that runs the shards, or give the servers a sink`,
+      throw new SojournError(
+        'INVALID_OPTION',
+        `the listener for ${quoted(name)} would never be called, because processes.runsShards is false. Listen in the process that runs the shards, or give the servers a sink`,
       )
     if (name !== 'move') for (const replica of this.#replicas()) replica.on(name as never, listener as never)
     this.#listeners.push([name, listener as Listener[1]])

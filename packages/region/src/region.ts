@@ -1,6 +1,6 @@
 /** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
 import type { AnyData, Lifetimes, Limits, Member, Roster, SessionKey } from '@sojourn/core/internal'
-import { checkOptions, DURATION_RULE, optionalDuration, optionTable } from '@sojourn/core/internal'
+import { checkOptions, DURATION_RULE, optionalDuration, optionTable, SojournError } from '@sojourn/core/internal'
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import { ALL_DATA, type InspectedSession, inspectedSession } from './admin/inspected-session.js'
@@ -155,17 +155,19 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    * that it takes over later. To isolate a region, call it in every process.
    */
   isolate(): void {
+    this.#requireShards('isolate() would cut no link', 'Call it where the shards run')
     this.#setIsolated(true)
-    if (!this.settings.processes.runsShards)
-      this.parts.events.warn(
-        'SOJOURN_NO_ISOLATION',
-        'isolate() cuts no link in a process with processes.runsShards set to false. Call it where the shards run',
-      )
   }
 
   /** Ends {@link isolate}. The links return in the background, and {@link replicated} waits for the writes. */
   rejoin(): void {
     this.#setIsolated(false)
+  }
+
+  /** @throws INVALID_OPTION in a process that runs no shards */
+  #requireShards(problem: string, remedy: string): void {
+    if (!this.settings.processes.runsShards)
+      throw new SojournError('INVALID_OPTION', `${problem}, because processes.runsShards is false. ${remedy}`)
   }
 
   #setIsolated(isIsolated: boolean): void {
@@ -299,13 +301,12 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    * @throws the errors of `Replica.rekey`; UNAVAILABLE if a shard has no owner that answers
    */
   async rekey(encryption?: Encryption): Promise<void> {
+    this.#requireShards(
+      'rekey() would change no key',
+      'Call it where the shards run, or run `sojourn rekey` for servers',
+    )
     await this.parts.desired.setKeys(encryption)
     this.#shards.failures.forgetKeyError()
-    if (!this.settings.processes.runsShards)
-      this.parts.events.warn(
-        'SOJOURN_NO_REKEY',
-        'rekey() changes nothing in a process with processes.runsShards set to false. Call it where the shards run, or run `sojourn rekey` for servers',
-      )
     await this.parts.placement.outgoingMove?.restartCopies()
     await this.parts.desired.waitForRekey(() => {
       this.checkOpen()

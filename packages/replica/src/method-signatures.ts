@@ -1,5 +1,5 @@
-/** The parameters of a replica's methods beyond the session calls, for the warnings about ignored arguments. */
-import { type LenientParameter, type MethodSignatures, NO_PARAMETERS } from '@sojourn/core/internal'
+/** The parameters of a replica's methods beyond the session calls, so that they refuse other arguments. */
+import { type LenientParameter, type MethodSignatures, synchronous } from '@sojourn/core/internal'
 import { DIGEST_SLICES } from '@sojourn/wire'
 
 const PEER: LenientParameter = {
@@ -26,20 +26,18 @@ const AS_OF: LenientParameter = {
 /** A region has most of these methods, too. */
 export const REPLICA_SIGNATURES: MethodSignatures = {
   isCaughtUp: { parameters: [], advice: 'It answers for all peers, and does not wait' },
-  on: { parameters: ['event', 'listener'] },
-  off: {
-    parameters: [
-      'event',
-      { name: 'listener', allowed: 'the function that `on` got', takes: (value) => typeof value === 'function' },
-    ],
-  },
-  isolate: { parameters: [], advice: 'It closes the links to all peers. To cut off one region, call isolate() there' },
-  rejoin: { parameters: [], advice: 'It restores the links to all peers' },
-  compareDigests: NO_PARAMETERS,
+  on: synchronous(['event', 'listener']),
+  off: synchronous([
+    'event',
+    { name: 'listener', allowed: 'the function that `on` got', takes: (value) => typeof value === 'function' },
+  ]),
+  isolate: synchronous([], 'It closes the links to all peers. To cut off one region, call isolate() there'),
+  rejoin: synchronous([], 'It restores the links to all peers'),
+  compareDigests: { parameters: [] },
   digest: { parameters: [SLICE, AS_OF] },
   versions: { parameters: [SLICE, AS_OF] },
   rekey: { parameters: ['encryption'] },
-  rows: NO_PARAMETERS,
-  addPeer: { parameters: ['region', 'url'] },
-  removePeer: { parameters: [PEER] },
+  rows: synchronous(),
+  addPeer: synchronous(['region', 'url']),
+  removePeer: synchronous([PEER]),
 }

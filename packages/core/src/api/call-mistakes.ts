@@ -1,118 +1,81 @@
 /**
- * The warnings for calls that succeed, but do not do what the app meant. Some mistakes show only in a call's result.
- * To stay small, the bundle for edge functions leaves this file out, and warns only of surplus arguments.
+ * Fails the calls of a region, replica or client that would succeed without doing what the app meant. Some mistakes
+ * show in a call's arguments, and others only in its result.
  */
-import { isPlainObject, sameValue } from '../document/value.js'
-import { warnOnce } from '../errors/warning.js'
-import type { CallOptions } from './call.js'
-import { CALL_SIGNATURES } from './call-signatures.js'
-import type { CallName } from './calls.js'
-import { type LenientParameter, type MethodSignatures, withArgumentWarnings } from './ignored-arguments.js'
-import type { Session, SessionApi } from './session.js'
-import { hasHandleForm, isGenerated } from './session-id.js'
+import { SojournError } from '../errors/errors.js'
+import { CALLS, type CallDeclaration } from './calls.js'
+import { type MethodSignature, type MethodSignatures, synchronous, withArgumentChecks } from './ignored-arguments.js'
+import type { SessionApi } from './session.js'
+import { hasHandleForm, isGenerated, sessionKey } from './session-id.js'
 
-const SUBJECT: LenientParameter = {
-  name: 'subject',
-  allowed: 'the id of a user, not of a session',
-  takes: (value) => typeof value !== 'string' || !isGenerated(value),
+const signatureOf = ({ parameters, options, returns }: CallDeclaration): MethodSignature => {
+  const all = options.rules.size > 0 ? [...parameters, 'options'] : parameters
+  return returns === 'list' ? synchronous(all) : { parameters: all }
 }
 
 /**
- * Adds the warnings to the object that an app gets.
+ * Adds the checks to the object that an app gets.
  * @param others the signatures of its methods beyond those of a client
- * @param declaredMerge its option `session.merge`
  */
-export const withCallWarnings = <T extends SessionApi>(
-  sessions: T,
-  others: MethodSignatures = {},
-  declaredMerge: readonly string[] = [],
-): T => {
-  const details = {
-    count: { advice: 'It counts all sessions. For those of one user, call sessionsOf(subject)' },
-    sessions: {
-      advice: 'It lists all sessions. To stop early, leave the loop. For one user, call sessionsOf(subject)',
-    },
-    sessionsOf: { parameters: [SUBJECT] },
-    endSubject: { parameters: [SUBJECT, 'options'] },
-    get: { review: handleReview(sessions, 'get') },
-    touch: { review: handleReview(sessions, 'touch') },
-    end: { review: handleReview(sessions, 'end') },
-    create: { review: createReview(declaredMerge) },
-    update: { review: reviewUpdate },
-    replace: { review: reviewUpdate },
+export const withCallChecks = <T extends SessionApi>(sessions: T, others: MethodSignatures = {}): T => {
+  const signatures: Record<string, MethodSignature> = {
+    lifetimes: synchronous(),
+    status: synchronous(),
+    close: { review: refuseCallback },
+    ...others,
   }
-  const signatures = { ...CALL_SIGNATURES, ...others }
-  for (const [name, detail] of Object.entries(details)) signatures[name] = { ...signatures[name]!, ...detail }
-  return withArgumentWarnings(sessions, signatures)
+  const details: MethodSignatures = {
+    count: { advice: 'It counts all sessions. For those of one user, call sessionsOf(subject)' },
+    sessions: { advice: 'It lists all sessions. For those of one user, call sessionsOf(subject)' },
+    ...reviewsOf(sessions),
+  }
+  for (const call of Object.values(CALLS)) signatures[call.name] = { ...signatureOf(call), ...details[call.name] }
+  return withArgumentChecks(sessions, signatures)
 }
 
-/** An app's own ids can look like handles. It pays for at most this many lookups in each process. */
-const MAX_HANDLE_LOOKUPS = 16
-let handleLookups = 0
-
-/** Warns if a call has found no session because its id is the handle of one. */
-const handleReview =
-  (sessions: SessionApi, name: CallName) =>
-  (result: Promise<unknown>, args: readonly unknown[]): Promise<unknown> => {
-    const id = args[0]
-    if (typeof id !== 'string' || !hasHandleForm(id) || handleLookups >= MAX_HANDLE_LOOKUPS) return result
-    return result.then(async (found) => {
-      if (!found && handleLookups++ < MAX_HANDLE_LOOKUPS && (await sessions.isLive(id).catch(() => false)))
-        warnOnce(
-          'SOJOURN_HANDLE_AS_ID',
-          `${name}(id) did nothing, because it got the handle of a session, as lists and events have it. With a handle, call updateHandle, endHandle, isLive, or a region's inspect`,
-        )
-      return found
-    })
-  }
+/** `close` closes with any argument, because it is often a listener of a signal. It then fails if that was a callback. */
+const refuseCallback = (closing: Promise<void>, [argument]: readonly unknown[]): Promise<void> =>
+  typeof argument !== 'function'
+    ? closing
+    : closing.then(() => {
+        throw new SojournError('INVALID_OPTION', 'close() has closed, but calls no callback. Await its promise')
+      })
 
 /**
- * The latest session that this process has created with `merge`, and the fields that the option names. `create` itself
- * does not warn, because an app may rightly pass the option to every write.
+ * Finds a handle in place of an id, and an id in place of a subject. The form of a text proves nothing, because an app
+ * chooses its own ids, and users choose their names. So the call runs, and fails only if that session is then live.
+ *
+ * `get` and `touch` have no such check: their id comes from a visitor, and "no session" is the right answer to a handle.
  */
-let createdWithMerge: { readonly session: Session; readonly paths: readonly Path[] } | undefined
-
-const createReview =
-  (declared: readonly string[]) =>
-  (result: Promise<Session>, args: readonly unknown[]): Promise<Session> => {
-    const merge = (args[1] as CallOptions | undefined)?.merge
-    if (!Array.isArray(merge)) return result
-    return result.then((session) => {
-      const isDeclared = (path: Path) =>
-        declared.some((pointer) => pathOf(pointer).every((key, at) => key === path[at]))
-      createdWithMerge = { session, paths: merge.map(pathOf).filter((path) => !isDeclared(path)) }
-      return session
-    })
+const reviewsOf = (sessions: SessionApi): MethodSignatures => {
+  const refuseIfLive = async (handle: string, option: string, message: string): Promise<void> => {
+    if (await sessions.isLive(handle).catch(() => false)) throw new SojournError('INVALID_OPTION', message, { option })
   }
+  const refuseId = (name: string, id: string) =>
+    refuseIfLive(sessionKey(id), 'subject', `${name}(subject) got the id of a session. Give the id of its user`)
+  const looksLikeId = (subject: unknown): subject is string => typeof subject === 'string' && isGenerated(subject)
 
-/** The keys of a JSON pointer, up to its first `*`. */
-type Path = readonly string[]
-
-const pathOf = (pointer: string): Path =>
-  pointer
-    .split('/*')[0]!
-    .split('/')
-    .slice(1)
-    .map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'))
-
-const valueAt = (data: unknown, path: Path): unknown => path.reduce((value, key) => Object(value)[key], data)
-
-/** Warns if a write without `merge` has changed one of those fields. */
-const reviewUpdate = (result: Promise<Session>, args: readonly unknown[]): Promise<Session> => {
-  if (createdWithMerge === undefined || createdWithMerge.session.id !== args[0]) return result
-  const { session, paths } = createdWithMerge
-  const [, written, options] = args as [string, unknown, CallOptions | undefined]
-  if (options?.merge) {
-    createdWithMerge = undefined
-    return result
+  const reviewEnd = async (ending: Promise<boolean>, id: string) => {
+    if (await ending) return true
+    await refuseIfLive(
+      id,
+      'id',
+      'end(id) got the handle of a session, and has ended nothing. With a handle, call endHandle',
+    )
+    return false
   }
-  const writtenPaths = paths.filter((path) => !isPlainObject(written) || valueAt(written, path) !== undefined)
-  return result.then((updated) => {
-    if (writtenPaths.some((path) => !sameValue(valueAt(updated.data, path), valueAt(session.data, path))))
-      warnOnce(
-        'SOJOURN_MERGE_AT_CREATE',
-        'the option `merge` of create applies to that call only, and a later write of the field did not have it. Declare it in `session.merge` of every region or server instead, or pass it to each write',
-      )
-    return updated
-  })
+  const reviewEndSubject = async (ending: Promise<unknown>, subject: string) => {
+    const receipt = await ending
+    await refuseId('endSubject', subject)
+    return receipt
+  }
+  async function* reviewList(list: AsyncIterable<unknown>, subject: string) {
+    yield* list
+    await refuseId('sessionsOf', subject)
+  }
+  return {
+    end: { review: (result, [id]) => (typeof id === 'string' && hasHandleForm(id) ? reviewEnd(result, id) : result) },
+    endSubject: { review: (result, [subject]) => (looksLikeId(subject) ? reviewEndSubject(result, subject) : result) },
+    sessionsOf: { review: (result, [subject]) => (looksLikeId(subject) ? reviewList(result, subject) : result) },
+  }
 }

@@ -1,5 +1,11 @@
-/** The parameters of `SojournStore`'s methods, for the warnings about ignored arguments. */
-import { isBlankArgument, type LenientParameter, type MethodSignatures } from '@sojourn/core/internal'
+/** The parameters of `SojournStore`'s methods, so that they refuse other arguments. */
+import {
+  isBlankArgument,
+  type LenientParameter,
+  type MethodSignatures,
+  rejection,
+  synchronous,
+} from '@sojourn/core/internal'
 
 const SESSION: LenientParameter = {
   name: 'session',
@@ -14,7 +20,14 @@ const KOA_OPTIONS: LenientParameter = {
   takes: (value) => typeof value !== 'function',
 }
 
+/** Gives a refusal to the callback, wherever the app has put it, or otherwise to the promise. */
+const fail = (error: Error, args: readonly unknown[]): Promise<void> => {
+  const callback = args.find((argument) => typeof argument === 'function')
+  return callback ? Promise.resolve(error).then((refusal) => void callback(refusal)) : rejection(error)
+}
+
 const ABOUT_ALL = {
+  fail,
   parameters: [
     {
       name: 'callback',
@@ -26,13 +39,13 @@ const ABOUT_ALL = {
 }
 
 export const STORE_SIGNATURES: MethodSignatures = {
-  get: { parameters: ['id', 'callback', KOA_OPTIONS] },
-  set: { parameters: ['id', SESSION, 'callback', KOA_OPTIONS] },
-  touch: { parameters: ['id', SESSION, 'callback'] },
-  destroy: { parameters: ['id', 'callback'] },
+  get: { parameters: ['id', 'callback', KOA_OPTIONS], fail },
+  set: { parameters: ['id', SESSION, 'callback', KOA_OPTIONS], fail },
+  touch: { parameters: ['id', SESSION, 'callback'], fail },
+  destroy: { parameters: ['id', 'callback'], fail },
   all: ABOUT_ALL,
   length: ABOUT_ALL,
   clear: ABOUT_ALL,
-  lock: { parameters: ['middleware', 'options'] },
-  follow: { parameters: ['middleware', 'options'] },
+  lock: synchronous(['middleware', 'options']),
+  follow: synchronous(['middleware', 'options']),
 }

@@ -134,13 +134,13 @@ describe('[DRILL-1] [DRILL-2] partitions and replication', () => {
     await Promise.all([expect(eu.replicated()).rejects.toMatchObject({ code: 'REPLICA_CLOSED' }), eu.close()])
   })
 
-  it('a process that runs no shards waits for the writes of the region, and warns of isolate()', async () => {
+  it('a process that runs no shards waits for the writes of the region, and refuses isolate() and rekey()', async () => {
     const { open } = start()
     await fill((await open('eu-1')).region)
-    const { region, notices } = await open('eu-2', { peers: undefined, processes: { runsShards: false } })
+    const { region } = await open('eu-2', { peers: undefined, processes: { runsShards: false } })
     await expect(region.replicated({ timeout: '1s' })).rejects.toMatchObject(unmet('"us"'))
-    region.isolate()
-    expect(notices).toContainEqual(expect.stringContaining('isolate() cuts no link'))
+    expect(() => region.isolate()).toThrow('Call it where the shards run')
+    await expect(region.rekey()).rejects.toThrow('Call it where the shards run')
   })
 })
 

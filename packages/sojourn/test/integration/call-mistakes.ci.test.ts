@@ -1,5 +1,6 @@
-/** Calls that succeed without doing what the app meant, through each object that an app can get. */
+/** Calls that cannot do what the app meant, through each object that an app can get. */
 import { EventEmitter } from 'node:events'
+import { promisify } from 'node:util'
 import { connect } from '@sojourn/client'
 import type { AnyData } from '@sojourn/core'
 import { CALLS } from '@sojourn/core/internal'
@@ -7,27 +8,9 @@ import { SojournStore } from '@sojourn/express'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { listenForClients } from '@sojourn/server'
-import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const OPTIONS = { region: 'eu', location: ':memory:', subjectKey: 'names the users of this test' }
-const CODES = ['SOJOURN_ARGUMENT', 'SOJOURN_HANDLE_AS_ID', 'SOJOURN_MERGE_AT_CREATE']
-
-// Other files share this process, and must not share their modules with this one.
-vi.hoisted(() => vi.resetModules())
-afterAll(() => {
-  vi.doUnmock('../../../core/src/errors/warning.js')
-  vi.resetModules()
-})
-
-/** The warnings of a test. The real module would print each only once in the process. */
-const printed = vi.hoisted(() => [] as { code: string; message: string }[])
-vi.mock('../../../core/src/errors/warning.js', async (original) => ({
-  ...(await original<object>()),
-  warnOnce: (code: string, message: string) => printed.push({ code, message }),
-  warnOnceAbout: (_: string, code: string, message: string) => printed.push({ code, message }),
-}))
-const takeWarnings = () => printed.splice(0).flatMap(({ code, message }) => (CODES.includes(code) ? message : []))
-beforeEach(() => void takeWarnings())
 
 const closing = <T extends { close(): unknown }>(opened: T): T => {
   onTestFinished(async () => void (await opened.close()))
@@ -38,7 +21,7 @@ const regionOf = async (options = {}): Promise<AnyData> => closing(await openReg
 const clientOver = (protocol: string) => async (): Promise<AnyData> => {
   const tokens = { check: () => ({ name: 'anybody', scope: 'admin' }) as const }
   const replica = await replicaOf()
-  // Without its wrappers, the replica is silent, so every warning is the client's.
+  // Without its wrappers, the replica checks nothing, so every refusal is the client's.
   for (const name of Object.keys(CALLS)) delete replica[name]
   const { address } = closing(await listenForClients({ replica, tokens, listen: { port: 0 } }))
   return closing(await connect({ url: `${protocol}://127.0.0.1:${address.port}`, timeout: '60s' }))
@@ -55,7 +38,7 @@ describe.each([
   ['a WebSocket client', clientOver('ws')],
   ['a fetch client', clientOver('http')],
 ])('[OPT-5] %s', (_, open) => {
-  it('warns of a surplus argument of each call, and refuses a missing or mistaken one', async () => {
+  it('refuses a surplus, missing or mistaken argument of each call', async () => {
     const sessions = await open()
     for (const { name, parameters, options } of Object.values(CALLS).filter(({ name }) => name !== 'turn')) {
       const call = async (change: (args: unknown[]) => unknown[]) => {
@@ -63,10 +46,9 @@ describe.each([
         const values = { id, handle, subject: 'ada', data: {}, patch: {}, next: {}, path: '/n', by: 1 }
         const last = options.rules.size > 0 ? [name === 'elevate' ? { subject: 'ada' } : {}] : []
         await finish(sessions[name](...change([...parameters.map((parameter) => values[parameter]), ...last])))
-        return takeWarnings()
       }
-      expect(await call((args) => [...args, {}, undefined]), name).toEqual([])
-      expect(await call((args) => [...args, { limit: 1 }])).toEqual([expect.stringMatching(`^${name}\\(.*ignores`)])
+      await call((args) => [...args, {}, undefined])
+      await expect(call((args) => [...args, { limit: 1 }])).rejects.toThrow(new RegExp(`${name}\\(.*takes no argument`))
       for (const [at, parameter] of parameters.entries())
         for (const wrong of parameter === 'by' ? [[]] : [[], undefined])
           await expect(
@@ -76,33 +58,43 @@ describe.each([
     }
   })
 
-  it('does not warn of the arguments that a callback gets', async () => {
+  it('accepts the arguments that a callback gets, but no filter', async () => {
     const sessions = await open()
     const { handle } = await sessions.create({})
     expect(await Promise.all([handle].map(sessions.isLive, sessions))).toEqual([true])
     expect(await Promise.all(Array.from([handle], sessions.isLive.bind(sessions)))).toEqual([true])
+    await expect(sessions.count.bind(sessions)({ subject: 'ada' })).rejects.toThrow('sessionsOf(subject)')
     new EventEmitter().on('SIGTERM', sessions.close.bind(sessions)).emit('SIGTERM', 'SIGTERM', 15)
-    expect(takeWarnings()).toEqual([])
+    await expect(sessions.count()).rejects.toThrow(/CLOSED/)
   })
 
-  it('warns of a handle in place of an id, but not of an id that looks like one', async () => {
+  it('closes with any argument, and then fails if that was a callback', async () => {
+    const [first, second] = [await open(), await open()]
+    await first.close('SIGTERM', 15)
+    await expect(second.close(() => {})).rejects.toThrow('Await its promise')
+    for (const sessions of [first, second]) await expect(sessions.count()).rejects.toThrow(/CLOSED/)
+  })
+
+  it('refuses to end a handle in place of an id, but not an id that looks like one', async () => {
     const sessions = await open()
     const { id, handle } = await sessions.create({}, { id: 'a'.repeat(32) })
-    expect([await sessions.end(handle), await sessions.get(handle)]).toEqual([false, undefined])
-    expect(takeWarnings()).toEqual([expect.stringMatching(/^end.*endHandle/), expect.stringMatching(/^get/)])
-    expect([await sessions.end(id), await sessions.end(id), takeWarnings()]).toEqual([true, false, []])
+    await expect(sessions.end(handle)).rejects.toThrow('call endHandle')
+    expect([await sessions.get(handle), await sessions.end(id), await sessions.end(id)]).toEqual([
+      undefined,
+      true,
+      false,
+    ])
   })
 
-  it('warns when a write lacks the merge of its create', async () => {
+  it('refuses an id in place of a subject, but logs out a user whose name looks like one', async () => {
     const sessions = await open()
-    const merge = ['/cart']
-    const { id } = await sessions.create({}, { merge })
-    await sessions.update(id, (draft: AnyData) => void Object.assign(draft, { theme: 'dark' }))
-    expect(takeWarnings()).toEqual([])
-    await sessions.update(id, { cart: ['tea'] })
-    expect(takeWarnings()).toContainEqual(expect.stringContaining('session.merge'))
-    await sessions.update(id, { cart: ['milk'] }, { merge })
-    expect(takeWarnings()).toEqual([])
+    const { id } = await sessions.create({})
+    const { handle } = await sessions.create({}, { subject: id })
+    await expect(finish(sessions.sessionsOf(id))).rejects.toThrow('got the id of a session')
+    await expect(sessions.endSubject(id)).rejects.toThrow('got the id of a session')
+    expect(await sessions.isLive(handle)).toBe(false)
+    await sessions.end(id)
+    await sessions.endSubject(id)
   })
 })
 
@@ -110,20 +102,13 @@ describe.each([
   ['a replica', replicaOf],
   ['a region', regionOf],
 ])('%s', (_, open) => {
-  it('[OPT-5] does not warn of a merge that it declares itself', async () => {
-    const sessions = await open({ session: { merge: ['/cart'] } })
-    await sessions.update((await sessions.create({}, { merge: ['/cart'] })).id, { cart: ['tea'] })
-    expect(takeWarnings()).toEqual([])
-  })
-
-  it('[OPT-5] warns of the arguments that its other methods ignore, and shows no id', async () => {
+  it('[OPT-5] refuses the arguments that its other methods would ignore, and shows no id', async () => {
     const sessions = await open()
     const { id } = await sessions.create({})
-    const calls = { isolate: 'us', rejoin: 'us', status: id, endSubject: id, removePeer: undefined, close: () => {} }
-    for (const [name, argument] of Object.entries(calls)) await sessions[name](argument)
-    const warnings = takeWarnings()
-    expect(warnings.map((text) => text.split('(')[0])).toEqual(Object.keys(calls))
-    expect(warnings.join()).not.toContain(id)
+    for (const [name, argument] of Object.entries({ isolate: 'us', rejoin: 'us', status: id, removePeer: undefined })) {
+      expect(() => sessions[name](argument)).toThrow(`${name}(`)
+      expect(() => sessions[name](argument)).not.toThrow(id)
+    }
   })
 
   it.each([
@@ -134,13 +119,12 @@ describe.each([
   ])('[OPT-2] answers the options %j with: %s', (options, advice) => expect(open(options)).rejects.toThrow(advice))
 })
 
-it('[OPT-5] a region warns of an id for inspect, and of a second argument for replicated', async () => {
+it('[OPT-5] a region refuses an id for inspect, and a second argument for replicated', async () => {
   const region = await regionOf()
   const { id, handle } = await region.create({}, { id: 'chosen' })
   await Promise.all([region.inspect(handle), region.replicated({ timeout: '60s' })])
-  expect(takeWarnings()).toEqual([])
-  await Promise.all([region.inspect(id), region.replicated({ timeout: '60s' }, 'us')])
-  expect(takeWarnings()).toEqual([expect.stringMatching(/^inspect/), expect.stringMatching(/^replicated/)])
+  await expect(region.inspect(id)).rejects.toThrow('inspect(handle)')
+  await expect(region.replicated({ timeout: '60s' }, 'us')).rejects.toThrow('replicated(options)')
 })
 
 it('[OPT-5] digest and versions cover all records by default', async () => {
@@ -149,20 +133,21 @@ it('[OPT-5] digest and versions cover all records by default', async () => {
   const { handle } = await replica.create({}, { id: 'a' })
   const digest = await replica.digest()
   expect([empty.records, digest.records, await replica.versions()]).toMatchObject([0, 1, [{ key: handle }]])
-  expect([await replica.digest(Number.parseInt(handle.slice(0, 2), 16)), takeWarnings()]).toEqual([digest, []])
-  await replica.digest(256, 'today')
-  expect(takeWarnings()).toEqual([expect.stringContaining('`slice`'), expect.stringContaining('`asOf`')])
+  expect(await replica.digest(Number.parseInt(handle.slice(0, 2), 16))).toEqual(digest)
+  await expect(replica.digest(256)).rejects.toThrow('`slice`')
+  await expect(replica.digest(0, 'today')).rejects.toThrow('`asOf`')
 })
 
-it("[OPT-5] SojournStore warns of a filter and a misplaced callback, but not of koa-session's arguments", async () => {
+it("[OPT-5] SojournStore refuses a filter and a misplaced callback, but not koa-session's arguments", async () => {
   const store: AnyData = new SojournStore({ sessions: await replicaOf() })
   await store.set('a', {}, 600_000, { ctx: {} })
   await store.get('a', 600_000, { ctx: {} })
   await Promise.all(['a'].map(store.destroy, store))
-  expect(takeWarnings()).toEqual([])
-  await store.length({ subject: 'ada' })
-  await store.set('b', {}, 600_000, () => {})
-  expect(takeWarnings()).toEqual([expect.stringContaining('covers all'), expect.stringContaining('never called')])
+  await store.set('b', {})
+  await expect(store.clear({ user: 'ada' })).rejects.toThrow('covers all')
+  await expect(promisify(store.clear.bind(store))({ user: 'ada' })).rejects.toThrow('covers all')
+  await expect(promisify(store.set.bind(store))('c', {}, 600_000)).rejects.toThrow('one place earlier')
+  expect(await store.length()).toBe(1)
 })
 
 it("[OPT-5] a store shows an app's spy on its prototype", async () => {

@@ -1,3 +1,3 @@
-/** Replaces core's warnings about mistaken calls, which are for the authors of apps. */
+/** Replaces core's checks of mistaken calls, which are for the authors of apps. */
 
-export const withCallWarnings = <T>(sessions: T): T => sessions
+export const withCallChecks = <T>(sessions: T): T => sessions
