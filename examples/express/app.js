@@ -20,7 +20,6 @@ app.use(
   session({
     sessions,
     cookie: { url: APP_URL },
-    signed: true,
     subject: (session) => session.user,
     // Overlapping requests keep each other's products, and their quantities add up.
     merge: ['/cart'],

@@ -8,7 +8,6 @@ export const { getSession, proxy, sessions } = session({
   sessions: () =>
     openRegion({ region: 'eu', location: DATABASE_URL, secret: SOJOURN_SECRET, processes: { host: HOST } }),
   cookie: { url: APP_URL },
-  signed: true,
   subject: (session) => session.user,
   // Overlapping requests keep each other's products, and their quantities add up.
   merge: ['/cart'],

@@ -35,7 +35,6 @@ const sessions = await openRegion({
 const middleware = session({
   sessions,
   cookie: { url: APP_URL },
-  signed: true,
   subject: (session) => session.claims?.sub,
   auth: (session) => session.claims, // sid, acr, amr and iat
   // Overlapping requests keep each other's products and open logins, and their quantities add up.

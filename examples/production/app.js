@@ -20,7 +20,7 @@ const app = express()
 app.get('/health', (_req, res) => res.sendStatus(sessions.health().isHealthy ? 200 : 503))
 app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
 
-app.use(express.json(), session({ sessions, signed: true, subject: (session) => session.user, merge: ['/cart'] }))
+app.use(express.json(), session({ sessions, subject: (session) => session.user, merge: ['/cart'] }))
 
 /** @type {(req: express.Request, res: express.Response) => void} */
 const show = ({ session }, res) => res.json({ user: session.user ?? null, cart: session.cart ?? [] })

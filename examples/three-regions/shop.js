@@ -13,7 +13,6 @@ export const createShop = (sessions, urls) => {
   app.use(
     session({
       sessions,
-      signed: true,
       subject: (session) => session.user,
       // Overlapping requests keep each other's products, and their quantities add up.
       merge: ['/cart'],

@@ -25,7 +25,9 @@ it('[REGION-21] a new region without a link is unhealthy and denies no session, 
   expect(us.health().isHealthy).toBe(false)
   await expect(us.get(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   const request = { method: 'GET', headers: { cookie: `__Host-sid=${id}; ${follow}` } }
-  await expect(new SessionMiddleware({ sessions: us }).open(request)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await expect(new SessionMiddleware({ sessions: us, signed: false }).open(request)).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+  })
 
   await openEu({ us: 'ws://us:7100' })
   await world.until(() => us.health().isHealthy, 30_000)

@@ -4,8 +4,8 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type AnyData, systemClock } from '@sojourn/core/internal'
-import { type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
-import { openRegion, type Region, type RegionOptions } from '@sojourn/region'
+import type { MiddlewareOptions } from '@sojourn/middleware'
+import { openRegion, type RegionOptions } from '@sojourn/region'
 import { registerMetrics } from '@sojourn/region/admin'
 import express from 'express'
 import { Registry } from 'prom-client'
@@ -30,12 +30,10 @@ const awaitRenewal = () => {
   aheadMs += 5 * 60_000
 }
 
-const signed = (sessions: Region): SessionCookieOptions => ({ keys: sessions.cookieKeys })
-
 /** Starts one instance of the app. */
-const start = async (options: Partial<RegionOptions>, cookieOf = signed) => {
+const start = async (options: Partial<RegionOptions>, more: Partial<MiddlewareOptions> = {}) => {
   const sessions = await openRegion({ region: 'eu', location, shards: 1, ports: { clock }, ...options })
-  const app = express().use(session({ sessions, cookie: cookieOf(sessions), subject: (data) => data.user }))
+  const app = express().use(session({ sessions, subject: (data) => data.user, ...more }))
   app.get('/login', (req: AnyData, res) => res.json(Object.assign(req.session, { user: 'ada' }).user))
   app.get('/', (req: AnyData, res) => res.json(req.session.user ?? null))
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
@@ -68,15 +66,9 @@ it('[SECRET-1] cookieKeys are the same in every region and version, and undefine
   expect(keyless.cookieKeys).toBeUndefined()
 })
 
-it('[SECRET-1] an app that does not ask for cookieKeys accepts the unsigned cookies that it writes itself', async () => {
-  const app = await start({ secret: OLD }, () => ({}))
-  const created = await app.sessions.create({ user: 'ada' }, { subject: 'ada' })
-  expect(await app.usersOf(sessionCookie().serialize(created).split(';')[0]!)).toEqual(['ada'])
-})
-
 it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies without logging an active user out', async () => {
-  const before = await start({ secret: OLD }, () => ({}))
-  const during = await start({ secret: OLD }, (sessions) => ({ ...signed(sessions), acceptUnsigned: true }))
+  const before = await start({ secret: OLD }, { signed: false })
+  const during = await start({ secret: OLD }, { cookie: { acceptUnsigned: true } })
   const [unsigned, fresh] = [await before.login(), await during.login()]
   for (const app of [before, during]) expect(await app.usersOf(unsigned, fresh)).toEqual(['ada', 'ada'])
 

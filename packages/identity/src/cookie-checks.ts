@@ -88,7 +88,7 @@ export const reportUnsafeCookie = (cookie: Record<'isPlain' | 'isSigned' | 'acce
     )
   if (!cookie.isSigned)
     reportUnsafe(
-      'The session cookie is not signed, so an id from a log opens its session. Set signed: true or cookie: { keys: sessions.cookieKeys }, which need a secret of 32 characters in openRegion({ secret }), or give other keys. To keep users logged in, use cookie: { keys, acceptUnsigned: true } for one idle timeout',
+      "The session cookie is not signed, so an id from a log opens its session. Give the region a secret, from which the middleware takes its cookieKeys. With a client or sessionCookie(), set the cookie's keys. To keep users logged in, also set the cookie's acceptUnsigned for your longest idle timeout",
     )
   else if (cookie.acceptUnsigned)
     reportUnsafe(

@@ -19,6 +19,8 @@ export interface CookieValue {
   readonly isSpare?: boolean
   /** For a spare cookie that was issued because the main one opened no session: a marker of that id. Not enumerable. */
   readonly standsInFor?: string | undefined
+  /** True if the first key has not signed the cookie, so that it should be sent again. Not enumerable. */
+  readonly needsSigning?: boolean
 }
 
 const STAND_IN = /^s[\da-f]{8}\./
@@ -36,14 +38,16 @@ class IssuedValue implements CookieValue {
   readonly #issuedAt: number
   readonly #isSpare: boolean
   readonly #standsInFor: string | undefined
+  readonly #needsSigning: boolean
 
-  constructor(id: string, after: string, issuedAt: number, isSpare: boolean) {
+  constructor(id: string, after: string, issuedAt: number, isSpare: boolean, needsSigning: boolean) {
     this.id = id
     this.#standsInFor = isSpare ? STAND_IN.exec(after)?.[0] : undefined
     const position = after.slice(this.#standsInFor?.length)
     if (position !== '') this.after = position
     this.#issuedAt = issuedAt
     this.#isSpare = isSpare
+    this.#needsSigning = needsSigning
   }
 
   get issuedAt(): number {
@@ -56,6 +60,10 @@ class IssuedValue implements CookieValue {
 
   get standsInFor(): string | undefined {
     return this.#standsInFor
+  }
+
+  get needsSigning(): boolean {
+    return this.#needsSigning
   }
 }
 
@@ -95,18 +103,19 @@ export const encodeCookieValue = (
   return [encodedId, after, time, signature].join(SEPARATOR)
 }
 
-/** Returns undefined for a malformed value and, if keys are given, for one without a valid signature. */
+/** Returns undefined for a malformed value and, if keys are given, for one that lacks a required signature. */
 export const decodeCookieValue = (
   name: string,
   text: string,
   keys: SecretKeys | undefined,
   isSpare = false,
+  acceptsUnsigned = false,
 ): IssuedValue | undefined => {
   const isEncoded = ENCODED_SEPARATOR.test(text)
-  const parsed = isEncoded ? undefined : parseFields(name, text, keys, isSpare)
+  const parsed = isEncoded ? undefined : parseFields(name, text, keys, isSpare, acceptsUnsigned)
   // Retry with percent-decoding, unless the value is unsigned and its percent sign may belong to the id.
-  if (parsed !== undefined || !(isEncoded || (keys && text.includes('%')))) return parsed
-  return parseFields(name, tryPercentDecode(text) ?? '', keys, isSpare)
+  if (parsed !== undefined || !(isEncoded || (keys && !acceptsUnsigned && text.includes('%')))) return parsed
+  return parseFields(name, tryPercentDecode(text) ?? '', keys, isSpare, acceptsUnsigned)
 }
 
 const parseFields = (
@@ -114,6 +123,7 @@ const parseFields = (
   text: string,
   keys: SecretKeys | undefined,
   isSpare: boolean,
+  acceptsUnsigned: boolean,
 ): IssuedValue | undefined => {
   const isOldFormat = text.includes(OLD_SEPARATOR)
   // The fields are id, after, time and signature. The older format has no time.
@@ -127,9 +137,9 @@ const parseFields = (
   const signer = keys
     ? signerOf(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields)
     : 0
-  if (signer < 0) return undefined
+  if (signer < 0 && !acceptsUnsigned) return undefined
   if (signer > 0) oldKeyCookies.count++
-  return new IssuedValue(id, after, Number.parseInt(timeFields[0] ?? '0', 36), isSpare)
+  return new IssuedValue(id, after, Number.parseInt(timeFields[0] ?? '0', 36), isSpare, signer !== 0)
 }
 
 /** Returns no bytes unless the Base64 is canonical, so that each signature has exactly one spelling. */

@@ -124,7 +124,7 @@ export const COOKIE_OPTIONS = {
   acceptUnsigned: option(
     FLAG_RULE,
     false,
-    'Sign cookies, but check no signature yet, so that adding `keys` logs nobody out',
+    'Sign cookies, but require no signature yet, so that adding `keys` or a `secret` logs nobody out',
   ),
   clock: STORE_CLOCK,
   limits: group({

@@ -195,7 +195,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
   const deletionHeader = (scope: CookieAttributes) => formatSetCookie(name, '', scope, 0, 0)
-  const readValues = createValueReader(name, acceptUnsigned ? undefined : keys, limits)
+  const readValues = createValueReader(name, keys, acceptUnsigned, limits)
   const warnIfNotLocalhost = isLocalhost ? createHostCheck(name) : undefined
   const cookie: SessionCookie = {
     name,
@@ -274,7 +274,13 @@ const frameworkCookie = (name: string, value: string, livesForMs: number, scope:
 }
 
 /** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */
-const createValueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
+const createValueReader = (
+  name: string,
+  keys: SecretKeys | undefined,
+  acceptsUnsigned: boolean,
+  limits: CookieLimits,
+) => {
+  const needsSignature = keys !== undefined && !acceptsUnsigned
   // The keys are secrets, but are not hashed: anyone who can read this memory can also read incoming requests.
   const cache = new Cache<readonly CookieValue[]>({ maxEntries: limits.maxRemembered, maxBytes: Infinity }, systemClock)
   return (source: CookieSource): readonly CookieValue[] => {
@@ -299,14 +305,14 @@ const createValueReader = (name: string, keys: SecretKeys | undefined, limits: C
       const rawValues = isBareValue ? [text] : (findCookieValues(text, cookieName, limits.maxSameName) ?? [])
       firstRawValue ||= rawValues[0]
       const values = rawValues
-        .map((value) => decodeCookieValue(cookieName, value, keys, isSpare))
+        .map((value) => decodeCookieValue(cookieName, value, keys, isSpare, acceptsUnsigned))
         .filter((value) => value !== undefined)
       return values.length > 1 ? values.reverse().sort((one, other) => other.issuedAt - one.issuedAt) : values
     }
     const oldKeyCount = oldKeyCookies.count
     const mainValues = valuesOf(false)
     // A bare unsigned value must look like one of Sojourn's ids, because it could also be a malformed Cookie header.
-    if (isBareValue && keys === undefined && mainValues.some(({ id }) => resolveId(id).secret === undefined)) return []
+    if (isBareValue && !needsSignature && mainValues.some(({ id }) => resolveId(id).secret === undefined)) return []
     const spareValues = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(true) : []
     const values = [...mainValues, ...spareValues].filter(
       ({ id }, index, all) => all.findIndex((other) => other.id === id) === index,

@@ -115,7 +115,11 @@ export const MIDDLEWARE_OPTIONS = {
     {},
     'The options of `sessionCookie`, or its result',
   ),
-  signed: option(FLAG_RULE, false, "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`"),
+  signed: optional(
+    FLAG_RULE,
+    "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`. With `true`, a missing secret is an error",
+    'if the region has a `secret`, and `cookie` has no keys',
+  ),
   ...DATA_OPTIONS,
   lock: option(
     REQUESTS_RULE,
@@ -206,8 +210,7 @@ export const FORMER_OPTIONS = {
 const COOKIE_OPTION_HINT = 'It is an option of `cookie`'
 
 const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
-  secret:
-    'Give secrets that sign the cookie as cookie: { keys: [secret] }, or set signed: true for the keys of the region',
+  secret: "The region's `secret` signs the cookie. With a client, give cookie: { keys: [secret] }",
   keys: COOKIE_OPTION_HINT,
   acceptUnsigned: COOKIE_OPTION_HINT,
   name: COOKIE_OPTION_HINT,
@@ -219,7 +222,7 @@ const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   saveUninitialized: 'A session is stored when there is something to keep',
 })
 
-/** The cookie's key with `signed`, until the region is open and provides its own. No cookie is read before then. */
+/** The cookie's key until the store is open, and provides its own or none. No cookie is read before then. */
 export const PLACEHOLDER_KEY = new Uint8Array(32)
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
@@ -227,11 +230,14 @@ export const checkOptions = (options: InputOf<typeof MIDDLEWARE_OPTIONS>) => {
   const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(options)
   checkLogins(settings)
   const isSessionCookie = !isPlainObject(cookie) || COOKIE_METHODS.every((name) => typeof cookie[name] === 'function')
-  if (settings.signed && (isSessionCookie || (cookie as SessionCookieOptions).keys !== undefined))
+  const hasOwnKeys = isSessionCookie || (cookie as SessionCookieOptions).keys !== undefined
+  if (settings.signed && hasOwnKeys)
     refuseOption('signed', 'takes the keys from the region, but `cookie` has its own. Give only one of the two')
-  const cookieOptions = { ...cookie, ...(settings.signed && { keys: [PLACEHOLDER_KEY] }) } as SessionCookieOptions
+  const usesRegionKeys = settings.signed ?? !hasOwnKeys
+  const cookieOptions = { ...cookie, ...(usesRegionKeys && { keys: [PLACEHOLDER_KEY] }) } as SessionCookieOptions
   return {
     ...settings,
+    usesRegionKeys,
     clock,
     random,
     cookie: isSessionCookie ? (cookie as SessionCookie) : sessionCookie(cookieOptions),

@@ -11,6 +11,7 @@ import {
   headersOf,
   isBuilding,
   isPublic,
+  isRenewal,
   type MiddlewareOptions,
   makePrivate,
   respond,
@@ -132,8 +133,8 @@ const createGetSession = (middleware: SessionMiddleware) => {
         try {
           cookies.set(parseSetCookie(header))
         } catch (error) {
-          // A server component cannot set cookies. Its save is stored, and must not fail only for the position.
-          if (!header.startsWith(FOLLOW_PREFIX)) throw error
+          // A server component cannot set cookies. Its save is stored, and must not fail for a position or renewal.
+          if (!header.startsWith(FOLLOW_PREFIX) && !isRenewal(setCookieHeaders)) throw error
         }
       }
     }

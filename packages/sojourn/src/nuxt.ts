@@ -150,7 +150,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     const close = (isLate: boolean) => requestSession.close(finalSession(), isLate)
     if (isSocketless) {
       // The cookie is signed before the save, so its keys must be there. The save reports a failure to open.
-      if (options.signed && !req.headers['x-nitro-prerender'])
+      if (middleware.lacksKeys && !req.headers['x-nitro-prerender'])
         await Promise.resolve(middleware.sessions()).catch(() => {})
       await requestSession.openAhead()
       const closeAhead = () => {

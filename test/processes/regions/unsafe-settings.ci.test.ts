@@ -16,7 +16,7 @@ const peers = { us: 'ws://us.invalid:7101' }
 const sessions = await openRegion({ ...eu, secret: 'a short secret of ours', peers })
 await connect({ url: 'http://eu.invalid:7401', token })
 session({ sessions, cookie: { insecureLocalhost: true } })
-session({ sessions })
+session({ sessions, signed: false })
 await sessions.close()
 `
 
@@ -49,7 +49,7 @@ it('[SAFE-1] signed cookies, links, and encrypted or local connections cause no 
     const peers = { us: 'ws://us.invalid:7101', ap: 'ws://localhost:7101', sa: 'ws://[::1]:7101', af: null }
     const sessions = await openRegion({ ...eu, peers, listen: { port: 0 } })
     await connect({ urls: ['https://eu.invalid:7401', 'http://127.0.0.1:7401'], token })
-    session({ sessions, cookie: { keys: sessions.cookieKeys } })
+    session({ sessions })
     await sessions.close()`
   expect(await warningsOf(code)).toEqual([])
 })

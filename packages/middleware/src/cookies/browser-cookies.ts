@@ -86,6 +86,11 @@ export class BrowserCookies {
    * WebSocket may have used the session later.
    */
   #renewedAt: number
+  /**
+   * True if the browser's cookie is unsigned, or has the signature of an old key. It is then renewed at once, because a
+   * lasting cookie, or one that ends with the browser, has no other renewal.
+   */
+  #needsSigning: boolean
   /** The session as the request read it, or as its position was last sent to the browser. */
   #lastFollowed: CookieFields | undefined
 
@@ -115,6 +120,7 @@ export class BrowserCookies {
     this.#spareStandsInFor = !found && this.#hasMainCookie ? standInMarker(values[0]!.id) : values.at(-1)?.standsInFor
     this.#lastSent = matchingCookie && found
     this.#lastFollowed = this.#lastSent
+    this.#needsSigning = matchingCookie?.needsSigning === true
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     this.#endsWithBrowser = matchingCookie
       ? this.#renewedAt === BROWSER_END_MARKER
@@ -175,7 +181,7 @@ export class BrowserCookies {
   /** Returns true if the browser lacks this session's cookie, would expire it too early, or has a stale spare one. */
   needsUpdate({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
     const lastSent = this.#lastSent
-    if (id !== lastSent?.id || this.#hasStaleSpare) return true
+    if (id !== lastSent?.id || this.#hasStaleSpare || this.#needsSigning) return true
     if (this.#endsWithBrowser) return false
     // A lasting cookie needs no renewal. An ordinary one, as another framework's adapter sets it, is replaced once.
     if (this.#lastingIn) return this.#renewedAt !== LASTING_MARKER
@@ -251,6 +257,7 @@ export class BrowserCookies {
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session
+    this.#needsSigning = false
     this.#renewedAt = session.lastUsedAt
     this.#hasOwnPosition = writePosition !== undefined
     return cookies

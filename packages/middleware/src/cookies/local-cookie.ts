@@ -9,10 +9,14 @@ import type { IncomingRequest } from './other-sites.js'
 /**
  * Returns the cookie for http://localhost. It has no `origin` for the CSRF check to trust, as the port is not known.
  */
-export const localCookie = (keys: SessionCookieOptions['keys']): SessionCookie => ({
-  ...sessionCookie({ url: 'http://localhost', keys }),
+export const localCookie = ({ keys, acceptUnsigned }: SessionCookieOptions): SessionCookie => ({
+  ...sessionCookie({ url: 'http://localhost', keys, acceptUnsigned }),
   origin: undefined,
 })
+
+/** True if the app has not configured its cookie. `acceptUnsigned` alone is only a step of an upgrade. */
+export const isDefaultCookie = (cookie: object | undefined): boolean =>
+  cookie === undefined || Object.keys(cookie).join() === 'acceptUnsigned'
 
 const LOOPBACK_ADDRESS = /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/
 
