@@ -92,6 +92,11 @@ const subjectAt = (data: unknown, pointer: string): string | undefined => {
 
 /** Matches dates that begin with the year or name the month. `Date.parse` would also guess at 01/02/2027. */
 const UNAMBIGUOUS_DATE = /^\s*\d{4}[-/]\d|[a-z]{3}.*\b\d{4}\b/i
+/** Matches a time of day with a zone after it, in the forms that `Date.parse` knows. */
+const HAS_ZONE = /\d:\d\d.*(?:z|gmt|ut|[ecmp][sd]t|[+-]\d)/i
+
+/** Adds UTC to a date without a zone. Databases write UTC that way, and `Date.parse` would take it for local time. */
+const withZone = (text: string): string => (HAS_ZONE.test(text) ? text : `${text.replace(/(\d)T(\d)/i, '$1 $2')} UTC`)
 
 /** Parses an expiry in any common form, including those of `mongoexport`. @throws INVALID_DATA */
 const parseExpiry = (value: unknown): number | undefined => {
@@ -101,7 +106,7 @@ const parseExpiry = (value: unknown): number | undefined => {
   const text = String(value)
   const timestamp = Number(text)
   if (!Number.isNaN(timestamp)) return timestamp < MIN_TIMESTAMP_MS ? timestamp * 1_000 : timestamp
-  const time = text.length <= MAX_DATE_CHARS && UNAMBIGUOUS_DATE.test(text) ? Date.parse(text) : Number.NaN
+  const time = text.length <= MAX_DATE_CHARS && UNAMBIGUOUS_DATE.test(text) ? Date.parse(withZone(text)) : Number.NaN
   return Number.isNaN(time)
     ? refuse('its expiry is not a time; give one such as 2027-01-31T18:00:00Z, or seconds since the epoch')
     : time
