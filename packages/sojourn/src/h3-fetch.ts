@@ -25,6 +25,7 @@ export interface FetchEvent {
 
 interface AppConfig {
   onError?: (error: unknown, event: object) => unknown
+  onResponse?: (response: Response, event: object) => unknown
 }
 
 /** h3's `HTTPResponse`, which `redirect`, `iterable` and event streams return. */
@@ -66,6 +67,20 @@ const followErrorHandler = (config: AppConfig | undefined): void => {
   wrappedHandlers.add(config.onError)
 }
 
+const SAVE_AT_RESPONSE = Symbol('sojourn.save')
+
+/** Makes h3 wait for `save` once it has the event's response. The app's `onResponse` is wrapped for that, once. */
+const saveAtResponse = (config: AppConfig, event: object, save: () => unknown): void => {
+  Object.assign(event, { [SAVE_AT_RESPONSE]: save })
+  const { onResponse } = config
+  if (onResponse && wrappedHandlers.has(onResponse)) return
+  config.onResponse = async (response, answered) => {
+    await (answered as { readonly [SAVE_AT_RESPONSE]?: () => unknown })[SAVE_AT_RESPONSE]?.()
+    return onResponse?.(response, answered)
+  }
+  wrappedHandlers.add(config.onResponse)
+}
+
 /** h3 lets the headers that the app has prepared overwrite those of a response, so they must be private, too. */
 const makePreparedPrivate = ({ res }: FetchEvent, response: Response): void => {
   const prepared = response.status >= 400 ? res.errHeaders : res.headers
@@ -73,7 +88,11 @@ const makePreparedPrivate = ({ res }: FetchEvent, response: Response): void => {
   makePrivate(prepared, response.headers.get('cache-control') ?? undefined, response.headers.has('set-cookie'))
 }
 
-/** @param defineSession returns a function that reads the session as the app left it */
+/**
+ * @param next undefined if Nuxt's `defineEventHandler` wraps the middleware
+ * @param defineSession returns a function that reads the session as the app left it
+ * @param isExempt true for a call within the app, which takes no lock
+ */
 export const respondInH3 = async (
   middleware: SessionMiddleware,
   event: FetchEvent,
@@ -81,10 +100,21 @@ export const respondInH3 = async (
   defineSession: () => () => object | null,
   isExempt: boolean,
 ): Promise<unknown> => {
-  if (next === undefined)
-    throw new SojournError('INVALID_OPTION', 'session: h3 passed no `next`. Mount it as middleware, not as a route')
-  if (!middleware.tagOnce(event)) return next()
+  const config = event.app?.config
+  // Without `next`, no cookie can be sent. Only a call within the app, such as `useFetch`, needs none.
+  if (next === undefined && !(isExempt && config))
+    throw new SojournError(
+      'INVALID_OPTION',
+      'session: h3 passed no `next`. Mount it as middleware, not as a route. In Nuxt, write `export default middleware`, without defineEventHandler',
+    )
+  if (!middleware.tagOnce(event)) return next?.()
   const finalSession = defineSession()
+  if (next === undefined) {
+    const attachSession = (session: object) => Object.assign(event.context, { session })
+    const request = { method: event.req.method, headers: Object.fromEntries(event.req.headers) }
+    const requestSession = await middleware.open(request, attachSession, undefined, isExempt)
+    return saveAtResponse(config!, event, () => requestSession.close(finalSession(), /* isLate */ true))
+  }
   const { cacheControl } = middleware
   let value: unknown
   let opened: RequestSession | undefined
@@ -98,7 +128,7 @@ export const respondInH3 = async (
     Object.assign(event, {
       [OPEN_ANSWER]: { cookies, cacheControl, saveLate: () => opened!.close(finalSession(), true) },
     })
-    followErrorHandler(event.app?.config)
+    followErrorHandler(config)
     for (const headers of [event.res.headers, event.res.errHeaders]) {
       const sent = headers && cookiesToSend(headers, cookies, cacheControl)
       if (!sent) continue

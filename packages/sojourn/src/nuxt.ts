@@ -22,7 +22,7 @@ export type { Next }
 
 /** The part of `H3Event` that is used here. */
 export interface NitroEvent {
-  /** In h3 2, it exists only for a request from a Node.js server. */
+  /** Used only in h3 1. */
   readonly node?: { readonly req: AnyData; readonly res?: AnyData } | undefined
   /** A `Request` in h3 2. */
   readonly req?: AnyData
@@ -32,6 +32,9 @@ export interface NitroEvent {
   /** Keeps a serverless function running. */
   readonly waitUntil?: (work: Promise<unknown>) => void
 }
+
+/** In h3 1, `req` is the request of Node.js. */
+const isH3v2 = ({ req }: NitroEvent): boolean => typeof req?.headers?.get === 'function'
 
 /** The response of a call without a socket, as in serverless functions. h3 keeps its body in `_data`. */
 interface SocketlessResponse extends ServerResponse {
@@ -125,7 +128,7 @@ const defineSession = (event: NitroEvent, middleware: SessionMiddleware): (() =>
  * Middleware that gives each request its session as `event.context.session`, and saves the changes before the response.
  * Give `sessions` as a function, so that a build opens nothing.
  *
- * @example export default defineEventHandler(session({ sessions: () => openRegion({ region: 'eu', location: './data/eu' }) }))
+ * @example export default session({ sessions: () => openRegion({ region: 'eu', location: './data/eu' }) })
  * @throws INVALID_OPTION
  */
 export const session = <T extends object = AnyData>(options: MiddlewareOptions<NoInfer<T>>) => {
@@ -171,13 +174,14 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
   }
   // h3 2 passes `next` only to a function that declares two parameters.
   return withRegion(middleware, (event: NitroEvent, next?: Next): Promise<AnyData> => {
-    const { node, req } = event
+    // With h3 2, Nuxt replaces `event.node` with a proxy or an imitation, so the request must give the real objects.
+    const node: NitroEvent['node'] = isH3v2(event) ? event.req.runtime?.node : event.node
     if (!node?.res) {
       const define = () => defineSession(event, middleware)
       return respondInH3(middleware, event as NitroEvent & FetchEvent, next, define, hasSockets)
     }
     const handling = handleInNode(event, node.req, node.res)
     // h3 2 would log a refusal as an unhandled error.
-    return typeof req?.headers?.get === 'function' ? handling.catch(refusal) : handling
+    return isH3v2(event) ? handling.catch(refusal) : handling
   })
 }
