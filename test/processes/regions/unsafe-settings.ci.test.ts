@@ -15,7 +15,7 @@ const UNSAFE = `
 const peers = { us: 'ws://us.invalid:7101' }
 const sessions = await openRegion({ ...eu, secret: 'a short secret of ours', peers })
 await connect({ url: 'http://eu.invalid:7401', token })
-session({ sessions, cookie: { insecureLocalhost: true } })
+session({ sessions, signed: false, cookie: { insecureLocalhost: true } })
 session({ sessions, signed: false })
 await sessions.close()
 `
