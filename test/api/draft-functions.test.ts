@@ -1,6 +1,6 @@
 /** The results of the functions that `update` runs. */
 import type { AnyData } from '@sojourn/core'
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
@@ -38,25 +38,15 @@ it.each([
   expect(await updatedBy(body)).toEqual(data)
 })
 
-it('[DOC-2] a short arrow that assigns or calls, but changes nothing, keeps the session and warns once', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  for (const body of [
-    'draft.cart.find(Boolean)',
-    '(draft.saved ??= {})',
-    'draft.saved ?? (draft.saved = {})',
-    'Object.assign(draft.saved, {})',
-  ])
-    expect(await updatedBy(body), body).toEqual(DATA)
-  expect(warn.mock.calls.filter(([, options]) => Object(options).code === 'SOJOURN_RESULT_IGNORED')).toHaveLength(1)
+it.each([
+  'draft.saved',
+  'draft.cart.find(Boolean)',
+  '(draft.saved ??= {})',
+  'draft.saved ?? (draft.saved = {})',
+  'Object.assign(draft.saved, {})',
+])('[DOC-2] `%s`, a part of an unchanged draft, never replaces the session', async (body) => {
+  expect(await updatedBy(body)).toEqual(DATA)
 })
 
 it('[DOC-2] a function that returns a number is told to use braces', () =>
   expect(updatedBy('(draft.n = 1)')).rejects.toThrow('put braces around'))
-
-it('[DOC-2] a part of an unchanged draft replaces the session, with a warning', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  expect(await updatedBy('draft.saved')).toEqual(DATA.saved)
-  expect(warn).toHaveBeenCalledWith(expect.any(String), expect.objectContaining({ code: 'SOJOURN_PART_OF_DRAFT' }))
-})

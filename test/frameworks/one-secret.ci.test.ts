@@ -10,7 +10,7 @@ import { registerMetrics } from '@sojourn/region/admin'
 import express from 'express'
 import { Registry } from 'prom-client'
 import { session } from 'sojourn/express'
-import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 
 const [OLD, NEW] = ['the secret of the region until today', 'the secret of the region from tomorrow']
@@ -108,13 +108,4 @@ it('[SECRET-3] a metric counts each request whose cookie the old secret has sign
   const [usesBefore, fresh] = [await uses(), await app.login()]
   expect(await app.usersOf(old, fresh, old, fresh)).toEqual(Array(4).fill('ada'))
   expect((await uses()) - usesBefore).toBe(2)
-})
-
-it('[SECRET-1] white space around a secret causes a warning that does not show it', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  await start({ secret: `${OLD}\n` })
-  const warnings = warn.mock.calls.map(([message]) => message).join()
-  expect(warnings).toContain('secret has white space around it')
-  expect(warnings).not.toContain(OLD)
 })

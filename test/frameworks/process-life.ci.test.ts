@@ -330,12 +330,6 @@ describe('[OPEN-2] one region for each process', () => {
     vi.spyOn(await middleware.sessions(), 'end').mockRejectedValueOnce(error)
     expect((await fetch(`${url}/logout`, { headers: { cookie } })).status).toBe(503)
   })
-
-  it("[OPEN-5] a directory in a build's output causes a warning", async () => {
-    const [{ options, location }, warned] = [await appOptions(), warnings()]
-    await options.sessions({ location: join(location, '.next/standalone/data') })
-    expect(warned()).toContain('the next build deletes them with .next')
-  })
 })
 
 it("[CONTEXT-1] listeners of signals and of the region never run in another request's async context", async () => {

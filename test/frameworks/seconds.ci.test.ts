@@ -18,9 +18,13 @@ await sojournDriver({ sessions, ttl: 2_592, deletedFor: 0 }).setItem('key', 'val
 `
 
 it.each([
-  ['await remember(2_592_000)', "remember: 2592000 is 2592000 milliseconds (43.2m); for 2592000 seconds write '30d'"],
-  ['sojournDriver({ sessions, deletedFor: 60 })', 'deletedFor: 60 is 60 milliseconds'],
-])('[OPT-1] %s causes a warning that names the option', async (call, warning) => {
+  [
+    'await remember(2_592_000)',
+    "remember: 2592000 is 2592000 milliseconds (43.2m); for 2592000 seconds write '30d'",
+    0,
+  ],
+  ['sojournDriver({ sessions, deletedFor: 60 })', 'deletedFor: 60 is 60 milliseconds', 1],
+])('[OPT-1] %s names the option: a call warns, and a start fails', async (call, text, exitCode) => {
   await using running = await runSnippet({ code: HEAD + call })
-  expect([await running.ended(), running.output()]).toEqual([0, expect.stringContaining(warning)])
+  expect([await running.ended(), running.output()]).toEqual([exitCode, expect.stringContaining(text)])
 })

@@ -1,6 +1,6 @@
 /** Parses and checks the access tokens with which clients authenticate. Each token has a name and a scope. */
 import { hash, timingSafeEqual } from 'node:crypto'
-import { SojournError, warnOnceAbout } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 
 /** The permissions of a token. Each scope includes the previous one. */
 export type TokenScope = 'read' | 'write' | 'admin'
@@ -38,7 +38,8 @@ const DIGEST = /^sha256:([0-9a-f]{64})$/i
 const COMMENT = /(^|[\s,])#.*$/gm
 /** The rest of an entry that was appended to a file without a final line break, and so has joined the previous token. */
 const JOINED_ENTRY = /:(read|write|admin):.{16}/i
-const JOINED = 'seems to be two entries without a line break between them, so neither token works. Add the line break'
+const JOINED =
+  'seems to be two entries without a line break between them, so neither token would work. Add the line break. If it is one token, give its hash'
 
 const digestOf = (token: string): Buffer => hash('sha256', token, 'buffer')
 
@@ -65,12 +66,8 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
       if (!NAME.test(name)) fail(index, 'has a name that is not 1 to 64 letters, digits, dots, dashes or underscores')
       if (!SCOPES.includes(scope)) fail(index, `has a scope that is not ${SCOPES.join(', ')}`)
       const digestMatch = DIGEST.exec(token)
-      const isJoined = JOINED_ENTRY.test(token)
-      if (!digestMatch && /^sha256:/i.test(token))
-        fail(index, isJoined ? JOINED : 'has a hash that is not sha256: and 64 hex digits')
-      // Only a warning, because a token may contain any characters.
-      if (isJoined)
-        warnOnceAbout(`${option} ${index}`, 'SOJOURN_JOINED_TOKENS', `${option}: entry ${index + 1} ${JOINED}`)
+      if (JOINED_ENTRY.test(token)) fail(index, JOINED)
+      if (!digestMatch && /^sha256:/i.test(token)) fail(index, 'has a hash that is not sha256: and 64 hex digits')
       if (!digestMatch && token.length < MIN_TOKEN_CHARS)
         fail(index, `has a token of fewer than ${MIN_TOKEN_CHARS} characters`)
       return { name, scope, digest: digestMatch ? Buffer.from(digestMatch[1]!, 'hex') : digestOf(token) }

@@ -10,7 +10,6 @@ import {
   type StorageEngine,
   systemClock,
   systemRandom,
-  warnOnce,
   withoutPassword,
 } from '@sojourn/core/internal'
 import { ownAddress } from '@sojourn/net'
@@ -125,9 +124,8 @@ const databaseLocation = async (
 ): Promise<StorageLocation> => {
   const { processes, ports, secret, sockets, shared, currentLocation } = options
   const { clock = systemClock, random = systemRandom } = ports
-  if (secret === undefined && !shared) refuseOption('secret', SECRET_MISSING)
-  if (secret === undefined && ports.processes === undefined)
-    warnOnce('SOJOURN_NO_SECRET', 'secret is not set, so anybody who can reach processes.port has all sessions. Set it')
+  // Without a secret, anybody who reaches a process's port has all sessions. Custom sockets have no such port.
+  if (secret === undefined && !(shared && ports.processes)) refuseOption('secret', SECRET_MISSING)
   const detectHost = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))
   const host = processes.host ?? (await detectHost())
   const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await detectHost() : undefined)

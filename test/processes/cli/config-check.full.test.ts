@@ -73,7 +73,7 @@ describe('[CLI-5] sojourn config check', () => {
     const tls = ['--links-tls-cert-file', certFile, '--links-tls-key-file', keyFile, '--links-tls-ca-file', caFile]
     const args = [
       ...['--region', 'eu', '--links-tls-require-client-certificate', 'true', '--clients-port', '0'],
-      ...['--session-idle-timeout', '30', '--memory', '99999GB'],
+      ...['--memory', '99999GB'],
     ]
     const env = {
       SOJOURN_SUBJECT_KEY: `"${KEY}"`,
@@ -86,7 +86,6 @@ describe('[CLI-5] sojourn config check', () => {
       expect.stringMatching(/^sojourn: clients listens beyond this machine without TLS/),
       expect.stringMatching(/^sojourn: subjectKey has spaces or quotes around it/),
       expect.stringMatching(/^sojourn: memory is \d+ MB, so this process can need/),
-      "sojourn: session.idleTimeout: 30 is 30 milliseconds; for 30 minutes write '30m'",
       expect.stringMatching(/^sojourn: links\.tls\.certFile: .* only the extended key usage serverAuth/),
     ])
     expect(stdout + stderr).not.toContain(KEY)

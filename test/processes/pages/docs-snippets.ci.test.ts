@@ -272,7 +272,9 @@ describe.each(marked('run: login app'))("the manual's app %s", (_name, app) => {
   })
 
   it("[README-1] the manual's app sets a Secure cookie in production, and only over HTTPS", async () => {
-    await using running = await runSnippet(snippet, { env: { ...secrets, NODE_ENV: 'production' } })
+    await using running = await runSnippet(snippet, {
+      env: { ...secrets, NODE_ENV: 'production', SOJOURN_LOCATION: ':memory:' },
+    })
     const url = `http://localhost:${await running.port(3000)}`
     // The cookie is set only over HTTPS, which the proxy in front reports.
     const sessionCookiesOf = ({ headers }: Response) =>

@@ -64,11 +64,3 @@ it('[SAFE-2] the warning about unsafe settings appears even before the middlewar
     await replica.close()`
   expect(await warningsOf(code)).toEqual([findings(/fewer than 32/, /Remove acceptUnsigned/)])
 })
-
-it('[SAFE-3] a relative location causes a warning, but only in production', async () => {
-  const opening = (location: string) =>
-    `await (await openRegion({ ...eu, expectEmpty: true, location: ${location} })).close()`
-  expect(await warningsOf(opening("'./data/eu'"))).toEqual([['[SOJOURN_RELATIVE_LOCATION]']])
-  expect(await warningsOf(opening("'./data/eu'"), 'development')).toEqual([])
-  expect(await warningsOf(opening("process.cwd() + '/data/eu'"))).toEqual([])
-})

@@ -2,15 +2,7 @@
  * `sojourn config check` validates a server's settings without starting it. It prints either all errors, or the
  * effective value of each setting with its source. Secrets and passwords are never shown.
  */
-import {
-  isSojournError,
-  messageOf,
-  nearestName,
-  type SojournError,
-  shortPeriodWarning,
-  shortTimeoutWarning,
-  withoutPassword,
-} from '@sojourn/core/internal'
+import { isSojournError, messageOf, nearestName, type SojournError, withoutPassword } from '@sojourn/core/internal'
 import {
   type Config,
   type ConfigInput,
@@ -89,10 +81,6 @@ const startupWarnings = (config: Config): string[] => {
     warnings.push(typeof fields === 'string' ? fields : `${Object.values(fields).join()} ${message}`)
   }
   for (const report of [warnOfRiskySettings, reportMemory]) report(config, { info: () => {}, warn })
-  const timeoutWarning = shortTimeoutWarning(config.settings.session)
-  if (timeoutWarning !== undefined) warnings.push(`session.${timeoutWarning}`)
-  const periodWarning = shortPeriodWarning(config.settings)
-  if (periodWarning !== undefined) warnings.push(periodWarning)
   return [...warnings, ...LISTENERS.flatMap((name) => loadCertificates(config.settings, name).warning ?? [])]
 }
 

@@ -5,7 +5,9 @@
 
 import { isPlainObject } from '../document/value.js'
 import { SojournError } from '../errors/errors.js'
+import { isProduction } from '../errors/unsafe-settings.js'
 import { warnOnce } from '../errors/warning.js'
+import { refuseOption } from '../options/options.js'
 import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
 import { keptAcrossReloads } from '../ports/hot-reload.js'
 import { isBytes, node } from '../ports/platform.js'
@@ -58,14 +60,27 @@ const placeOf = ({ location, ports }: PlaceOptions): string | undefined => {
   if (!isLongLived || !location || location === ':memory:' || ports?.storage || ports?.shared) return undefined
   const text = String(location)
   if (text.includes('://')) return text
-  const directory = node!.getBuiltinModule('node:path').resolve(text)
+  return node!.getBuiltinModule('node:path').resolve(text)
+}
+
+/**
+ * Refuses a new directory that the next build or deploy would lose, with all its sessions. One that exists may hold a
+ * store, and so always opens.
+ * @throws INVALID_OPTION
+ */
+const refuseDoomedDirectory = (location: string, directory: string): void => {
+  if (directory.includes('://') || node!.getBuiltinModule('node:fs').existsSync(directory)) return
   const [, output] = BUILD_OUTPUT.exec(directory) ?? []
   if (output)
-    warnOnce(
-      'SOJOURN_BUILD_OUTPUT',
-      `the sessions are in ${directory}, so the next build deletes them with ${output}. Give an absolute \`location\` outside of it`,
+    refuseOption(
+      'location',
+      `is inside ${output}, so the next build deletes all sessions. Give an absolute path outside it`,
     )
-  return directory
+  if (isProduction() && !node!.getBuiltinModule('node:path').isAbsolute(location))
+    refuseOption(
+      'location',
+      'is a relative path that does not exist. If each release runs in its own folder, a deploy logs everybody out. In production, give an absolute path outside the release, such as /var/lib/shop/sessions',
+    )
 }
 
 /** The options as a text. It omits functions and instances, which differ between the copies of a module. */
@@ -78,10 +93,11 @@ const settingsOf = (options: object): string =>
 /**
  * Opens a region or a replica, outside the caller's async context. Within {@link callOpener}, it returns the one that
  * is open with the same options.
- * @throws REPLICA_CLOSED after {@link closeShared}
+ * @throws INVALID_OPTION for a new directory that would not last; REPLICA_CLOSED after {@link closeShared}
  */
 export const openShared = <T extends Closable>(kind: string, options: PlaceOptions, open: () => Promise<T>) => {
   const place = placeOf(options ?? {})
+  if (place !== undefined) refuseDoomedDirectory(String(options.location), place)
   if (place === undefined || !adapterCall?.getStore()?.isRunning) return detached(open)
   if (isStopped) throw new SojournError('REPLICA_CLOSED', 'the process is stopping, and opens no more sessions')
   const name = JSON.stringify([kind, options.region, place])

@@ -1,10 +1,9 @@
 /** Runs the function that an app gives to `update`, on a mutable copy of the session's data: the *draft*. */
 
 import { SojournError } from '../errors/errors.js'
-import { warnOnce } from '../errors/warning.js'
 import { isThenable } from '../promises.js'
 import { assignedBy, type IsAssigned, isContainer, selfAsSource } from './lineage.js'
-import { checkTopLevel, type Data, isPlainObject, mutableCopy, sameValue } from './value.js'
+import { checkTopLevel, type Data, mutableCopy } from './value.js'
 
 export interface DraftResult {
   readonly next: Record<string, unknown>
@@ -37,7 +36,7 @@ export const runDraft = <T extends object>(
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
-  const next = checkTopLevel(nextData(draft, result, originals, draftFunction))
+  const next = checkTopLevel(nextData(draft, result, originals))
   return {
     next,
     isDraft: next === draft,
@@ -49,7 +48,7 @@ export const runDraft = <T extends object>(
  * Chooses between the draft and the function's result. An arrow function without braces, such as
  * `(draft) => (draft.prefs = {})`, returns a part of the draft by accident, and that must not replace the session.
  */
-const nextData = (draft: object, result: unknown, originals: Originals, draftFunction: unknown): unknown => {
+const nextData = (draft: object, result: unknown, originals: Originals): unknown => {
   if (result === undefined || result === draft) return draft
   if (typeof result !== 'object')
     throw new SojournError(
@@ -58,29 +57,7 @@ const nextData = (draft: object, result: unknown, originals: Originals, draftFun
       { path: '' },
     )
   const isPart = result !== null && (originals.has(result) || contains(draft, result))
-  if (!isPart) return result
-  if (!isPlainObject(result) || hasChanged(originals)) return draft
-  if (isShortEdit(String(draftFunction))) {
-    warnOnce(
-      'SOJOURN_RESULT_IGNORED',
-      'update: the function changed nothing and returned a part of its draft, which is ignored. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',
-    )
-    return draft
-  }
-  warnOnce(
-    'SOJOURN_PART_OF_DRAFT',
-    'update: the function changed nothing and returned a part of its draft, which replaces all data of the session. If you meant to change that part, put braces around the body of the function. Otherwise, return a copy: ({ ...draft.part })',
-  )
-  return result
-}
-
-/**
- * True for the source of an arrow function without braces that assigns or calls something. If the field exists, only the
- * source tells `(draft) => (draft.prefs ??= {})` from `(draft) => draft.prefs`, which asks to replace the session.
- */
-const isShortEdit = (source: string): boolean => {
-  const [, body = ''] = /^(?:[\w$]+|\([^()]*\))\s*=>\s*([^\s{].*)/s.exec(source) ?? []
-  return /[^=!<>]=(?![=>])|[\w)]\(/.test(body)
+  return isPart ? draft : result
 }
 
 /** True if `part` is anywhere inside the draft. Each object is visited once, because the draft may have a cycle. */
@@ -93,14 +70,3 @@ const contains = (draft: object, part: object): boolean => {
     }
   return false
 }
-
-/** True if the draft was changed. Objects are compared by identity, so assigning an equal one counts, too. */
-const hasChanged = (originals: Originals): boolean =>
-  [...originals].some(([copy, original]) => {
-    const fields = Object.entries(original)
-    const isKept = ([key, stored]: [string, unknown]) => {
-      const value = (copy as Data)[key]
-      return isContainer(stored) ? originals.get(value) === stored : sameValue(stored, value)
-    }
-    return fields.length !== Object.keys(copy as Data).length || !fields.every(isKept)
-  })

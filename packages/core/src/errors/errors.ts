@@ -53,7 +53,7 @@ const ERRORS = {
   OPTIONS_DIFFER: [500, 'A peer or another process has other values for options that must be the same everywhere. The message names them.'],
   LINK_UNREACHABLE: [500, 'The peer cannot be reached. Check the address, and that the peer runs.'],
   LINK_VERSION: [500, 'The two sides have no protocol version in common. Upgrade the older one.'],
-  LINK_SECRET: [500, 'The peer has another link secret. Set the same in all regions.'],
+  LINK_SECRET: [500, 'The peer has another link secret. Set the same in all regions. A line break from a file counts as part of it.'],
   LINK_REGION: [500, 'The peer is not a member. Check `peers`, or run `sojourn region add`. A damaged region also refuses peers that cannot refill it.'],
   LINK_REGION_TAKEN: [500, 'Two stores run, or have run, as the same region. Stop the clone, or give it its own `secret` and `peers`.'],
   LINK_SKEW: [500, 'The clocks differ by more than maxClockSkew. Fix NTP.'],

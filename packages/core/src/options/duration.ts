@@ -109,22 +109,29 @@ interface Timeouts {
 export const shortTimeoutWarning = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined =>
   unitWarning('idleTimeout', idleTimeout) ?? unitWarning('maxLifetime', maxLifetime)
 
-interface Periods {
-  readonly events?: unknown
-  readonly erasureInterval?: unknown
+/** The options of a region that would log everybody out, or make it constantly drop events or rewrite files. */
+const REGION_PERIODS = [
+  'session.idleTimeout',
+  'session.maxLifetime',
+  'erasureInterval',
+  'events.retainFor',
+  'events.takeoverAfter',
+]
+
+/**
+ * Returns the first of a region's options that has a {@link unitWarning}. The start then fails. It needs the options as
+ * the user has written them, because `'3600ms'` is no mistake.
+ */
+export const regionUnitMistake = (options: object): { readonly option: string; readonly text: string } | undefined => {
+  for (const option of REGION_PERIODS) {
+    const value = option.split('.').reduce<unknown>((group, name) => Object(group)[name], options)
+    const text = unitWarning(option, value)
+    if (text) return { option, text: `${text}, or '${value}ms' if you mean that` }
+  }
+  return undefined
 }
 
-/** The {@link unitWarning} for options that would make a region constantly drop events or rewrite files. */
-export const shortPeriodWarning = ({ events, erasureInterval }: Periods): string | undefined => {
-  const { retainFor, takeoverAfter } = Object(events)
-  return (
-    unitWarning('erasureInterval', erasureInterval) ??
-    unitWarning('events.retainFor', retainFor) ??
-    unitWarning('events.takeoverAfter', takeoverAfter)
-  )
-}
-
-/** Prints a {@link unitWarning}, once per process. */
+/** Prints a {@link unitWarning} for a call, once per process. A call must not fail for it, because its number may be computed. */
 export const printShortWarning = (warning: string | undefined): void => {
   if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
 }

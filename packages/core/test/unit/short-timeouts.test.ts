@@ -1,4 +1,6 @@
-/** Warnings for durations that were probably not meant as milliseconds. */
+/** Durations that were probably not meant as milliseconds. */
+import type { Duration } from '@sojourn/core'
+import { openRegion } from '@sojourn/region'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { durationMs, exactDuration, shortTimeoutWarning } from '../../src/options/duration.js'
 
@@ -26,28 +28,17 @@ it('a call with an idle timeout of 30 warns once that the number means milliseco
   })
 })
 
-it('openReplica warns once about a lifetime of 500 milliseconds', async () => {
-  const { openReplica } = await import('@sojourn/replica')
-  const replica = await openReplica({ region: 'eu', location: ':memory:', session: { maxLifetime: 500 } })
-  expect(replica.lifetimes()).toMatchObject({ idleTimeoutMs: 500, maxLifetimeMs: 500 })
-  await replica.close()
-  expect(warnings).toHaveBeenCalledExactlyOnceWith(
-    "maxLifetime: 500 is 500 milliseconds; for 500 minutes write '500m'",
-    expect.objectContaining({ code: 'SOJOURN_SHORT_TIMEOUT' }),
-  )
-})
-
 it.each([
-  ['erasureInterval', { erasureInterval: 600 }],
-  ['events.retainFor', { events: { retainFor: 600 } }],
-  ['events.takeoverAfter', { events: { takeoverAfter: 600 } }],
-])('openRegion warns once if %s is a small number without a unit', async (name, options) => {
-  const { openRegion } = await import('@sojourn/region')
-  await (await openRegion({ region: 'eu', location: ':memory:', ...options })).close()
-  expect(warnings).toHaveBeenCalledExactlyOnceWith(
-    `${name}: 600 is 600 milliseconds; for 600 minutes write '600m'`,
-    expect.objectContaining({ code: 'SOJOURN_SHORT_TIMEOUT' }),
-  )
+  ['session.idleTimeout', (idleTimeout: Duration) => ({ session: { idleTimeout } })],
+  ['session.maxLifetime', (maxLifetime: Duration) => ({ session: { maxLifetime } })],
+  ['erasureInterval', (erasureInterval: Duration) => ({ erasureInterval })],
+  ['events.retainFor', (retainFor: Duration) => ({ events: { retainFor } })],
+  ['events.takeoverAfter', (takeoverAfter: Duration) => ({ events: { takeoverAfter } })],
+])('[OPT-1] a region does not start if %s looks like seconds, unless it has a unit', async (option, optionsWith) => {
+  const open = (duration: Duration) => openRegion({ region: 'eu', location: ':memory:', ...optionsWith(duration) })
+  await expect(open(86_400)).rejects.toMatchObject({ option, message: expect.stringContaining("write '1d'") })
+  await (await open('86400ms')).close()
+  expect(warnings).not.toHaveBeenCalled()
 })
 
 it.each([

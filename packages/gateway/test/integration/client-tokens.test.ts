@@ -7,7 +7,7 @@ import { readView } from '@sojourn/core/internal'
 import { parseTokens, Tokens } from '@sojourn/gateway'
 import type { Bearer, TokenBook } from '@sojourn/server'
 import { encodeData } from '@sojourn/wire'
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { direct, joined } from '#support/hostile/client.js'
 import { hex } from '#support/hostile/peer.js'
 import { codeOf } from '#support/refusal.js'
@@ -53,18 +53,11 @@ describe('client tokens', () => {
     expect(await (await opened.connect({ url: served.url, token })).count()).toBe(0)
   })
 
-  it('[TOKEN-1] two entries without a line break between them are named, and a token with colons still works', () => {
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warned.mockRestore())
+  it('[TOKEN-1] two entries without a line break between them are refused, and a token with colons works', () => {
     parseTokens(`shop:write:${TOKEN}:with:colons`, 'joinedFile')
-    expect(warned).not.toHaveBeenCalled()
-    const joined = `${TOKEN}ops:admin:${TOKEN}`
-    const tokens = new Tokens(parseTokens(`app:read:${TOKEN}\nshop:write:${joined}\n`, 'joinedFile'))
-    expect(tokens.check(joined)).toMatchObject({ name: 'shop' })
-    expect(warned.mock.calls).toMatchObject([
-      [expect.stringMatching(/^joinedFile: entry 2 .* without a line break/), { code: 'SOJOURN_JOINED_TOKENS' }],
-    ])
-    expect(JSON.stringify(warned.mock.calls)).not.toContain(TOKEN)
+    const parseJoined = () => parseTokens(`app:read:${TOKEN}\nshop:write:${TOKEN}ops:admin:${TOKEN}\n`, 'joinedFile')
+    expect(parseJoined).toThrow(/joinedFile: entry 2 .* without a line break/)
+    expect(parseJoined).not.toThrow(TOKEN)
     expect(() => parseTokens(`shop:write:sha256:${hash('sha256', TOKEN)}ops:admin:${TOKEN}`)).toThrow('line break')
   })
 

@@ -5,7 +5,6 @@
 import {
   isSojournError,
   KEY_EXPIRY_FIELD,
-  printShortWarning,
   SojournError,
   unitWarning,
   warnOnce,
@@ -52,7 +51,8 @@ export class KeyValues {
   constructor(options: KeyValueOptions, defaultBase: string) {
     const settings = readKeyValueOptions(options)
     // `ttl` is in seconds, which invites that unit here, too.
-    printShortWarning(unitWarning('deletedFor', options.deletedFor))
+    const unitMistake = unitWarning('deletedFor', options.deletedFor)
+    if (unitMistake) throw new SojournError('INVALID_OPTION', unitMistake)
     this.#settings = { ...settings, base: settings.base ?? defaultBase }
     this.source = SessionsSource.of(this.#settings.sessions)
   }

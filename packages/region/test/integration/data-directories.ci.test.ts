@@ -3,7 +3,7 @@ import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open, temporary } from '#support/regions/replica.js'
 import { startServer, TOKENS } from '#support/regions/servers.js'
 
@@ -86,19 +86,16 @@ it.each([
   ['file:./dev.db', 'has the prefix file:'],
   ['sqlite:dev.db', 'has the prefix sqlite:'],
   ['~/data', 'has a folder named ~'],
-])('the location %s opens, with a warning only for a new store', async (path, cause) => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
+])('the location %s opens only if it exists', async (path, cause) => {
   for (const startAndStop of [
     async (location: string) => (await openRegion({ region: 'eu', location })).close(),
     async (location: string) => (await openReplica({ region: 'eu', location })).close(),
     async (location: string) => (await startServer('eu', location)).stop(),
   ]) {
-    warn.mockClear()
     const location = `${await temporary()}/${path}`
+    await expect(startAndStop(location)).rejects.toThrow(cause)
+    await mkdir(location, { recursive: true })
     await startAndStop(location)
-    await startAndStop(location)
-    expect(warn.mock.calls.filter(([message]) => String(message).includes(cause))).toHaveLength(1)
   }
 })
 

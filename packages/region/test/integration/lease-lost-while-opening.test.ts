@@ -46,6 +46,7 @@ it.each(['accepted', 'refused'])(
       region: 'eu',
       location: 'shared',
       processes: { host: '127.0.0.1' },
+      secret: 'the secret of the processes of this region',
       ports: { shared, clock },
     })
     expect(openings).toBeGreaterThan(1)

@@ -6,7 +6,7 @@ import { inspect } from 'node:util'
 import { openRegion } from '@sojourn/region'
 import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { temporary } from '#support/regions/replica.js'
 import { SETTINGS } from '../../src/config/catalogue.js'
 import { loadConfig } from '../../src/config/load.js'
@@ -77,7 +77,6 @@ it('[CFG-2] the path of a missing file is shown', async () => {
 
 describe('[CFG-1] comments in env files', () => {
   it.each([
-    ['eu # Frankfurt', 'eu'],
     ['"eu"\t# Frankfurt', 'eu'],
     ['"eu #1"', 'eu #1'],
     ['eu#1', 'eu#1'],
@@ -85,13 +84,9 @@ describe('[CFG-1] comments in env files', () => {
     expect(load({ SOJOURN_REGION: text }).settings.region).toBe(region)
   })
 
-  it('text that is cut at a comment causes a warning, because a shell may have removed its quotes', () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    load({ SOJOURN_DATA: '"./shop #2" # the second', SOJOURN_SHARDS: '4 # one a core' })
-    expect(warn).not.toHaveBeenCalled()
-    load({ SOJOURN_DATA: './shop #2' })
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('SOJOURN_DATA was cut at " #"'), expect.anything()]])
+  it('text with a comment needs quotes, because a shell may have removed them', () => {
+    expect(load({ SOJOURN_DATA: '"./shop #2" # the second' }).settings.data).toBe('./shop #2')
+    expect(() => load({ SOJOURN_DATA: './shop #2' })).toThrow('SOJOURN_DATA contains " #"')
   })
 
   it('a number loses its comment, and a secret stays whole', () => {
@@ -99,10 +94,9 @@ describe('[CFG-1] comments in env files', () => {
     const config = load({ SOJOURN_SHARDS: '4 # one a core', SOJOURN_SECRET: secret })
     expect([config.settings.shards, config.secret]).toEqual([4, secret])
   })
+})
 
-  it("a directory keeps the comment that an earlier version has stored in its region's name", async () => {
-    const [data, region] = [await temporary(), 'eu # Frankfurt']
-    await (await openRegion({ region, location: join(data, 'store'), expectEmpty: true })).close()
-    expect(load({ SOJOURN_REGION: region, SOJOURN_DATA: data }).settings.region).toBe(region)
-  })
+it('[OPT-1] a server does not start with a timeout that looks like seconds, unless it has a unit', () => {
+  expect(() => load({ SOJOURN_SESSION_IDLE_TIMEOUT: '86400' })).toThrow("for 86400 seconds write '1d'")
+  expect(load({ SOJOURN_SESSION_IDLE_TIMEOUT: '86400ms' }).settings.session.idleTimeout).toBe(86_400)
 })

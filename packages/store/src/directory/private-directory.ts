@@ -1,7 +1,7 @@
 /** Creates a store's directory and restricts it to its owner, because it contains sessions. */
 import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { printWarning, refuseOption, tryOrUndefined } from '@sojourn/core/internal'
+import { refuseOption, tryOrUndefined } from '@sojourn/core/internal'
 import { fileError } from './small-files.js'
 
 const DIRECTORY_MODE = 0o700
@@ -39,17 +39,12 @@ const mistakeIn = (path: string): string | undefined => {
 /** Checks the names of new folders. Existing ones may hold a store, and so always open. */
 const checkNewFolders = (missingPart: string): void => {
   const mistake = mistakeIn(missingPart)
+  if (mistake) refuseOption('location', mistake)
   // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
   if (DATABASE_ADDRESS.test(missingPart))
     refuseOption(
       'location',
-      mistake ??
-        'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
-    )
-  if (mistake)
-    printWarning(
-      'SOJOURN_LITERAL_LOCATION',
-      `location is taken literally, as the path of a new directory. It ${mistake}`,
+      'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
     )
 }
 
