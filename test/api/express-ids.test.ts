@@ -15,7 +15,6 @@ import {
   show,
 } from '#support/adapters/express-app.js'
 import { steppedClock } from '#support/regions/region.js'
-import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
@@ -49,8 +48,7 @@ it('[EXPR-8] regenerating a session under the same id fails with SESSION_EXISTS'
   const { url, errors } = await serve(eu, { '/login': login, '/again': again }, { session: ofAda })
   const browser = new Browser()
   await browser.json('GET', `${url}/login`)
-  await browser.json('GET', `${url}/again`)
-  await until(() => errors.length > 0, 'the error')
+  expect((await browser.request('GET', `${url}/again`)).status).toBe(500)
   expect(errors).toEqual([expect.objectContaining({ code: 'SESSION_EXISTS', state: 'ended' })])
 })
 

@@ -161,10 +161,10 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
 
   it('sees no change in dates and bytes that went through JSON, or in keys that the store has reordered', async () => {
     const { previous, store, id } = await fleet()
-    const fields = { at: new Date(0), bytes: new Uint8Array([1]) }
+    const fields = { at: new Date(0), bytes: Buffer.of(1) }
     await store.set(id, Object.assign((await store.get(id))!, { fields }))
     previous.set(id, Object.fromEntries(Object.entries(previous.read(id)).reverse()))
-    expect((await store.get(id))!.fields).toEqual(fields)
+    expect((await store.get(id))!.fields).toEqual(JSON.parse(JSON.stringify(fields)))
     expect(store.sync!.changed).toBe(0)
   })
 

@@ -7,7 +7,6 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
 import { runs } from '#support/runs.js'
-import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
@@ -38,14 +37,10 @@ const ODD: readonly (readonly [what: string, saved: unknown, found: unknown])[] 
   ['a bigint, which JSON refuses', 2n ** 70n, '1180591620717411303424'],
   ['a map and a set', [new Map([['a', 1]]), new Set([1])], [{}, {}]],
   ['toJSON, which is given the key', { toJSON: (key: string) => `under ${key}` }, 'under odd'],
-  [
-    'toJSON of a date or bytes',
-    [{ toJSON: () => since }, { toJSON: () => Uint8Array.of(1) }],
-    [since, Uint8Array.of(1)],
-  ],
+  ['toJSON of a date or bytes', [{ toJSON: () => since }, { toJSON: () => Uint8Array.of(1) }], [{}, { 0: 1 }]],
   ['toJSON of nothing', { toJSON: () => undefined }, undefined],
-  ['a date', since, since],
-  ['a buffer', Buffer.from('ab'), Uint8Array.of(97, 98)],
+  ['a date', since, since.toJSON()],
+  ['a buffer', Buffer.from('ab'), { type: 'Buffer', data: [97, 98] }],
   [
     'the keys constructor and prototype',
     { constructor: 1, prototype: { constructor: [2] } },
@@ -146,7 +141,7 @@ describe('values that JSON cannot represent', () => {
 const positiveZero = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
 describe('the size limit', () => {
-  it('[EXPR-5] a session that is too large is refused with an error that lists its largest fields and their sizes', async () => {
+  it('[EXPR-5] [EXPR-12] a session that is too large fails its request with an error that lists its largest fields and their sizes', async () => {
     const { eu } = await regionsOf(['eu'], { limits: { maxSessionBytes: 4_000 } })
     const save: RequestHandler = (req, res) => {
       Object.assign(req.session, {
@@ -159,8 +154,7 @@ describe('the size limit', () => {
     const { url, errors } = await serve(eu, { '/login': login, '/save': save, '/': show })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
-    await browser.json('GET', `${url}/save`)
-    await until(() => errors.length > 0, 'the error')
+    expect((await browser.request('GET', `${url}/save`)).status).toBe(500)
     expect(errors).toEqual([expect.objectContaining({ code: 'SESSION_TOO_LARGE', limit: 4_000, path: '/avatar' })])
     expect(String(errors[0])).toMatch(
       /limits\.maxSessionBytes is 4000.*"\/avatar" \(3006 bytes\), "\/profile\/cv\/text" \(2004 bytes\)/,

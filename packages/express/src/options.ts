@@ -133,4 +133,4 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   return { ...settings, source, sync, timeoutMs, clock, random: systemRandom, warnings: new Warnings() }
 }
 
-export type StoreSettings = ReturnType<typeof checkOptions>
+export type StoreSettings = ReturnType<typeof checkOptions> & { readonly isOfMiddleware: boolean }

@@ -32,6 +32,8 @@ type ExpressRequest = Parameters<SojournStore['createSession']>[0]
 
 /** `request.sessionStore`, with which apps read or end other sessions by their ids. */
 class StoreOfMiddleware extends SojournStore {
+  static override readonly isOfMiddleware = true
+
   constructor(options: SojournStoreOptions) {
     super(options)
     Object.defineProperty(this, 'generate', { value: (request: ExpressRequest) => void this.regenerate(request) })

@@ -2,8 +2,8 @@
  * The two ways in which `SojournStore` controls the cookie that express-session sends.
  *
  * express-session sends its cookie before its own save has finished, and does not ask the store. So it could replace
- * the browser's session with one that has ended, or that is never stored. The store can therefore hold the response
- * until the id is certain, and take the cookie of an ended session out of it.
+ * the browser's session with one that has ended, or that is never stored. The store therefore holds the response
+ * until the session is saved, and can take the cookie of an ended session out of it.
  */
 import type { ServerResponse } from 'node:http'
 import type { MaybePromise } from '@sojourn/core/internal'

@@ -3,7 +3,7 @@
  * saver passes on only plain data, and a login writes to a new id, which has no entry to take them from.
  */
 import type { MaybePromise, Session } from '@sojourn/core/internal'
-import { type TypedValue, typedValuesIn } from '@sojourn/middleware'
+import { nonJsonTypeOf, type TypedValue, typedValuesIn } from '@sojourn/middleware'
 
 export class EntryTypes {
   readonly #byResult = new WeakMap<Session, readonly TypedValue[]>()
@@ -24,7 +24,10 @@ export class EntryTypes {
 
   /** Runs a save, with the typed values that its request has read in `found`, or has assigned to `session`. */
   async duringSave(id: string, session: object, found: Session | undefined, write: () => MaybePromise<void>) {
-    const save = { id, values: [...((found && this.#byResult.get(found)) ?? []), ...typedValuesIn(session)] }
+    const save = {
+      id,
+      values: [...((found && this.#byResult.get(found)) ?? []), ...typedValuesIn(session, nonJsonTypeOf)],
+    }
     if (save.values.length > 0) this.#saves.add(save)
     try {
       await write()

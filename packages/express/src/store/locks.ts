@@ -9,11 +9,11 @@ import { promisify } from 'node:util'
 import { type Data, type MaybePromise, refuseOption, type Session } from '@sojourn/core/internal'
 import {
   getSession,
+  jsonSnapshotOf,
   type Lockable,
   RequestLock,
   sectionLockOf,
   sessionEnded,
-  snapshotOf,
   withStatus,
   writeUnderLock,
 } from '@sojourn/middleware'
@@ -199,7 +199,7 @@ export class StoreLocks {
     const { cookie } = saver.base.data
     const withCookie = (data: Data) => ({ ...withoutCookie(data), ...(cookie ? { cookie } : {}) })
     const data = withCookie(found.data)
-    const unsaved = dropsEdits ? snapshotOf(session) : undefined
+    const unsaved = dropsEdits ? jsonSnapshotOf(session) : undefined
     saver.stored(found)
     return saver.refresh(session, data, unsaved && { ...unsaved, data: withCookie(unsaved.data) })
   }

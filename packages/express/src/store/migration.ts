@@ -29,7 +29,7 @@ export const findOrAdopt = (settings: StoreSettings, adoption: Adoption, sid: st
   return andThen(read, (found) =>
     found && !hasLostEntry(fieldsOf(found))
       ? andThen(detach(sessions, found), (detached) => boundToUser(detached, sessions, settings))
-      : adoption.take(sid, { ...settings, dataOf, sessions }),
+      : adoption.take(sid, { ...settings, dataOf, sessions, isJson: !settings.isOfMiddleware }),
   )
 }
 

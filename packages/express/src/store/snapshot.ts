@@ -1,16 +1,25 @@
 /** Converts between the session objects of express-session and stored data, in both directions. */
 import { type Data, mutableCopy, type OnCopy } from '@sojourn/core/internal'
-import { inspecting, type Snapshot, snapshotOf as snapshotOmitting } from '@sojourn/middleware'
+import {
+  inspecting,
+  jsonCopy,
+  jsonSnapshotOf,
+  type Snapshot,
+  snapshotOf as snapshotOmitting,
+} from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
 
-/** Copies a session's data as express-session would serialize it. */
-export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
+/**
+ * Copies a session's data as express-session would serialize it.
+ * @param isJson false to keep dates and bytes
+ */
+export const snapshotOf = (session: SessionData, base: Snapshot | undefined, isJson: boolean): Snapshot => {
   const serialized = inspecting(() => {
     const { toJSON } = session as { toJSON?: unknown }
     return (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
   })
-  const snapshot = snapshotOmitting(serialized, 'cookie', base)
+  const snapshot = (isJson ? jsonSnapshotOf : snapshotOmitting)(serialized, 'cookie', base)
   const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
   if (cookie === undefined) Reflect.deleteProperty(snapshot.data, 'cookie')
   else Object.assign(snapshot.data, { cookie })
@@ -18,7 +27,7 @@ export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
 }
 
 /** Converts an entry of a previous store to the stored form. */
-export const dataOfEntry = (entry: object): Data => snapshotOf(entry as SessionData).data
+export const dataOfEntry = (entry: object): Data => snapshotOf(entry as SessionData, undefined, /* isJson */ false).data
 
 /** Returns true for a session in which the app has stored nothing. */
 export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
@@ -28,13 +37,15 @@ export const fillSession = (
   data: Data,
   expiresAt: number,
   now: number,
+  isJson: boolean,
   session: Record<string, unknown> = {},
   onCopy?: OnCopy,
 ): SessionData => {
+  const copy = isJson ? jsonCopy : mutableCopy
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt, now)
-    else session[key] = typeof value === 'object' ? mutableCopy(value, onCopy) : value
+    else session[key] = typeof value === 'object' ? copy(value, onCopy) : value
   }
   return session as unknown as SessionData
 }

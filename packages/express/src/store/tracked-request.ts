@@ -76,6 +76,10 @@ export class TrackedRequest implements SaverContext {
     return '/cookie'
   }
 
+  get isJson(): boolean {
+    return !this.settings.isOfMiddleware
+  }
+
   /** The data that the request has read or last written. Undefined while the session is not stored. */
   get data(): Data | undefined {
     return this.saver.base === NO_DATA ? undefined : this.saver.base.data
@@ -168,6 +172,6 @@ export class TrackedRequest implements SaverContext {
 
 /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
 export const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {
-  const { data } = snapshotOf(session as SessionData, tracked?.saver.base)
+  const { data } = snapshotOf(session as SessionData, tracked?.saver.base, /* isJson */ true)
   return !sameValue(withoutCookie(tracked?.latestSaveData ?? tracked?.data ?? {}), withoutCookie(data))
 }

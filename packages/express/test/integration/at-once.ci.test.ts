@@ -249,7 +249,7 @@ describe('sending a response', () => {
     },
   )
 
-  it('[EXPR-12] during a slow save, a response begins at the end of the tick, and ends only after the save', async () => {
+  it('[EXPR-12] during a slow save, no part of the response is sent', async () => {
     const { eu } = await regionsOf(['eu'])
     const save = pause()
     const { ask, heard, pieces } = await appOf(
@@ -258,10 +258,10 @@ describe('sending a response', () => {
     )
     ask()
     await save.arrived
-    await heard(BODY.slice(0, -1))
-    expect(pieces()).toBe(1)
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(pieces()).toBe(0)
     save.go()
     await heard(BODY)
-    expect(pieces()).toBe(2)
+    expect(pieces()).toBe(1)
   })
 })

@@ -10,7 +10,7 @@ afterEach(closeOpened)
 
 const owner = new ObjectId()
 const item = { id: new ObjectId(), price: new Decimal128('1.50') }
-const FIELDS = { owner, ownerText: `${owner}`, cart: [{ id: owner }, item], pattern: /a/i }
+const FIELDS = { owner, ownerText: `${owner}`, cart: [{ id: owner }, item], pattern: /a/i, since: new Date(0) }
 
 it('[EXPR-40] no write of syncWith changes a type in the previous store, and a warning names the fields', async () => {
   using warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
@@ -50,4 +50,5 @@ it('[EXPR-40] no write of syncWith changes a type in the previous store, and a w
   expect(await storedAfter('/')).toStrictEqual([FIELDS])
   expect(await storedAfter('/shift')).toStrictEqual([{ ...FIELDS, cart: [item] }])
   expect(String(warned.mock.calls)).toContain('/fields/owner (ObjectId), /fields/cart/*/id (ObjectId)')
+  expect(String(warned.mock.calls)).toContain('/fields/since (Date)')
 })

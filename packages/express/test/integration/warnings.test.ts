@@ -61,8 +61,9 @@ describe('[EXPR-14] the option onSaveError', () => {
     const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()
     const big: RequestHandler = (req, res) => {
+      res.write('begun')
       req.session.user = 'x'.repeat(530_000)
-      res.json({ ok: true })
+      res.end()
     }
     const { url } = await serve(eu, { '/login': login, '/big': big, '/': show }, { onSaveError })
     const browser = new Browser()

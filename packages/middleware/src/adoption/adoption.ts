@@ -44,6 +44,8 @@ export interface Adopter extends LoginOptions {
   readonly clock: Clock
   /** Converts a session of the previous store to the form that the adapter stores. */
   readonly dataOf: (legacy: object) => Data
+  /** True if the app gets the JSON form of dates and bytes. */
+  readonly isJson?: boolean
 }
 
 /** Adopts sessions from the previous store on demand, and counts the results. */
@@ -103,7 +105,7 @@ export class Adoption {
   async #adopt(sid: string, previous: PreviousStore, adopter: Adopter): Promise<Session | undefined> {
     const key = formerKeyOf(sid)
     previous.announceTo(adopter.sessions)
-    const { stored } = await previous.get(key)
+    const { stored } = await previous.get(key, adopter.isJson === true)
     const former = stored ? formerSessionOf(key, stored) : undefined
     // The ids differ if a login under @fastify/session has given the session a new cookie (see `former-entry.ts`).
     if (former?.id !== sid) return undefined

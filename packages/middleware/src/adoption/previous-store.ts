@@ -10,7 +10,14 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { bareCookieOf, type EntryTag, tagFor } from './sync-markers.js'
-import { describeTypedValue, type TypedValue, typedValuesIn, withTypesRestored } from './typed-values.js'
+import {
+  describeTypedValue,
+  foreignTypeOf,
+  nonJsonTypeOf,
+  type TypedValue,
+  typedValuesIn,
+  withTypesRestored,
+} from './typed-values.js'
 
 /**
  * True for a native promise, and for one of the library that has replaced the global `Promise`. `isThenable` would
@@ -82,11 +89,19 @@ export class PreviousStore {
     sessions.onMigration?.(this.#option === 'syncWith' && isRedis).catch(() => {})
   }
 
-  /** Reads an entry, and warns if it has values whose type Sojourn does not keep. */
-  async get(sid: string): Promise<{ readonly stored: object | undefined; readonly typedValues: TypedValue[] }> {
+  /**
+   * Reads an entry, and warns if it has values whose type the app will not get.
+   * @param isJson true for `SojournStore`, where that includes dates and bytes
+   */
+  async get(
+    sid: string,
+    isJson = true,
+  ): Promise<{ readonly stored: object | undefined; readonly typedValues: TypedValue[] }> {
     const stored = (await this.#call('get', sid)) || undefined
-    const typedValues = stored ? typedValuesIn(stored) : []
-    const fields = [...new Set(typedValues.map(describeTypedValue))].slice(0, MAX_NAMED_FIELDS)
+    const typedValues = stored ? typedValuesIn(stored, isJson ? nonJsonTypeOf : foreignTypeOf) : []
+    // `lastModified` is a field of connect-mongo.
+    const ofApp = typedValues.filter(({ pointer }) => pointer !== '/lastModified')
+    const fields = [...new Set(ofApp.map(describeTypedValue))].slice(0, MAX_NAMED_FIELDS)
     if (fields.length > 0)
       warnOnce(
         'SOJOURN_TYPE_CHANGED',

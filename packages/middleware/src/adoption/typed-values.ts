@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util'
 import { childOf, isPlainObject } from '@sojourn/core/internal'
-import { toPlain } from '../snapshots/plain.js'
+import { asJson, toPlain } from '../snapshots/plain.js'
 
 export interface TypedValue {
   /** Its JSON pointer, with `*` for an index, because a request may reorder an array. */
@@ -16,11 +16,13 @@ export interface TypedValue {
 /** The depth at which a search stops. It is more than any valid session has. */
 const MAX_DEPTH = 256
 
-/** Returns the class of an object, unless Sojourn stores that object as it is. */
+/** Returns the class of an object, unless `SojournStore` returns that object as it is. */
+export const nonJsonTypeOf = (value: object): string | undefined =>
+  isPlainObject(value) || Array.isArray(value) ? undefined : value.constructor?.name || 'object'
+
+/** The same for the middleware, which keeps dates and bytes. */
 export const foreignTypeOf = (value: object): string | undefined =>
-  isPlainObject(value) || Array.isArray(value) || types.isDate(value) || types.isUint8Array(value)
-    ? undefined
-    : value.constructor?.name || 'object'
+  types.isDate(value) || types.isUint8Array(value) ? undefined : nonJsonTypeOf(value)
 
 /** Returns the typed values in the app's fields of a session object or an entry. */
 export const typedValuesIn = (session: object, typeOf = foreignTypeOf): TypedValue[] => {
@@ -48,7 +50,9 @@ export const describeTypedValue = ({ pointer, type }: TypedValue): string => `${
  */
 export const withTypesRestored = (data: object, typedValues: readonly TypedValue[]): object => {
   const pointers = new Set(typedValues.map(({ pointer }) => pointer))
-  const originals = new Map(typedValues.map(({ pointer, value }) => [JSON.stringify([pointer, toPlain(value)]), value]))
+  const originals = new Map(
+    typedValues.map(({ pointer, value }) => [JSON.stringify([pointer, asJson(() => toPlain(value))]), value]),
+  )
   const copy = (value: unknown, pointer: string): unknown => {
     const original = pointers.has(pointer) && originals.get(JSON.stringify([pointer, value]))
     if (original) return original

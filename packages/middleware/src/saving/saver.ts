@@ -70,6 +70,8 @@ export interface SaverContext {
   readonly found: Session | undefined
   /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
   readonly rebuiltPointer?: string
+  /** True if the app's session object has the JSON form of dates and bytes. */
+  readonly isJson?: boolean
   /** True if a change must wait for the linked regions, because the browser's next request cannot name it. */
   readonly awaitsLinks?: boolean
   /** Returns the browser's `User-Agent`, which a login records. */
@@ -142,7 +144,7 @@ export class Saver {
    * @returns false if this request and another one have changed the same field, which the next save must merge
    */
   refresh(sessionObject: Fields, stored: Data, dropped?: Snapshot): boolean {
-    this.startFrom(inspecting(() => refreshFields(sessionObject, dropped ?? this.base, stored)))
+    this.startFrom(inspecting(() => refreshFields(sessionObject, dropped ?? this.base, stored, this.#context.isJson)))
     watchFields(sessionObject, this.uses, this.#context.rebuiltPointer?.slice(1))
     if (this.base.data !== stored) this.uses.markStale()
     return this.base.data === stored

@@ -1,6 +1,6 @@
 /**
  * Copies a session object to plain data before it is saved. Apps expect the conversions of express-session, which uses
- * JSON, so the copy follows JSON's rules, except that it keeps dates and bytes.
+ * JSON, so the copy follows JSON's rules, except that it keeps dates and bytes. {@link asJson} removes that exception.
  */
 import { types } from 'node:util'
 import { type OnCopy, warnOnce } from '@sojourn/core/internal'
@@ -10,6 +10,20 @@ const PROTO_KEY = '__proto__'
 
 /** The depth at which copying stops. It is more than any valid session has. */
 const MAX_DEPTH = 256
+
+/** True while {@link asJson} runs. */
+let isJson = false
+
+/** Runs a synchronous function in which copies convert dates, bytes, maps and sets exactly as JSON does. */
+export const asJson = <T>(copy: () => T): T => {
+  const wasJson = isJson
+  isJson = true
+  try {
+    return copy()
+  } finally {
+    isJson = wasJson
+  }
+}
 
 /** An earlier copy of the same value. The new copy shares its unchanged parts, so comparing the two costs little. */
 export interface PreviousCopy {
@@ -51,8 +65,8 @@ export const toPlain = (
     return previous && isUnchanged(previous.value, value)
       ? previous.value
       : copyContainer(value, [...ancestors, value], onCopy, previous)
-  if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
-  if (types.isUint8Array(value)) {
+  if (!isJson && types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
+  if (!isJson && types.isUint8Array(value)) {
     if (Buffer.isBuffer(value))
       warnOfLossyType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
     return new Uint8Array(value)
@@ -97,13 +111,14 @@ const copyIgnoringToJson = (value: unknown, ancestors: readonly object[], onCopy
 /** Copies an object that may be of any class. */
 const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy | undefined): unknown => {
   // A `toJSON` may have returned one of these.
-  if (types.isDate(value) || types.isUint8Array(value)) return toPlain(value)
+  if (!isJson && (types.isDate(value) || types.isUint8Array(value))) return toPlain(value)
   if (types.isBoxedPrimitive(value)) {
     if (types.isNumberObject(value)) return copyIgnoringToJson(Number(value), ancestors, onCopy)
     if (types.isStringObject(value)) return copyIgnoringToJson(String(value), ancestors, onCopy)
     if (types.isBooleanObject(value)) return Boolean.prototype.valueOf.call(value)
     if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), ancestors, onCopy)
   }
+  if (isJson) return copyContainer(value, ancestors, onCopy)
   if (types.isMap(value)) warnOfLossyType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
   if (types.isSet(value)) warnOfLossyType('Set', 'an empty object, as in JSON. Store [...set]')
   return copyContainer(value, ancestors, onCopy)

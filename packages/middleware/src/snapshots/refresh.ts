@@ -17,7 +17,8 @@ import {
   sameInOrder,
   tokenFor,
 } from '@sojourn/core/internal'
-import { toPlain } from './plain.js'
+import { jsonCopy } from './json-form.js'
+import { asJson, toPlain } from './plain.js'
 import { fieldOf, type Snapshot, Sources } from './snapshot.js'
 import { asStored } from './stored-identities.js'
 import type { Fields } from './unread-fields.js'
@@ -26,19 +27,39 @@ import type { Fields } from './unread-fields.js'
 interface SourcesPair {
   readonly before: Sources
   readonly after: Sources
+  /** True if the app's object has the JSON form of dates and bytes. */
+  readonly isJson: boolean
 }
+
+/** Copies a stored value for the app. */
+const copyForApp = ({ after, isJson }: SourcesPair, stored: unknown): unknown =>
+  (isJson ? jsonCopy : mutableCopy)(stored, after.add)
+
+/** Returns true if the app's value still equals the one that was read. */
+const isAsRead = ({ isJson }: SourcesPair, read: unknown, own: unknown): boolean =>
+  isJson
+    ? sameInOrder(
+        jsonCopy(read),
+        asJson(() => toPlain(own)),
+      )
+    : sameInOrder(read, toPlain(own))
 
 /**
  * Updates a session object in place from the stored data.
  * @returns the new base. Its data is `stored` itself, unless both sides have changed a field. Such a field keeps its
  * previous base, so that a save merges the two changes
  */
-export const refreshFields = (sessionObject: Fields, previousBase: Snapshot, stored: Data): Snapshot => {
+export const refreshFields = (
+  sessionObject: Fields,
+  previousBase: Snapshot,
+  stored: Data,
+  isJson = false,
+): Snapshot => {
   // This reads all fields, because an unread one has no source yet.
   Object.values(sessionObject)
   const base = asStored(previousBase)
   const sources = new Sources()
-  const data = refreshObject({ before: base.sources, after: sources }, sessionObject, base.data, stored) as Data
+  const data = refreshObject({ before: base.sources, after: sources, isJson }, sessionObject, base.data, stored) as Data
   return { data, sources, isInDoubt: data !== stored && base.isInDoubt === true }
 }
 
@@ -67,9 +88,9 @@ const refreshField = (sources: SourcesPair, object: Fields, key: string, read: u
     return stored
   }
   // Only another request has changed it.
-  if (sameInOrder(read, toPlain(own))) {
+  if (isAsRead(sources, read, own)) {
     if (stored === undefined) delete object[key]
-    else object[key] = refillArray(sources, own, read, stored) ?? mutableCopy(stored, sources.after.add)
+    else object[key] = refillArray(sources, own, read, stored) ?? copyForApp(sources, stored)
     return stored
   }
   // Both have edited the same object in place, so compare its fields.
@@ -94,7 +115,7 @@ const refreshField = (sources: SourcesPair, object: Fields, key: string, read: u
 const refillArray = (sources: SourcesPair, own: unknown, read: unknown, stored: unknown): unknown[] | undefined => {
   if (!Array.isArray(own) || !Array.isArray(read) || !Array.isArray(stored) || Object.isFrozen(own)) return undefined
   const items = matchElements(read, stored, [], /* byIds */ false).map((from, index) => {
-    if (from === NEW || !sameInOrder(read[from], stored[index])) return mutableCopy(stored[index], sources.after.add)
+    if (from === NEW || !sameInOrder(read[from], stored[index])) return copyForApp(sources, stored[index])
     sources.after.inherit(stored[index], read[from], sources.before)
     return own[from]
   })

@@ -1,0 +1,45 @@
+/**
+ * Gives the apps of `SojournStore` exactly JSON, as other stores do: a date is a text, and a `Buffer` is an object.
+ *
+ * A stored session can still have dates and bytes, from the session API, the middleware, or a previous store that keeps
+ * BSON. The app gets their JSON form, too. If a save wrote that form back, a request that has only read would count as
+ * a writer, and could undo the change of an overlapping one. So a value that the app has left alone keeps its type.
+ */
+import { isBytes, isDate, mutableCopy, type OnCopy, sameInOrder } from '@sojourn/core/internal'
+import { asJson } from './plain.js'
+import { type Snapshot, snapshotOf } from './snapshot.js'
+import type { Fields } from './unread-fields.js'
+
+const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null
+
+/** Replaces the dates and bytes of a fresh copy, in place. */
+const withoutTypes = (value: unknown): unknown => {
+  if (!isObject(value)) return value
+  if (isDate(value)) return value.toJSON()
+  if (isBytes(value)) return { type: 'Buffer', data: [...value] }
+  for (const key of Object.keys(value)) if (isObject(value[key])) value[key] = withoutTypes(value[key])
+  return value
+}
+
+/** Like `mutableCopy`, but with the JSON form of dates and bytes. */
+export const jsonCopy = (stored: unknown, onCopy?: OnCopy): unknown => withoutTypes(mutableCopy(stored, onCopy))
+
+/** Puts the dates and bytes of `stored` back into a snapshot's object, wherever that still has their JSON form. */
+const restoreTypes = (own: Fields, stored: Fields, base: Snapshot): void => {
+  for (const key of Object.keys(own)) {
+    const storedValue = stored[key]
+    const value = own[key]
+    if (value === storedValue || !isObject(storedValue)) continue
+    if (isDate(storedValue) || isBytes(storedValue)) {
+      // An item that has only moved within its array is shared with the base, and must not change.
+      if (sameInOrder(value, withoutTypes(storedValue)) && !base.sources.get(own)) own[key] = storedValue
+    } else if (isObject(value)) restoreTypes(value, storedValue, base)
+  }
+}
+
+/** Like {@link snapshotOf}, but new values get their JSON form. */
+export const jsonSnapshotOf: typeof snapshotOf = (session, omittedKey, base) => {
+  const snapshot = asJson(() => snapshotOf(session, omittedKey, base))
+  if (base) restoreTypes(snapshot.data, base.data, base)
+  return snapshot
+}
