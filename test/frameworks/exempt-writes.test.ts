@@ -64,3 +64,21 @@ it.each([
     expect((await fetch(`${url}/?_method=DELETE`, { method, headers }).finally(stop)).status).toBe(status)
   },
 )
+
+it.each([
+  ['http://shop.test', 'sid', {}, true],
+  ['http://shop.test', 'sid-guest', {}, true],
+  ['http://shop.test', 'sid', { 'sec-fetch-site': 'same-site' }, false],
+  ['http://shop.test', 'sid', { origin: 'http://blog.shop.test' }, false],
+  // The cookie of a previous middleware may have no SameSite.
+  ['http://shop.test', 'connect.sid', {}, false],
+  ['https://shop.test', '__Host-sid', {}, false],
+])('[WEB-4] at %s, a form with `Origin: null`, the cookie %s and %j passes: %s', async (url, name, more, passes) => {
+  const { sessions } = await regionOfTest()
+  const session = await sessions.create({})
+  const adoptFrom = { idIn: () => session.id, find: async () => session } as never
+  const middleware = new SessionMiddleware({ sessions, cookie: { url }, adoptFrom })
+  const headers = { host: 'shop.test', origin: 'null', cookie: `theme=dark; ${name}=${session.id}`, ...more }
+  const outcome = await Promise.resolve(middleware.open({ method: 'POST', headers })).catch((error) => error.code)
+  expect(outcome).toEqual(passes ? expect.objectContaining({ id: session.id }) : 'CSRF_REFUSED')
+})

@@ -45,6 +45,7 @@ export {
   type FindableSessions,
   type FrameworkCookie,
   type SessionCookie,
+  SPARE_SUFFIX,
   sessionCookie,
 } from './session-cookie.js'
 export { type Refreshed, type SessionTokens, sessionTokens } from './session-tokens.js'

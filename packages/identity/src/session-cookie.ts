@@ -49,8 +49,8 @@ const MAX_TIME_MS = 8_640_000_000_000_000
 /** 400 days, the longest life of a cookie in browsers (RFC 6265bis). Some frameworks refuse more. */
 const MAX_AGE_SECONDS = 34_560_000
 
-/** The suffix of the spare cookie's name. It must not change, because browsers have such cookies stored. */
-const SPARE_SUFFIX = '-guest'
+/** @internal The suffix of the spare cookie's name. It must not change, because browsers have such cookies stored. */
+export const SPARE_SUFFIX = '-guest'
 
 /** Cookies longer than this are not cached, but parsed for every request. */
 const MAX_CACHED_CHARS = 1_024

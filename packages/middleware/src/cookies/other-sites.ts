@@ -1,6 +1,6 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
 import { headerOf, isSojournError, messageOf, type RequestHeaders, SojournError } from '@sojourn/core/internal'
-import { checkOrigin } from '@sojourn/identity'
+import { checkOrigin, type SessionCookie, SPARE_SUFFIX } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 
 /** The parts that Node.js requests and Fetch requests have in common. */
@@ -33,6 +33,20 @@ export const rejectCrossSiteWrite = (
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
 }
 
+/**
+ * Recognizes the app's own form on plain HTTP under `Referrer-Policy: no-referrer`, which is helmet's default. Browsers
+ * send it with `Origin: null` and without Sec-Fetch-Site. Its cookie shows that it comes from this site, because a
+ * cookie without `Secure` is always `Lax` or `Strict`.
+ */
+const isOwnPlainForm = ({ headers }: IncomingRequest, cookie: SessionCookie): boolean =>
+  headerOf(headers, 'origin') === 'null' &&
+  headerOf(headers, 'sec-fetch-site') === undefined &&
+  (cookie.sameSite === 'lax' || cookie.sameSite === 'strict') &&
+  !cookie.clearAll().at(-1)!.includes('; Secure') &&
+  (headerOf(headers, 'cookie', '; ') ?? '')
+    .split(/;\s*/)
+    .some((pair) => pair.startsWith(`${cookie.name}=`) || pair.startsWith(`${cookie.name}${SPARE_SUFFIX}=`))
+
 /** Rejects a cross-site write, unless the option `checkOrigin` exempts it. @throws CSRF_REFUSED */
 export const guardWrite = (
   request: IncomingRequest,
@@ -43,7 +57,7 @@ export const guardWrite = (
   // another one: Nuxt forwards that of the page which it renders. But a link has no Origin either, and method-override
   // can turn it into a write.
   const wasSentAsRead = request.originalMethod === 'GET' || request.originalMethod === 'HEAD'
-  if (!wasSentAsRead && headerOf(request.headers, 'origin') === undefined) return
+  if (!wasSentAsRead && (headerOf(request.headers, 'origin') === undefined || isOwnPlainForm(request, cookie))) return
   try {
     rejectCrossSiteWrite(request, cookie.origin, origins)
   } catch (error) {

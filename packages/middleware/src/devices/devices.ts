@@ -41,6 +41,8 @@ const HTML_HEADERS = {
   ...NO_STORE_HEADERS,
   'content-type': 'text/html; charset=utf-8',
   'content-security-policy': CONTENT_SECURITY_POLICY,
+  // Under helmet's `no-referrer`, the page's forms would have `Origin: null`, like forged ones.
+  'referrer-policy': 'same-origin',
 }
 const JSON_HEADERS = { ...NO_STORE_HEADERS, 'content-type': 'application/json' }
 
