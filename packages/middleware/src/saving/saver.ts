@@ -5,7 +5,8 @@
  * 1. `login-change.ts` tells whether the data has a new user.
  * 2. `write-choice.ts` picks the write.
  * 3. `new-ids.ts` chooses the id.
- * 4. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it.
+ * 4. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it. If the id
+ *    cannot change, but is new anyway, `#bind` logs in under it.
  */
 import {
   addContext,
@@ -112,6 +113,8 @@ export class Saver {
   #hasRefusedLogin = false
   /** True once a visitor's login to a stored session has been dropped, because the headers had been sent. */
   #hasLateLogin = false
+  /** The id under which this saver has created its session. */
+  #createdId: string | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
@@ -286,6 +289,8 @@ export class Saver {
         return this.#create(next, id)
       case 'elevate':
         return queue.asOneWrite(() => this.#elevate(this.live!, next))
+      case 'bind':
+        return queue.asOneWrite(() => this.#bind(this.live!, next))
       case 'copy':
         return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up'))
       case 'log out':
@@ -305,7 +310,8 @@ export class Saver {
   #idChangeFor(data: Data, change: LoginChange, id: string | undefined, isLate: boolean): IdChange {
     if (isLate || this.#hasRefusedLogin || (change === 'step-up' && this.#isPinned)) return 'too late'
     // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
-    if (id !== undefined) return id === idIn(this.state) ? 'same id' : 'new session'
+    if (id !== undefined && id !== idIn(this.state)) return 'new session'
+    if (id !== undefined) return id === this.#createdId ? 'own id' : 'same id'
     // No new id is needed, and all columns of the table but 'too late' agree on the write.
     if (change === 'none') return 'new secret'
     // A session can still be stored under a user whom its data no longer names. Another user must not get its handle.
@@ -352,6 +358,7 @@ export class Saver {
       addContext(options, { firstHandle: deviceHandleOf(predecessor) })
     try {
       await createTracked(sessions, this.#tracked, first, options)
+      this.#createdId = this.live?.id
     } catch (error) {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS')) throw error
       // Usually, an earlier save of this request has created the session, but timed out.
@@ -396,6 +403,17 @@ export class Saver {
         await this.#copy(this.base, undefined, this.userIn(this.base.data) !== undefined)
       throw error
     }
+  }
+
+  /**
+   * Logs in to a session that this request has just created, as `regenerate` of @fastify/session and koa-session does.
+   * The data follows the login, because the next request would bind the session to a user whose login was refused.
+   */
+  async #bind({ id, written }: Session, next: Snapshot): Promise<void> {
+    const sessions = await this.#context.sessions()
+    const options = withContext({ ...this.#loginOptionsFor(next)!, rebind: true }, { nextId: id, readAt: written })
+    await writeTracked(this.#tracked, this.base, () => sessions.elevate<Data>(id, options))
+    await this.#change(id, next, /* prevails */ true)
   }
 
   /** Gives the session its user and its new id. If the answer is lost, the session is looked up under that id. */
@@ -512,5 +530,5 @@ const isEmpty = (data: Data): boolean => Object.keys(data).length === 0
 const loginWithoutNewId = (): SojournError =>
   new SojournError(
     'INVALID_DATA',
-    'a user logged in to a session that is stored already. Call req.session.regenerate() first, and set the user before the new session is saved. With koa-session, set the user first, because its regenerate() saves',
+    'a user logged in to a session that is stored already, and whose id others may know. Call regenerate() in the same request',
   )

@@ -18,6 +18,8 @@ export type IdChange =
   | 'too late'
   /** The caller insists on the present id, as koa-session and @fastify/session do. */
   | 'same id'
+  /** The same, but this request has created the session, so nobody else can have planted or learned its id. */
+  | 'own id'
 
 export type SessionWrite =
   /** Writes the differences. */
@@ -26,6 +28,8 @@ export type SessionWrite =
   | 'create'
   /** Logs in to the existing session: gives it a user and a new secret, and then writes the differences. */
   | 'elevate'
+  /** Logs in to the existing session under its present id, and then writes the differences. */
+  | 'bind'
   /** Logs in to a new session with a copy of the data, and then ends the previous session. */
   | 'copy'
   /** Ends the session, and keeps the remaining data in an anonymous one. */
@@ -37,29 +41,35 @@ export type SessionWrite =
   /** Fails a login that would keep its id. Anyone who knew that id beforehand would be logged in, too. */
   | 'refuse'
 
-type Row = readonly [newSecret: SessionWrite, newSession: SessionWrite, tooLate: SessionWrite, sameId: SessionWrite]
+type Row = readonly [
+  newSecret: SessionWrite,
+  newSession: SessionWrite,
+  tooLate: SessionWrite,
+  sameId: SessionWrite,
+  ownId: SessionWrite,
+]
 
-const COLUMN = { 'new secret': 0, 'new session': 1, 'too late': 2, 'same id': 3 } as const
+const COLUMN = { 'new secret': 0, 'new session': 1, 'too late': 2, 'same id': 3, 'own id': 4 } as const
 
 // biome-ignore format: the columns are aligned.
 const IN_LIVE_SESSION: Record<LoginChange, Row> = {
-  //          new secret  new session  too late     same id
-  none:      ['change',   'change',    'change',    'change'],
-  login:     ['elevate',  'copy',      'drop late', 'refuse'],
-  'step-up': ['elevate',  'copy',      'change',    'change'],
+  //          new secret  new session  too late     same id   own id
+  none:      ['change',   'change',    'change',    'change', 'change'],
+  login:     ['elevate',  'copy',      'drop late', 'refuse', 'bind'],
+  'step-up': ['elevate',  'copy',      'change',    'change', 'change'],
   // Another user inherits the data, but not the handle or the lifetime. If it is too late, the first one still leaves.
-  switch:    ['copy',     'copy',      'log out',   'refuse'],
-  logout:    ['log out',  'log out',   'log out',   'change'],
+  switch:    ['copy',     'copy',      'log out',   'refuse', 'refuse'],
+  logout:    ['log out',  'log out',   'log out',   'change', 'change'],
 }
 
 /** Without a session, any data starts one. */
-const FIRST_WRITE: Row = ['create', 'create', 'drop late', 'create']
+const FIRST_WRITE: Row = ['create', 'create', 'drop late', 'create', 'create']
 /** The session has ended since it was read, but a login can start a new one. */
-const LOGIN_AFTER_END: Row = ['create', 'create', 'drop late', 'refuse']
+const LOGIN_AFTER_END: Row = ['create', 'create', 'drop late', 'refuse', 'refuse']
 /** The browser's session could not be read, but a login must still end it. */
-const LOGIN_WHILE_AWAY: Row = ['copy', 'copy', 'drop late', 'refuse']
+const LOGIN_WHILE_AWAY: Row = ['copy', 'copy', 'drop late', 'refuse', 'refuse']
 /** No other write may bring a session back, or replace one that could not be read. */
-const DROPPED: Row = ['drop', 'drop', 'drop', 'drop']
+const DROPPED: Row = ['drop', 'drop', 'drop', 'drop', 'drop']
 
 const rowOf = (state: RequestSessionState['name'], change: LoginChange): Row => {
   const hasNewUser = change === 'login' || change === 'switch'

@@ -96,7 +96,8 @@ export class AllShards {
   #queueLogin(shard: number, subject: string, call: Call): Promise<unknown> {
     const prepared = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
       // A `rebind` only corrects the stored user of a session that is already logged in, so the limit is not checked.
-      if (!call.options?.rebind) await this.#refusingLimit?.check(call)
+      // With a `nextId`, it is a login that keeps its id.
+      if (!call.options?.rebind || call.context.nextId) await this.#refusingLimit?.check(call)
       return call
     })
     return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.routeLater(shard, call, prepared)))

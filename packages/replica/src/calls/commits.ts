@@ -14,6 +14,7 @@ import {
   deferred,
   documentOf,
   documentWithOrder,
+  type ElevateOptions,
   type EndReason,
   endSession,
   formatWritePosition,
@@ -156,7 +157,9 @@ export class Commits {
     onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
     const { store, clock, intake } = this.#runtime
-    const { writeId, nextId } = contextOf(options)
+    const { writeId } = contextOf(options)
+    // A `rebind` keeps its id, so the secret does not show that it has applied.
+    const nextId = (options as ElevateOptions).rebind ? undefined : contextOf(options).nextId
     const decideIfOpened = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
       const entry = reading.state === 'held' ? reading : undefined
