@@ -3,7 +3,7 @@ import { type LegacyStore, SojournStore } from '@sojourn/express'
 import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session, { MemoryStore, type SessionData } from 'express-session'
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, login, MINUTE_MS, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
 import { FRAMEWORKS, type Route } from '#support/adapters/frameworks.js'
@@ -75,12 +75,17 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     await expect(eu.create({}, { id })).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'ended' })
   })
 
-  it('`clear` warns that sessions remain in the previous store', async () => {
+  it('[EXPR-31] `clear` ends the sessions that only the previous store has, or fails', async () => {
+    const legacy = new MemoryStore()
+    const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warned.mockRestore())
-    await new SojournStore({ sessions: eu, adoptFrom: new MemoryStore() }).clear()
-    expect(warned).toHaveBeenCalledWith(expect.stringContaining('Clear that store'), expect.anything())
+    await eu.create({})
+    const lacksClear = new SojournStore({ sessions: eu, adoptFrom: { get: legacy.get.bind(legacy) } })
+    await expect(lacksClear.clear()).rejects.toThrow('Delete them there')
+    expect(await eu.count()).toBe(0)
+    const store = new SojournStore({ sessions: eu, adoptFrom: legacy })
+    await store.clear()
+    expect(await store.get(id)).toBeNull()
   })
 
   it('[EXPR-31] logging a user out everywhere also ends sessions that are still in the previous store', async () => {

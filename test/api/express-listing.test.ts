@@ -1,12 +1,18 @@
 /** Apps that end or change the sessions which `store.all()` lists. */
 import type { AnyData } from '@sojourn/core'
 import { SojournStore } from '@sojourn/express'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { closeOpened, regionsOf } from '#support/adapters/express-app.js'
 import { refuses } from '#support/regions/replica.js'
 import { until } from '#support/until.js'
 
 afterEach(closeOpened)
+
+const logged = vi.fn()
+beforeEach(() => {
+  const spy = vi.spyOn(console, 'error').mockImplementation(logged.mockClear())
+  return () => spy.mockRestore()
+})
 
 const sessionOf = (fields: object): AnyData => ({ cookie: { originalMaxAge: 600_000 }, ...fields })
 
@@ -31,18 +37,18 @@ describe('[EXPR-42] the id of a listed session', () => {
       store,
       listed: [session],
     } = await list()
-    expect(await store.get(session.id)).toBeNull()
+    await refuses(store.get(session.id), 'INVALID_OPTION')
+    expect(await store.get(session.id, 600_000, { ctx: {} })).toBeNull()
     for (const call of ['set', 'touch'] as const) await refuses(store[call](session.id, session), 'INVALID_OPTION')
     await store.destroy(session.id, { ctx: {} })
     expect(await store.length()).toBe(2)
   })
 
-  it.each(['set', 'touch'])('causes a warning and no crash if the app ignores the result of %s', async (name) => {
+  it.each(['set', 'touch'])('is logged, and causes no crash, if the app ignores the result of %s', async (name) => {
     const { store, listed } = await list()
-    using warn = vi.spyOn(process, 'emitWarning')
     Reflect.get(store, name).call(store, listed[0].id, { ...listed[0], role: 'editor' })
-    await until(() => warn.mock.calls.length > 0, 'the warning')
-    expect(warn.mock.calls).toMatchObject([[expect.stringContaining('updateHandle'), { code: 'SOJOURN_LISTED_ID' }]])
+    await until(() => logged.mock.calls.length > 0, 'the error')
+    expect(String(logged.mock.calls)).toContain('updateHandle')
   })
 
   it('is not enumerable until the app assigns it', async () => {
@@ -71,13 +77,12 @@ describe('[EXPR-42] a position in the list', () => {
   })
 
   it.each(['destroy', 'set', 'touch'])(
-    'causes a warning and no crash if the app ignores the result of %s',
+    'is logged, and causes no crash, if the app ignores the result of %s',
     async (name) => {
       const { store, listed } = await list()
-      using warn = vi.spyOn(process, 'emitWarning')
       Reflect.get(store, name).call(store, '0', name === 'destroy' ? undefined : listed[0])
-      await until(() => warn.mock.calls.length > 0, 'the warning')
-      expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'SOJOURN_LIST_POSITION' }]])
+      await until(() => logged.mock.calls.length > 0, 'the error')
+      expect(String(logged.mock.calls)).toContain('updateHandle')
     },
   )
 
@@ -88,16 +93,10 @@ describe('[EXPR-42] a position in the list', () => {
     expect(await other.get('1')).toBeNull()
   })
 
-  it('only causes a warning if the saved data may be new', async () => {
+  it('is refused for a deep copy, except from koa-session', async () => {
     const { store, listed } = await list()
-    using warn = vi.spyOn(process, 'emitWarning')
-    await store.set('0', structuredClone(listed[0]))
-    expect(warn.mock.calls).toMatchObject([[expect.any(String), { code: 'SOJOURN_LIST_POSITION' }]])
-  })
-
-  it('is refused for a copy without a cookie, except from koa-session', async () => {
-    const { store } = await list()
-    await refuses(store.set('0', { user: 'ada' } as AnyData), 'INVALID_OPTION')
+    for (const copy of [structuredClone(listed[0]), { user: 'ada' }])
+      await refuses(store.set('0', copy), 'INVALID_OPTION')
     expect(await store.length()).toBe(2)
     await store.set('1', { user: 'eve' } as AnyData, 600_000, { ctx: {} })
     expect(await store.length()).toBe(3)
@@ -107,9 +106,8 @@ describe('[EXPR-42] a position in the list', () => {
     const { store, listed } = await list({ [id]: { user: 'ada' } })
     await store.set(id, listed[0])
     const second = await list({ [id]: {}, a: {}, b: {} })
-    using warn = vi.spyOn(process, 'emitWarning')
     await second.store.destroy('1')
     await second.store.set('2', sessionOf({}))
-    expect([await second.store.length(), warn.mock.calls]).toEqual([4, []])
+    expect(await second.store.length()).toBe(4)
   })
 })

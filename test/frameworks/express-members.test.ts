@@ -262,7 +262,9 @@ describe("[WEB-7] the members of express-session's store", () => {
     const get = await visitor({
       '/copy': async ({ sessionStore: store }) => {
         const [listed] = await store.all()
-        return store.set('0', copyOf(listed)).catch((error: { code: string }) => error.code)
+        return new Promise((resolve) =>
+          store.set('0', copyOf(listed), (error?: { code: string }) => resolve(error?.code)),
+        )
       },
     })
     await get('/login')

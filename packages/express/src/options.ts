@@ -57,7 +57,7 @@ export const STORE_OPTIONS = {
   ),
   adoptFrom: optional(
     LEGACY_STORE_RULE,
-    'The previous store, which is only read. Sessions that only it has are taken over when they are used',
+    'The previous store. Sessions that only it has are taken over when they are used. Only `clear` changes it',
     'none',
   ),
   adoptTimeout: option(DURATION_RULE, '2s', 'How long a request waits for `syncWith` or `adoptFrom` before it fails'),

@@ -82,12 +82,6 @@ const startApp = async (stores: object) => {
 }
 
 describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
-  const watchWarnings = () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    return () => warn.mock.calls.map(([, options]) => (options as AnyData)?.code)
-  }
-
   it('express-openid-connect applies every back-channel logout of a user with the stores from the manual', async () => {
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true }))
@@ -101,14 +95,12 @@ describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
     for (let count = 0; count < 3; count++) expect(await round()).toEqual(['ada', null])
   })
 
-  it('express-openid-connect causes one warning if it keeps its logouts in a SojournStore', async () => {
-    const codes = watchWarnings()
-    const store = new SojournStore({ sessions: (await regionOfTest()).sessions })
+  it('a SojournStore refuses its second logout of a user, and names the right store', async () => {
+    const onSaveError = vi.fn()
+    const store = new SojournStore({ sessions: (await regionOfTest()).sessions, onSaveError })
     const round = await startApp({ session: { store }, backchannelLogout: true })
     await round()
-    expect(codes()).not.toContain('SOJOURN_ENDED_ID')
     await round()
-    await round()
-    expect(codes().filter((code) => code === 'SOJOURN_ENDED_ID')).toHaveLength(1)
+    expect(String(onSaveError.mock.calls[0]![0].error)).toContain('sojournDriver')
   })
 })

@@ -39,11 +39,6 @@ class StoreOfMiddleware extends SojournStore {
     Object.defineProperty(this, 'generate', { value: (request: ExpressRequest) => void this.regenerate(request) })
   }
 
-  /** The middleware signs its cookies only if it has keys. */
-  protected override hasSignedIds(): boolean {
-    return false
-  }
-
   override regenerate(request: ExpressRequest, callback?: (error?: unknown) => void): this {
     request.session.regenerate(callback!)
     return this

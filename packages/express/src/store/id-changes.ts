@@ -10,9 +10,16 @@
  * - If the save fails, they must get the previous id back.
  */
 import type { MaybePromise } from '@sojourn/core/internal'
-import { hasSentHeaders, type IncomingRequest, isUpgrade } from '@sojourn/middleware'
+import { hasSentHeaders, type IncomingRequest, isUpgrade, RecentIds } from '@sojourn/middleware'
 import type { Session } from 'express-session'
 import type { SessionRequest, SessionWithRequest } from './requests.js'
+
+/** The key under which a request or a session object keeps its id, if it has the accessors of `lasting-id.ts`. */
+export const PRESENT_ID = Symbol('sojourn.id')
+
+/** Returns false if the session object's id is read-only. */
+const setId = (session: object, id: string): boolean =>
+  Reflect.defineProperty(session, Object.hasOwn(session, PRESENT_ID) ? PRESENT_ID : 'id', { value: id })
 
 /** A request that shows a new id, which may not be stored yet. */
 export interface NewRequestId {
@@ -46,26 +53,36 @@ const canChangeId = (session: object, req: SessionRequest | undefined): req is S
   return !('headers' in req && isUpgrade(req as IncomingRequest))
 }
 
-/**
- * Gives a session object and its request a new id. The object stays valid for an app that has a reference to it.
- * @returns undefined if the session must keep its id
- */
-export const changeRequestId = (session: object): NewRequestId | undefined => {
+/** Takes an id from `genid`, and leaves the request as it is. Returns undefined if the session must keep its id. */
+export const generateId = (session: object): string | undefined => {
   const { req } = session as SessionWithRequest
   if (!canChangeId(session, req)) return undefined
-  const previousId = req.sessionID
+  const scratchRequest: SessionRequest = Object.create(req, { res: { value: undefined } })
+  req.sessionStore.generate!(scratchRequest)
+  return scratchRequest.sessionID
+}
+
+/**
+ * Gives a session object and its request a new id. The object stays valid for an app that has a reference to it.
+ * @param promisedId the new id, if the app has already read it
+ * @returns undefined if the session must keep its id
+ */
+export const changeRequestId = (session: object, previousId: string, promisedId?: string): NewRequestId | undefined => {
+  const { req } = session as SessionWithRequest
+  if (!canChangeId(session, req)) return undefined
+  if (promisedId !== undefined) Object.assign(req, { sessionID: promisedId })
   // This sets a new `sessionID`, and an empty session object that is not needed.
-  req.sessionStore.generate!(req)
+  else req.sessionStore.generate!(req)
   const id = req.sessionID
   // A store that wraps this one has made the object itself. Its id is then read-only, so the data moves to the new one.
-  const isChanged = Reflect.defineProperty(session, 'id', { value: id })
+  const isChanged = setId(session, id)
   const changed = (isChanged ? session : Object.assign(req.session!, session)) as Session
   Object.assign(req, { session: changed })
   const revert = (earlierId: string) => {
     // The app may also have destroyed or regenerated the session meanwhile.
     if (hasSentHeaders(req.res!) || req.session !== changed) return false
     Object.assign(req, { session, sessionID: earlierId })
-    return Reflect.defineProperty(session, 'id', { value: earlierId })
+    return setId(session, earlierId)
   }
   return { id, previousId, session: changed, revert }
 }
@@ -76,6 +93,13 @@ export const changeRequestId = (session: object): NewRequestId | undefined => {
  */
 export class PendingIds {
   readonly #outcomes = new Map<string, Promise<string>>()
+  /** Maps an id that a request has been promised to its present one, until the save of its login begins. */
+  readonly promised = new RecentIds<string>()
+
+  /** Returns the present id for a promised one, and any other id as it is. */
+  presentIdOf(id: string): string {
+    return this.promised.get(id) ?? id
+  }
 
   /** @param outcome resolves to the id that the session has after the save, and never rejects */
   add(id: string, outcome: Promise<string>): void {

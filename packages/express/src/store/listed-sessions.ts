@@ -8,7 +8,6 @@
  */
 import { hasHandleForm, refuseOption, type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { SessionData } from 'express-session'
-import type { Warnings } from './warnings.js'
 
 const ID_PREFIX = 'sojourn-handle:'
 const WHOLE_NUMBER = /^(?:0|[1-9]\d*)$/
@@ -37,19 +36,11 @@ const defineListedId = (session: object, handle: SessionKey): void =>
 const isNumber = (sid: unknown): boolean => typeof sid === 'string' && WHOLE_NUMBER.test(sid)
 
 export class ListedSessions {
-  readonly #warnings: Warnings
   /** The origin of each listed session, and of its `cookie` object, which a shallow copy shares. */
   readonly #origins = new WeakMap<object, { readonly position: string; readonly handle: SessionKey }>()
-  readonly #hasSignedIds: () => boolean
   #maxLength = 0
   /** True once the app is known to use numbers as ids. A number alone then says nothing. */
   #hasNumericIds = false
-
-  /** @param hasSignedIds false if a visitor may present any id in a cookie */
-  constructor(warnings: Warnings, hasSignedIds: () => boolean) {
-    this.#warnings = warnings
-    this.#hasSignedIds = hasSignedIds
-  }
 
   /**
    * Builds the result of `all`.
@@ -84,35 +75,25 @@ export class ListedSessions {
     this.#hasNumericIds ||= isNumber(sid)
   }
 
-  #mayBePosition(sid: string): boolean {
+  mayBePosition(sid: string): boolean {
     return !this.#hasNumericIds && isNumber(sid) && Number(sid) < this.#maxLength
   }
 
-  /**
-   * True if a save stores a listed session under its position. A deep copy looks like a new session, so it gets the
-   * benefit of the doubt only if it has a `cookie`, and its id is useless without a signature.
-   */
+  /** True if a save stores a listed session, or what may be a deep copy of one, under a position. */
   #isPositionOf(sid: string, session: SessionData): boolean {
     if (!isNumber(sid)) return false
     const origin = this.#origins.get(session) ?? this.#origins.get(session?.cookie)
-    if (origin?.position === sid) return origin.handle !== sessionKey(sid)
-    const mayBeNew = session?.cookie !== undefined && this.#hasSignedIds()
-    return !mayBeNew && this.#mayBePosition(sid)
+    return origin?.position === sid ? origin.handle !== sessionKey(sid) : this.mayBePosition(sid)
   }
 
-  /**
-   * For a position or a listed id, returns a handler of the call's failure. Loops over a list often ignore their
-   * results, and an unhandled rejection would end the process.
-   */
-  reporterFor(sid: string, session?: SessionData): (() => void) | undefined {
-    if (session && listedHandleOf(sid)) return () => this.#warnings.emitOnce('SOJOURN_LISTED_ID')
-    const isPosition = session ? this.#isPositionOf(sid, session) : this.#mayBePosition(sid)
-    return isPosition ? () => this.#warnings.emitOnce('SOJOURN_LIST_POSITION') : undefined
+  /** True if {@link checkSave} refuses the id. */
+  isRefused(sid: string, session: SessionData): boolean {
+    return listedHandleOf(sid) !== undefined || this.#isPositionOf(sid, session)
   }
 
   /** @throws INVALID_OPTION for a position, unless another instance has stored a session under that number */
   checkDestroy(sid: string, mayBeStored: () => Promise<boolean>): Promise<unknown> | undefined {
-    return this.#mayBePosition(sid) ? mayBeStored().then((isId) => isId || refusePosition()) : undefined
+    return this.mayBePosition(sid) ? mayBeStored().then((isId) => isId || refusePosition()) : undefined
   }
 
   /**
@@ -120,14 +101,13 @@ export class ListedSessions {
    * @throws INVALID_OPTION for a listed id, and for the position of this session
    */
   checkSave(sid: string, session: SessionData): void {
-    if (listedHandleOf(sid)) refuseOption('id', `is from store.all(), and opens no session. ${REMEDY}`)
-    if (!isNumber(sid)) return
+    if (listedHandleOf(sid)) refuseListedId()
     if (this.#isPositionOf(sid, session)) refusePosition()
-    // This is a deep copy of a listed session, or the first session with a numeric id.
-    if (this.#mayBePosition(sid)) this.#warnings.emitOnce('SOJOURN_LIST_POSITION')
     this.noteId(sid)
   }
 }
+
+export const refuseListedId = (): never => refuseOption('id', `is from store.all(), and opens no session. ${REMEDY}`)
 
 const refusePosition = (): never =>
   refuseOption('id', `is a position in the array of store.all(), not an id. ${REMEDY}`)

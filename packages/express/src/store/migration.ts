@@ -45,9 +45,17 @@ const detach = (sessions: SessionApi, found: Session): MaybePromise<Session> =>
     ? sessions.update<Data>(found.id, DETACH_PATCH, { touch: false, write: 'local' }).catch(() => found)
     : found
 
-/** Deletes the entries of the previous store, or warns that they stay. */
-export const clearPrevious = async ({ sync, adoptFrom, warnings }: StoreSettings): Promise<void> => {
-  if (sync ? !(await sync.previous.clear()) : adoptFrom) warnings.emitOnce('SOJOURN_PARTLY_CLEARED')
+/**
+ * Clears the previous store, whose sessions would otherwise come back, and then Sojourn. The second step runs even if
+ * the first fails, because the app may be answering a breach.
+ * @throws INVALID_OPTION if the previous store has no method `clear`; UNAVAILABLE
+ */
+export const clearBoth = async ({ sync, clock }: StoreSettings, adoption: Adoption, endAll: () => Promise<unknown>) => {
+  try {
+    await (sync?.previous ?? adoption.previous(clock))?.clear()
+  } finally {
+    await endAll()
+  }
 }
 
 /** Converts an adopted entry to the stored form. Its marker lets the app change to `syncWith` later. */

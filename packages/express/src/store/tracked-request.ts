@@ -15,6 +15,8 @@ import {
   sameValue,
 } from '@sojourn/core/internal'
 import {
+  inspecting,
+  isReauthenticated,
   NO_DATA,
   type OpenSessions,
   SaveQueue,
@@ -26,7 +28,7 @@ import {
 import type { SessionData } from 'express-session'
 import type { StoreSettings } from '../options.js'
 import { omitCookie } from './cookie-hooks.js'
-import { changeRequestId, type NewRequestId, type PendingIds } from './id-changes.js'
+import { changeRequestId, generateId, type NewRequestId, type PendingIds } from './id-changes.js'
 import { requestOf, userAgentOf } from './requests.js'
 import { snapshotOf, withoutCookie } from './snapshot.js'
 
@@ -48,13 +50,17 @@ export class TrackedRequest implements SaverContext {
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
-  /** True once the request has failed because its login could not be saved. Another save would send a new id. */
+  /** True once the request has failed because its changes could not be saved. Another save could send a new id. */
   isAbandoned = false
+  /** True once the response has begun to wait for the save. No id is promised after that. */
+  isSettling = false
   awaitsLinks = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
   #newId: NewRequestId | undefined
+  /** The id that the app has read for a login that is not saved yet. */
+  #promisedId: string | undefined
   #device: string | undefined
 
   /** @param stored the session that the request has read, if any, with its data in `base` */
@@ -101,13 +107,45 @@ export class TrackedRequest implements SaverContext {
   }
 
   onIdInUse(error: SojournError): void {
-    const { warnings } = this.settings
     const { state = 'ended' } = error
-    // If the id belongs to a live session, only warn. The saver then replaces that session's data, as other stores do.
-    if (state === 'live') return void warnings.emitOnce('SOJOURN_UNREAD_SAVE')
-    warnings.emitOnce('SOJOURN_ENDED_ID')
-    const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time`
+    // If the id belongs to a live session, the saver replaces that session's data, as other stores do.
+    if (state === 'live') return
+    const message = `the session of this id has ${state}, and no session can use its id again. Make genid return a new id each time. If a library deletes a key and writes it again, as express-openid-connect does for back-channel logouts, give it sojournDriver of sojourn/unstorage`
     throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
+  }
+
+  /** Returns the id that the session will get, if it has an unsaved login that changes its id (`lasting-id.ts`). */
+  promiseId(session: object): string | undefined {
+    if (this.isAbandoned || this.#hasUnusedId || !this.#hasUnsavedLogin(session)) return undefined
+    this.#promisedId ??= generateId(session)
+    if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
+    return this.#promisedId
+  }
+
+  /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */
+  get #hasUnusedId(): boolean {
+    return this.saver.state.name === 'guest' && !this.saver.ids.hasReserved
+  }
+
+  /** A logout does not count, because an app then reads the id to forget it. */
+  #hasUnsavedLogin(session: object): boolean {
+    const { saver, settings } = this
+    const saved = this.latestSaveData ?? saver.base.data
+    const isLogin = (data: Data) => {
+      const user = saver.userIn(data)
+      return (
+        user !== undefined && (user !== saver.userIn(saved) || isReauthenticated(data, saved, settings, saver.live))
+      )
+    }
+    try {
+      // Most requests keep their user, and need no snapshot.
+      if (!inspecting(() => isLogin(session as Data))) return false
+      const { data } = snapshotOf(session as SessionData, saver.base, this.isJson)
+      return isLogin(data) && saver.ids.needsNewId(data)
+    } catch {
+      // If a function of the app throws, the save reports that.
+      return false
+    }
   }
 
   /**
@@ -140,21 +178,20 @@ export class TrackedRequest implements SaverContext {
    * and the saver refuses a login.
    */
   #reserveId(session: object, data: Data, koaContext: object | undefined): void {
-    const { ids, state } = this.saver
     if (this.settings.subject) {
       this.#device = userAgentOf(session, koaContext)
       this.found = this.owner.foundSessionOf(session)
     }
-    // A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it.
-    const isUnusedId = state.name === 'guest' && !ids.hasReserved
-    if (!isUnusedId) {
-      const newId = changeRequestId(session)
+    if (!this.#hasUnusedId) {
+      const newId = changeRequestId(session, this.sid, this.#promisedId)
       if (newId === undefined) return
+      this.owner.pendingIds.promised.take(newId.id)
+      this.#promisedId = undefined
       this.#newId = newId
       this.sid = newId.id
       this.owner.link(newId.session, this)
     }
-    ids.reserve(this.sid, data)
+    this.saver.ids.reserve(this.sid, data)
   }
 
   /** Ends a change of id after its save. Unless the new id is stored, the request gets back the one that it had. */

@@ -137,7 +137,8 @@ export class RequestTracker implements Tracker {
   }
 
   /** Returns the tracked request that a save of this object builds on, if there is one. */
-  find(sid: string, data: object, koaContext?: object): TrackedRequest | undefined {
+  find(id: string, data: object, koaContext?: object): TrackedRequest | undefined {
+    const sid = this.pendingIds.presentIdOf(id)
     const attached = this.#trackedOf(data)
     if (attached?.sid === sid) return attached
     const byContext = koaContext && this.#byKoaContext.get(koaContext)?.get(sid)

@@ -2,10 +2,10 @@
 import { type SaveFailure, SojournStore } from '@sojourn/express'
 import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
-import session, { type SessionData } from 'express-session'
+import session from 'express-session'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { closeOpened, login, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
+import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
 import { until } from '#support/until.js'
 
 /** The default idle timeout has its own warning. */
@@ -41,19 +41,12 @@ describe('[EXPR-30] secure cookies', () => {
   })
 })
 
-it('[EXPR-30] saving over a live session that was not read first causes one warning', async () => {
+it('[EXPR-30] a save that has not read its live session replaces it', async () => {
   const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
   const store = new SojournStore({ sessions: eu })
-  const data = () => ({ cookie: new session.Cookie(), user: 'ada' }) as SessionData
-  await store.set('a', data())
-  const read = (await store.get('a'))!
-  await store.set('a', { ...read, views: 1 })
-  await new Promise((resolve) => setImmediate(resolve))
-  expect(warned).toEqual([])
-  await store.set('a', data())
-  await store.set('a', data())
-  await until(() => warned.length > 0, 'the warning')
-  expect(warned).toEqual(['SOJOURN_UNREAD_SAVE'])
+  await store.set('a', { cookie: new session.Cookie(), user: 'ada' })
+  await store.set('a', { cookie: new session.Cookie(), views: 1 })
+  expect(Object.keys((await store.get('a'))!)).toEqual(['cookie', 'views'])
 })
 
 describe('[EXPR-14] the option onSaveError', () => {
@@ -88,25 +81,4 @@ describe('[EXPR-14] the option onSaveError', () => {
       expect(onSaveError.mock.calls[0]![0].handle).toMatch(/^[0-9a-f]{32}$/)
     },
   )
-})
-
-it.each([
-  ['before', ['SOJOURN_ID_BEFORE_LOGIN'], 'ada'],
-  ['after', [], undefined],
-])('[EXPR-43] destroying the id from %s the save of a login warns of %j', async (moment, warnings, user) => {
-  const { eu } = await regionsOf(['eu'], { ...CHOSEN_TIMEOUT, subjectKey: 'names the users of this test' })
-  const routes: Record<string, RequestHandler> = {
-    '/view': view,
-    '/': show,
-    '/login': (req, res) => {
-      const before = req.sessionID
-      Object.assign(req.session, { user: 'ada' }).save(() => res.json({ before, after: req.sessionID }))
-    },
-  }
-  const { url } = await serve(eu, routes, { subject: (data) => data.user })
-  const browser = new Browser()
-  await browser.json('GET', `${url}/view`)
-  const ids = await browser.json('GET', `${url}/login`)
-  await new SojournStore({ sessions: eu }).destroy(ids[moment])
-  expect([(await browser.json('GET', url)).user, warned]).toEqual([user, warnings])
 })

@@ -68,15 +68,21 @@ export class Adoption {
     this.timeoutMs = timeoutMs
   }
 
+  /** @internal Returns the previous store, if there is one. */
+  previous(clock: Clock): PreviousStore | undefined {
+    this.#previous ??= this.from && new PreviousStore('adoptFrom', this.from, clock, this.timeoutMs, this)
+    return this.#previous
+  }
+
   /**
    * Adopts and returns a session of the previous store, unless it has ended or expired in Sojourn.
    * @throws UNAVAILABLE if that store fails, because continuing as a visitor would overwrite the user's cookie
    */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
     const inProgress = this.#inProgress.get(sid)
-    if (inProgress || !this.from) return inProgress
-    this.#previous ??= new PreviousStore('adoptFrom', this.from, adopter.clock, this.timeoutMs, this)
-    const adoption = this.#adopt(sid, this.#previous, adopter).finally(() => this.#inProgress.delete(sid))
+    const previous = this.previous(adopter.clock)
+    if (inProgress || !previous) return inProgress
+    const adoption = this.#adopt(sid, previous, adopter).finally(() => this.#inProgress.delete(sid))
     this.#inProgress.set(sid, adoption)
     return adoption
   }

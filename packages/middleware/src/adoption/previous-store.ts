@@ -5,6 +5,7 @@ import {
   type Clock,
   type Data,
   deferred,
+  refuseOption,
   type SessionApi,
   SojournError,
   warnOnce,
@@ -27,7 +28,7 @@ const isRealPromise = (value: unknown): value is Promise<unknown> =>
   // biome-ignore lint/plugin: the value is the app's
   types.isPromise(value) || value instanceof Promise
 
-/** Any store for express-session, @fastify/session or koa-session. Only `get` is called. */
+/** Any store for express-session, @fastify/session or koa-session. Only `get` is called, and `clear` by `store.clear()`. */
 export interface LegacyStore {
   /** Delivers the session by callback or as a promise. */
   get(sid: string, callback: (error: unknown, session?: object | null) => void): unknown
@@ -122,10 +123,14 @@ export class PreviousStore {
     await this.#call('destroy', sid)
   }
 
-  /** Deletes all entries. Returns false if the store has no such method. */
-  async clear(): Promise<boolean> {
-    if (this.#store.clear) await this.#call('clear')
-    return this.#store.clear !== undefined
+  /** Deletes all entries. @throws INVALID_OPTION if the store has no such method */
+  async clear(): Promise<void> {
+    if (!this.#store.clear)
+      refuseOption(
+        this.#option,
+        'its store has no method `clear`, so the sessions that only it has stay valid. Delete them there, and then call endAll of the region',
+      )
+    await this.#call('clear')
   }
 
   /** Counts an entry that is damaged, or that Sojourn cannot store. Its request goes on without it. */

@@ -20,7 +20,7 @@ import { loginChangeBetween } from './login-change.js'
 import type { RequestSessionState } from './session-state.js'
 import type { LoginOptions } from './subject.js'
 
-/** The latest ids that logins in this process have replaced. An app that still uses one gets a warning. */
+/** The latest ids that logins in this process have replaced. `store.destroy` fails with one of them. */
 export const idsBeforeLogin = new RecentIds<true>()
 
 interface ReservedId {

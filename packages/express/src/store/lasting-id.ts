@@ -1,0 +1,65 @@
+/**
+ * Makes `req.sessionID` and `req.session.id` show the id that lasts, as soon as the app has set a new user.
+ *
+ * Apps record the id at a login, to end that session later. But a login changes the id when it is saved, which is after
+ * the handler has read it. Saving at the read would store half a login, perhaps without its "second factor pending". So
+ * the read only *promises* the next id, and the save uses that. Until then, the store takes it for the present one.
+ */
+import { idsBeforeLogin } from '@sojourn/middleware'
+import { PRESENT_ID } from './id-changes.js'
+import type { SessionRequest } from './requests.js'
+import { trackedRequestOf } from './tracker.js'
+
+type WithId = { [PRESENT_ID]: string }
+
+/** True while reads get the present id. */
+let showsPresentId = false
+
+/** Runs a synchronous function whose reads of an id promise none. */
+export const withPresentIds = <T>(run: () => T): T => {
+  const before = showsPresentId
+  showsPresentId = true
+  try {
+    return run()
+  } finally {
+    showsPresentId = before
+  }
+}
+
+const lastingIdOf = (presentId: string, session: object | null | undefined): string => {
+  if (showsPresentId) return presentId
+  // If a login has replaced the id of a running request, the two overlap. Its logout is then no mistake of the app.
+  idsBeforeLogin.take(presentId)
+  const tracked = session && trackedRequestOf(session)
+  if (!tracked || tracked.isSettling || tracked.sid !== presentId) return presentId
+  // `subject` and `genid` may read the id, too.
+  return withPresentIds(() => tracked.promiseId(session)) ?? presentId
+}
+
+// All requests share these descriptors, because closures would give each its own V8 hidden class.
+const REQUEST_ID: PropertyDescriptor = {
+  configurable: true,
+  enumerable: true,
+  get(this: WithId & SessionRequest) {
+    return lastingIdOf(this[PRESENT_ID], this.session)
+  },
+  set(this: WithId, id: string) {
+    this[PRESENT_ID] = id
+  },
+}
+const SESSION_ID: PropertyDescriptor = {
+  configurable: true,
+  get(this: WithId) {
+    return lastingIdOf(this[PRESENT_ID], this)
+  },
+}
+
+/** Gives a request and its session object, which must come from `replaceSessionObject`, the accessors for their id. */
+export const showLastingId = (req: SessionRequest): void => {
+  const session = req.session!
+  Object.defineProperty(session, PRESENT_ID, { value: session.id, configurable: true })
+  Object.defineProperty(session, 'id', SESSION_ID)
+  if (Object.hasOwn(req, PRESENT_ID)) return
+  Object.assign(req, { [PRESENT_ID]: req.sessionID })
+  Object.defineProperty(req, 'sessionID', REQUEST_ID)
+}
