@@ -195,7 +195,7 @@ describe('compatibility with express-session’s MemoryStore', () => {
   ])('[EXPR-6] a session gets the default lifetime if its cookie’s expiry is %s', async (_name, expires) => {
     const { found, store, clock } = await get({ expires, originalMaxAge: expires instanceof Date ? Number.NaN : null })
     expect(found).toMatchObject({ user: 'ada' })
-    clock.advance(29 * MINUTE_MS)
+    clock.advance(DAY_MS - MINUTE_MS)
     expect(await store.get('sid')).toMatchObject({ user: 'ada' })
     clock.advance(2 * MINUTE_MS)
     expect(await store.get('sid')).toBeNull()
@@ -247,8 +247,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-24] a cookie is shortened to maxLifetime even if it expires in the year 9999', async () => {
-    const heard = warnings()
+  it('[EXP-7] a cookie that expires in the year 9999 is shortened to 400 days', async () => {
     const { eu } = await regionsOf(['eu'])
     const forEver: RequestHandler = (req, res, next) => {
       req.session.cookie.expires = new Date('9999-12-31T23:59:59Z')
@@ -257,9 +256,8 @@ describe('cookies that outlive session.maxLifetime', () => {
     const { url, errors } = await serve(eu, { '/login': forEver, '/': show })
     const browser = new Browser()
     const response = await browser.request('GET', `${url}/login`)
-    expect(Math.abs((await cookieMs(response)) - 30 * DAY_MS)).toBeLessThan(MINUTE_MS)
+    expect(Math.abs((await cookieMs(response)) - 400 * DAY_MS)).toBeLessThan(MINUTE_MS)
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
-    await until(() => heard.length > 0, 'the warning')
     expect(errors).toEqual([])
   })
 

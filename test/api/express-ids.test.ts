@@ -54,7 +54,7 @@ it('[EXPR-8] regenerating a session under the same id fails with SESSION_EXISTS'
 
 it('[EXPR-8] saving under the id of an expired session fails until that session is purged', async () => {
   const clock = steppedClock()
-  const { eu } = await regionsOf(['eu'], { ports: { clock }, purgeGrace: '1d' })
+  const { eu } = await regionsOf(['eu'], { ports: { clock }, purgeGrace: '1d', session: { idleTimeout: '30m' } })
   const store = new SojournStore({ sessions: eu, clock })
   await store.set('sid', dataOf({ n: 1 }))
   clock.advance(40 * MINUTE_MS)

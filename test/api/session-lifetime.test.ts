@@ -28,9 +28,12 @@ describe('the configured lifetimes', () => {
       option: 'session.idleTimeout',
       message: expect.stringMatching(/is 86400000 ms; give at most session\.maxLifetime, 3600000 ms/),
     })
-    expect((await open()).lifetimes()).toEqual({ idleTimeoutMs: 30 * MINUTE, maxLifetimeMs: 30 * 24 * 60 * MINUTE })
+    expect((await open()).lifetimes()).toMatchObject({
+      idleTimeoutMs: 30 * MINUTE,
+      maxLifetimeMs: 30 * 24 * 60 * MINUTE,
+    })
     const short = await open({ session: { maxLifetime: '10m' } })
-    expect(short.lifetimes()).toEqual({ idleTimeoutMs: 10 * MINUTE, maxLifetimeMs: 10 * MINUTE })
+    expect(short.lifetimes()).toMatchObject({ idleTimeoutMs: 10 * MINUTE, maxLifetimeMs: 10 * MINUTE })
   })
 })
 

@@ -2,7 +2,7 @@
 
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { openRegions, steppedClock } from '#support/regions/region.js'
 import { until } from '#support/until.js'
@@ -77,7 +77,7 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 
   it('a key can be set again after it was deleted or has expired', async () => {
-    const driver = sojournDriver({ sessions: regions.eu })
+    const driver = sojournDriver({ sessions: regions.eu, ttl: 600 })
     await driver.setItem('again', '1')
     await driver.removeItem('again')
     expect(await driver.getItem('again')).toBe(null)
@@ -89,8 +89,8 @@ describe('[KV-1] key-value storage in two regions', () => {
     expect(await driver.getItem('again')).toBe('3')
   })
 
-  it('a value lives for its ttl, and a value without a ttl lives for as long as it is used', async () => {
-    const driver = sojournDriver({ sessions: regions.eu })
+  it('a value lives for its ttl, and a session without a ttl lives for as long as it is used', async () => {
+    const driver = sojournDriver({ sessions: regions.eu, deletedFor: '1m' })
     await Promise.all([driver.setItem('used', '1'), driver.setItem('timed', '1', { ttl: 45 * 60 })])
     for (const timed of ['1', '1', null]) {
       clock.advance(20 * MINUTE_MS)
@@ -99,7 +99,10 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 
   it('[KV-1] of two objects that regions set, the later one stays whole, and a delete wins over a change', async () => {
-    const [eu, us] = [sojournDriver({ sessions: regions.eu }), sojournDriver({ sessions: regions.us })]
+    const [eu, us] = [
+      sojournDriver({ sessions: regions.eu, ttl: 600 }),
+      sojournDriver({ sessions: regions.us, ttl: 600 }),
+    ]
     for (const key of ['object', 'gone']) await eu.setItem(key, '{"a":0,"b":0}')
     await until(async () => (await us.hasItem('object')) && (await us.hasItem('gone')), 'the values in us')
     await regions.cut('eu', 'us')
@@ -115,7 +118,7 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 
   it('concurrent writes to a key leave one whole value, and the losing value never reappears', async () => {
-    const driver = sojournDriver({ sessions: regions.eu })
+    const driver = sojournDriver({ sessions: regions.eu, ttl: 600 })
     const write = (values: string[]) => Promise.all(values.map((value) => driver.setItem('whole', value)))
     await write(['{"a":0,"b":0}', '{"a":0,"b":0}'])
     expect(await holdersOf('unstorage:whole')).toBe(1)
@@ -158,7 +161,7 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 
   it('keys can be listed only with the option `listed`', async () => {
-    const driver = sojournDriver({ sessions: regions.eu, base: 'cache', listed: true })
+    const driver = sojournDriver({ sessions: regions.eu, base: 'cache', listed: true, ttl: 600 })
     for (const key of ['a:1', 'a:2', 'b:1']) await driver.setItem(key, '1')
     expect((await driver.getKeys('a:')).sort()).toEqual(['a:1', 'a:2'])
     await expect(sojournDriver({ sessions: regions.eu }).getKeys('')).rejects.toMatchObject({ code: 'INVALID_OPTION' })
@@ -221,22 +224,9 @@ describe('[KV-1] a sign-out of Better Auth', () => {
 })
 
 describe("[KV-1] the lifetime of Better Auth's values", () => {
-  it('[KV-12] a value without a ttl outlasts the idle timeout, and a warning names its limit', async () => {
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warned.mockRestore())
-    const { sessions, clock } = await regionOfTest()
-    // A process prints each warning only once.
-    vi.resetModules()
-    const storage = (await import('sojourn/better-auth')).secondaryStorage({ sessions })
-    await storage.set('api-key:nightly', 'key')
-    clock.advance(1_440 * MINUTE_MS)
-    expect(await storage.get('api-key:nightly')).toBe('key')
-    expect(warned.mock.calls.join()).toMatch(/has no ttl.*session.maxLifetime/)
-  })
-
   it('[KV-13] a rate limit starts over after each endAll', async () => {
     const { sessions, clock } = await regionOfTest()
-    const count = () => secondaryStorage({ sessions }).increment('sign-in', 100_000_000)
+    const count = () => secondaryStorage({ sessions }).increment('sign-in', 2_000_000)
     for (let round = 0; round < 3; round++) {
       expect([await count(), await count()]).toEqual([1, 2])
       await sessions.endAll()

@@ -4,7 +4,7 @@ import type { AnyData } from '@sojourn/core'
 import Koa from 'koa'
 import { openRegion } from 'sojourn'
 import { session } from 'sojourn/koa'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
@@ -70,16 +70,21 @@ for (const [name, start] of [
   })
 }
 
-it("a handler that sets koa-session's maxAge is told that it sets no lifetime", async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
+it('[WEB-87] session.maxAge sets the lifetime as in koa-session, unless it is one of the fields', async () => {
   await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
-  const app = new Koa().use(session({ sessions })).use((ctx) => {
-    ctx.session.maxAge = 500
-  })
-  const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
-  await fetch(url).finally(stop)
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('session.remember()'), expect.anything())
+  const answerTo = async (maxAge: unknown, fields: string[] = []) => {
+    const app = new Koa().use(session({ sessions, fields })).use((ctx) => {
+      ctx.body = Object.assign(ctx.session, { maxAge })
+    })
+    app.silent = true
+    const { url, stop } = await serving(app.listen(0, '127.0.0.1'))
+    const { status, headers } = await fetch(url).finally(stop)
+    return [status, Math.round(Number(/Max-Age=(\d+)/.exec(headers.getSetCookie().join())?.[1] ?? 0) / 86_400)]
+  }
+  expect(await answerTo(60 * 86_400_000)).toEqual([200, 60])
+  expect(await answerTo('session')).toEqual([200, 0])
+  expect(await answerTo(40)).toEqual([500, 0])
+  expect(await answerTo(40, ['maxAge'])).toEqual([200, 0])
 })
 
 it('assigning an object to ctx.session replaces its data and keeps its methods, and null logs out', async () => {

@@ -39,11 +39,11 @@ const start = async (options: Partial<RegionOptions>, more: Partial<MiddlewareOp
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
   onTestFinished(async () => void (await Promise.all([stop(), sessions.close()])))
   const get = (path: string, cookie: string) => fetch(url + path, { headers: { cookie } })
-  const cookieIn = (response: Response) => response.headers.getSetCookie()[0]!.split(';')[0]!
+  const cookieIn = (response: Response, kept = '') => response.headers.getSetCookie()[0]?.split(';')[0] ?? kept
   return {
     sessions,
     login: async () => cookieIn(await get('/login', '')),
-    renew: async (cookie: string) => cookieIn(await get('/', cookie)),
+    renew: async (cookie: string) => cookieIn(await get('/', cookie), cookie),
     usersOf: (...cookies: string[]) => Promise.all(cookies.map(async (cookie) => (await get('/', cookie)).json())),
   }
 }

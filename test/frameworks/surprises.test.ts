@@ -6,9 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 vi.resetModules()
 const { printUnsafe } = await import('@sojourn/core/internal')
 const { openReplica } = await import('@sojourn/replica')
-const { SojournStore } = await import('@sojourn/express')
 const { sessionHandler } = await import('sojourn/fetch')
-const { sojournDriver } = await import('sojourn/unstorage')
 
 let warnings: string[]
 beforeEach(() => {
@@ -32,17 +30,6 @@ const request = async (change: (session: AnyData) => unknown) => {
   return handle(new Request('https://shop.invalid'))
 }
 
-it('[EXPR-6] a cookie without a lifetime causes one warning, unless the app has chosen an idle timeout', async () => {
-  const save = async (session: object, originalMaxAge: number | null) =>
-    new SojournStore({ sessions: await open({ session }) }).set('id', { cookie: { originalMaxAge } } as never)
-  await save({ idleTimeout: '30m' }, null)
-  await save({}, 60_000)
-  expect(warnings).toEqual([])
-  await save({}, null)
-  await save({}, null)
-  expect(warnings).toEqual([expect.stringMatching(/30 minutes.*session\.idleTimeout/)])
-})
-
 describe('[DATA-5] the size of a session', () => {
   it('is at most 512 kB, with one warning from 64 kB on', async () => {
     const sessions = await open()
@@ -58,17 +45,6 @@ describe('[DATA-5] the size of a session', () => {
     const sessions = await open({ limits: { maxRecordBytes: 200_000 } })
     await expect(sessions.create({ answers: 'x'.repeat(110_000) })).rejects.toMatchObject({ limit: 100_000 })
   })
-})
-
-it("[KV-12] a value of unstorage without a ttl causes one warning, unless it is one of Astro's sessions", async () => {
-  const sessions = await open()
-  const driver = sojournDriver({ sessions })
-  await driver.setItem('timed', '1', { ttl: 60 })
-  await sojournDriver({ sessions, ttl: 60 }).setItem('timed', '1')
-  await driver.setItem('3b241101-e2bb-4255-8caf-4136c566a962', '1')
-  expect(warnings).toEqual([])
-  for (const key of ['user:1', 'user:2']) await driver.setItem(key, '1')
-  expect(warnings).toEqual([expect.stringContaining('without a ttl')])
 })
 
 describe('[WEB-41] a field named like the id', () => {

@@ -33,7 +33,8 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     const request = async (use: (session: AnyData, visit: RequestSession) => unknown) => {
       const visit = await middleware.open({ method: 'GET', headers: { cookie } })
       const result = await use(visit.session, visit)
-      cookie = (await visit.close())[0]?.split(';')[0] ?? cookie
+      cookie =
+        (await visit.close()).find((line) => line.startsWith(`${middleware.cookieName}=`))?.split(';')[0] ?? cookie
       return result
     }
     await request((session) => Object.assign(session, stored()))

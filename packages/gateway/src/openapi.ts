@@ -83,9 +83,11 @@ const batchSchemas = (calls: readonly CallDeclaration[]) => ({
       now: integer("The server's clock, in milliseconds since the epoch"),
       maxBytes: integer('The longest body of a request'),
       idleTimeoutMs: integer('The default idle timeout'),
-      maxLifetimeMs: integer('The longest life of a session'),
+      maxLifetimeMs: integer('The default lifetime of a session'),
     },
     {
+      hasDefaultIdleTimeout: flag('Set unless the server has the setting `session.idleTimeout`'),
+      hasDefaultLifetime: flag('Set unless the server has the setting `session.maxLifetime`'),
       atomic: texts('The JSON pointers of objects that are written as a whole'),
       hasLists: flag("For Sojourn's own client"),
       waits: flag("For Sojourn's own client"),

@@ -283,7 +283,7 @@ export const KEY_VALUE_OPTIONS = {
     'Keeps the keys apart from those of others in the same region',
     '`unstorage` or `better-auth`',
   ),
-  ttl: optional(wholeNumberRule(1), 'Seconds that a value lives after it was set', 'it expires like an unused session'),
+  ttl: optional(wholeNumberRule(1), 'Seconds that a value lives after it was set', 'none'),
   deletedFor: option(
     DURATION_OR_ZERO_RULE,
     0,

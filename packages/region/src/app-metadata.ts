@@ -9,7 +9,7 @@ type Metadata = SharedStorage['notes']
 
 /** Each field is one metadata entry. A stored region may have only `session`. */
 export interface AppMetadata {
-  /** The options of `session` that differ from their defaults. */
+  /** The options of `session` that differ from their defaults, and `maxLifetime` whenever the app has set it. */
   readonly session?: RegionOptions['session']
   readonly app?: {
     readonly peers: readonly string[]
@@ -29,7 +29,9 @@ export const writeAppMetadata = async (metadata: Metadata, settings: RegionSetti
   const { subjectKey = stored.app?.subjectKey } = fingerprintsOf(shared, false)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
-  for (const [name, entry] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {
+  const { maxLifetimeMs, hasDefaultLifetime } = settings.lifetimes.current
+  const session = { ...nonDefaultOptions(shared.session), ...(!hasDefaultLifetime && { maxLifetime: maxLifetimeMs }) }
+  for (const [name, entry] of Object.entries({ session, app })) {
     const text = JSON.stringify(entry)
     if (text !== JSON.stringify(stored[name as keyof AppMetadata])) await metadata?.write(name, text)
   }

@@ -91,7 +91,7 @@ export class EmptyStart {
     const { clock, lifetimes } = this.#settings
     const createdAtText = await region.storage.notes?.read(METADATA_KEY.createdEmpty)
     if (createdAtText === undefined && clock.monotonic() < this.#openedAt + METADATA_DELAY_MS) return
-    const isRegionYoung = clock.now() - Number(createdAtText) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
+    const isRegionYoung = clock.now() - Number(createdAtText) < Math.min(lifetimes.current.idleTimeoutMs, DAY_MS)
     const hasNoPeers = Object.keys(region.peers).length === 0
     if (isRegionYoung && hasNoPeers && foreignHandle !== undefined) {
       await sleep(clock, CREATE_DELAY_MS)

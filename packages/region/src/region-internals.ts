@@ -167,7 +167,7 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     if (goneError) throw goneError
     const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
     return this.#parts.placement.callTarget.allShards.dispatch(
-      lacksTimeout ? call.with(this.#settings.createOptions) : call,
+      lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call,
     )
   }
 

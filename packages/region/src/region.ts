@@ -50,7 +50,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   }
 
   override lifetimes(): Lifetimes {
-    return this.settings.lifetimes
+    return this.settings.lifetimes.current
   }
 
   override now(): number {

@@ -28,12 +28,11 @@ const readRows = async (store: KeyValues, userId: UserId): Promise<Rows> =>
   JSON.parse((await store.get(keyOf(userId), 'remember')) ?? '{}')
 
 /**
- * Stores a user's rows for the maximum lifetime of a session. No outdated copy lives longer, because renewing a session
+ * Stores a user's rows for the longest lifetime of a session. No outdated copy lives longer, because renewing a session
  * also stores the newest row in it.
  */
 const writeRows = async (store: KeyValues, userId: UserId, rows: Rows): Promise<void> => {
-  const { maxLifetimeMs } = (await store.source.get()).lifetimes()
-  await store.set(keyOf(userId), JSON.stringify(rows), Math.floor(maxLifetimeMs / 1_000))
+  await store.set(keyOf(userId), JSON.stringify(rows), await store.longestTtl())
 }
 
 const asLogin = (value: Partial<Login>): Login | undefined =>

@@ -2,7 +2,7 @@
  * The entry point `sojourn/better-auth`: a secondary storage in which Better Auth keeps its sessions. Better Auth
  * overwrites a user's whole list of sessions. This storage keeps each entry separately, so concurrent logins merge.
  */
-import { type KeyValueOptions, KeyValues, type OnMiss } from '@sojourn/middleware'
+import { type KeyValueOptions, KeyValues, type OnMiss, refuseUntimedValue } from '@sojourn/middleware'
 import { forgetUser, parseLogin, readLogin, saveChangedUser, saveUser, type UserRow } from './better-auth-users.js'
 import { readVerification, takeVerification, writeVerification } from './better-auth-verifications.js'
 import { withRegion } from './region-access.js'
@@ -65,8 +65,9 @@ const read = async (store: KeyValues, key: string): Promise<string | null> => {
   return TOKEN.test(key) ? readLogin(store, key) : store.get(key, onMissOf(key))
 }
 
-const write = async (store: KeyValues, key: string, value: string, ttl: number): Promise<void> => {
+const write = async (store: KeyValues, key: string, value: string, ttl: number | undefined): Promise<void> => {
   if (key.startsWith(LIST_PREFIX)) return writeList(store, key, JSON.parse(value))
+  if (ttl === undefined) return refuseUntimedValue('secondaryStorage')
   if (key.startsWith(VERIFICATION_PREFIX)) return writeVerification(store, key, value, ttl)
   const login = TOKEN.test(key) ? parseLogin(value) : undefined
   // A merge of two rows could keep a role that the later one has taken away.
@@ -96,8 +97,8 @@ export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) =
   return withRegion(store, {
     get: (key: string) => read(store, key),
     /** @param ttl in seconds. Without one, Better Auth expects the value to last */
-    set: (key: string, value: string, ttl = options.ttl) =>
-      write(store, key, value, ttl && ttl > 0 ? ttl : Number.POSITIVE_INFINITY),
+    set: async (key: string, value: string, ttl?: number) =>
+      write(store, key, value, ttl && ttl > 0 ? ttl : options.ttl),
     delete(key: string) {
       if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
       return TOKEN.test(key) ? deleteSession(store, key) : store.deleteValue(key)

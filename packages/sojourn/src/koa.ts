@@ -1,14 +1,14 @@
 /** The entry point `sojourn/koa`: sessions for Koa, and the store for koa-session. */
-import type { AnyData } from '@sojourn/core'
+import { type AnyData, SojournError } from '@sojourn/core'
 import {
   type AppSession,
   checkPeer,
   holdResponse,
+  inspecting,
   isUpgrade,
   type MiddlewareOptions,
   type RequestSession,
   SessionMiddleware,
-  warnOfMaxAge,
 } from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
 import { type RegionAccess, withRegion } from './region-access.js'
@@ -38,6 +38,26 @@ const SESSION: PropertyDescriptor & ThisType<{ readonly [STATE]: ContextState }>
     state.isUnset = !value
     if (value && value !== state.requestSession.session) state.requestSession.assign(value)
   },
+}
+
+/** A shorter `maxAge`, in milliseconds, is more likely the app's own data than a lifetime. */
+const MIN_MAX_AGE_MS = 1_000
+
+/**
+ * Applies the field `maxAge` as koa-session does, if the request has set it: as the session's idle timeout.
+ * @throws INVALID_DATA
+ */
+const applyMaxAge = (requestSession: RequestSession): void => {
+  const { session, found, id, settings } = requestSession
+  const maxAge: unknown = inspecting(() => session.maxAge)
+  if (maxAge === undefined || settings.fields.includes('maxAge')) return
+  if (found && id === found.id && maxAge === found.data.maxAge) return
+  if (maxAge !== 'session' && !(typeof maxAge === 'number' && maxAge >= MIN_MAX_AGE_MS)) {
+    delete session.maxAge
+    const message = `session.maxAge sets the session's lifetime. Give at least ${MIN_MAX_AGE_MS} milliseconds, or 'session'. If it is your own data, give the middleware the option fields: ['maxAge']`
+    throw new SojournError('INVALID_DATA', message, { path: '/maxAge' })
+  }
+  requestSession.remember(maxAge === 'session' ? false : maxAge)
 }
 
 /**
@@ -72,7 +92,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
       middleware.cacheControl,
     )
     await next()
-    warnOfMaxAge(ctx.session as object)
+    if (!state.isUnset) applyMaxAge(requestSession)
     await save()
   })
 }

@@ -62,7 +62,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
   })
 }
 
-/** A session's idle timeout, and the write's quorum. Other cookie options belong in the storage's `cookie` option. */
+/** A session's idle timeout or deadline, and the write's quorum. Other cookie options belong in the storage's `cookie` option. */
 export interface CommitSessionOptions extends WriteOptions {
   /** Seconds. */
   readonly maxAge?: number | undefined
@@ -163,14 +163,16 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       const lifetimeMs =
         maxAge === undefined ? expires && expires.getTime() - (options.clock ?? systemClock).now() : maxAge * 1_000
       if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session, commit)
-      if (lifetimeMs !== undefined) requestSession.remember(lifetimeMs)
+      const data = inspectedData.get(session)?.() ?? session.data
+      if (maxAge !== undefined) requestSession.remember(maxAge * 1_000)
+      else if (expires) requestSession.endAt(expires.getTime())
+      // As in React Router, `maxAge: undefined` overrides the app's default. Only a login decides that, so that a helper
+      // which commits a flash message in the same way does not end "remember me".
+      else if (('maxAge' in commit || 'expires' in commit) && requestSession.startsWith(data))
+        requestSession.remember(false)
       requestSession.resendCookie()
-      const cookies = await requestSession.close(
-        inspectedData.get(session)?.() ?? session.data,
-        /* isLate */ false,
-        quorumOf(commit),
-      )
-      // A loader that only reads the session sends no cookie, so this one must last for the maximum lifetime.
+      const cookies = await requestSession.close(data, /* isLate */ false, quorumOf(commit))
+      // A loader that only reads the session sends no cookie, so one that ends with its session needs the maximum lifetime.
       const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
       return oneOf(needsFullLifetime ? requestSession.lastingCookies() : cookies)
     },

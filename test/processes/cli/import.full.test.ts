@@ -34,11 +34,11 @@ it('[CLI-14] `sojourn import` shortens sessions only to a maximum lifetime that 
   const args = ['import', 'jsonl', '-', '--location', location, '--region', 'eu', '--idle-timeout', '7d', '--quiet']
   expect(await sojourn(args, {}, text)).toMatchObject({
     code: 1,
-    stdout: expect.stringMatching(/^imported: 2\nnot possible: 2\n.*300 days left.*--max-lifetime/s),
+    stdout: expect.stringMatching(/^imported: 3\nnot possible: 1\n.*500 days left.*--max-lifetime/s),
   })
   expect(await sojourn([...args, '--max-lifetime', '400d'], {}, text)).toMatchObject({
     code: 0,
-    stdout: 'imported: 2\n  of these, shortened to session.maxLifetime: 1\nthere already: 2\n',
+    stdout: 'imported: 1\n  of these, shortened to session.maxLifetime: 1\nthere already: 3\n',
   })
   await using sessions = await openRegion({ region: 'eu', location, session: { maxLifetime: '400d' } })
   const daysOf = async ([id]: [string, unknown]) => Math.round((await sessions.get(id))!.livesForMs! / DAY_MS)

@@ -34,7 +34,7 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
 
   it('unstorage reads, lists and clears values of any type', async () => {
     const { createStorage } = await load('unstorage')
-    const storage = createStorage({ driver: sojournDriver({ sessions: regions.eu, listed: true }) })
+    const storage = createStorage({ driver: sojournDriver({ sessions: regions.eu, listed: true, ttl: 600 }) })
     const values = { 'a:object': { cart: { tea: 1 } }, 'a:list': [1, 'two'], 'a:text': 'three', 'b:number': 4 }
     for (const [key, value] of Object.entries(values)) await storage.setItem(key, value)
     for (const [key, value] of Object.entries(values)) expect(await storage.getItem(key)).toEqual(value)

@@ -8,13 +8,15 @@ import {
   DEFAULT_LIMITS,
   isSojournError,
   type Limits,
+  lifetimeMsFor,
+  longestLifetimeMs,
   messageOf,
   type SessionApi,
   SojournError,
   sessionKey,
   withContext,
 } from '@sojourn/core/internal'
-import { createFromEntry, hasTag, isSyncable, isUnstorable, withMarker } from '@sojourn/middleware'
+import { createFromEntry, formerSessionOf, hasTag, isSyncable, isUnstorable, withMarker } from '@sojourn/middleware'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
 import { type ImportedSession, normalizeSession } from './imported-session.js'
@@ -195,7 +197,7 @@ export const forEachConcurrently = async <T>(
 
 /** @throws INVALID_DATA if the region would shorten a session that it does not have yet */
 const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): Promise<void> => {
-  const { maxLifetimeMs } = sessions.lifetimes()
+  const maxLifetimeMs = longestLifetimeMs(sessions.lifetimes())
   if (lifetimeMs <= maxLifetimeMs || (await sessions.get(id))) return
   const days = Math.ceil(lifetimeMs / DAY_MS)
   const limitDays = maxLifetimeMs / DAY_MS
@@ -211,8 +213,13 @@ const createSession = async (
   idleTimeout: number | undefined,
 ): Promise<Outcome> => {
   try {
-    const keptForMs = Math.ceil(remainingMs ?? sessions.lifetimes().maxLifetimeMs)
-    const created = await createFromEntry(sessions, data, withContext({ id, subject, idleTimeout }, { keptForMs }))
+    const lifetimes = sessions.lifetimes()
+    const keptForMs = Math.ceil(remainingMs ?? lifetimes.maxLifetimeMs)
+    // The next request restores the cookie's whole `maxAge`, which may need a longer lifetime than the time that is left.
+    const lifetimeMs = lifetimeMsFor(lifetimes, formerSessionOf(id, data).idleTimeoutMs)
+    const maxLifetime = lifetimeMs > lifetimes.maxLifetimeMs ? lifetimeMs : undefined
+    const options = withContext({ id, subject, idleTimeout, maxLifetime }, { keptForMs })
+    const created = await createFromEntry(sessions, data, options)
     return created.expiresAt - created.createdAt < (idleTimeout ?? 0) ? 'shortened' : 'imported'
   } catch (error) {
     if (!isSojournError(error, 'SESSION_EXISTS')) throw error

@@ -100,12 +100,12 @@ export interface Lifetimes {
   readonly atomic?: readonly string[]
   /** `session.idleTimeout`, in milliseconds. */
   readonly idleTimeoutMs: number
-  /** @internal Set if the app has given `session.idleTimeout` the value of its default. A client does not learn this. */
-  readonly isDefaultChosen?: true
   /** `session.maxLifetime`, in milliseconds, which only a login extends. */
   readonly maxLifetimeMs: number
-  /** @internal Like `isDefaultChosen`, for `session.maxLifetime`. */
-  readonly isDefaultLifetimeChosen?: true
+  /** Set unless the app has set `session.idleTimeout`. */
+  readonly hasDefaultIdleTimeout?: true
+  /** Set unless the app has set `session.maxLifetime`. A session that asks for more can then last 400 days. */
+  readonly hasDefaultLifetime?: true
 }
 
 /** A function that changes a draft, or returns the new data. */

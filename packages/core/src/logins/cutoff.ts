@@ -160,6 +160,12 @@ export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, ent
   entries: withoutRedundant([...(before?.entries ?? []), entry]),
 })
 
+/** Returns the cutoff with each entry kept for at least this long. It is the same object if they all are. */
+export const withRetention = (cutoff: Cutoff, retentionMs: number): Cutoff => {
+  const entries = cutoff.entries.map((entry) => ({ ...entry, retainUntil: entry.timestamp.time + retentionMs }))
+  return joinCutoffs(cutoff, { subject: cutoff.subject, entries })!
+}
+
 /**
  * Adds this region's logout, and keeps the entries few. A shard does not know the logins of the sessions in other shards,
  * so entries that spare those would never cover each other.

@@ -10,7 +10,7 @@ import { answer, BaseSession, type SessionOwner } from '@sojourn/middleware'
 /** The attributes of the cookie that an app can read in a request, but not change. */
 const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
 
-/** Emulates `session.cookie`. Its lifetime is the session's idle timeout, which this request renews. */
+/** Emulates `session.cookie`. `maxAge` is the session's idle timeout, and a date in `expires` is its deadline. */
 class Cookie {
   readonly #owner: SessionOwner
 
@@ -26,6 +26,7 @@ class Cookie {
   set maxAge(lifetime: unknown) {
     const ms = types.isDate(lifetime) ? lifetime.getTime() - this.#owner.settings.clock.now() : lifetime
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
+    else if (types.isDate(lifetime) && !Number.isNaN(ms)) this.#owner.endAt(lifetime.getTime())
     else this.#owner.remember((ms ?? false) as number | false)
   }
 
@@ -39,7 +40,7 @@ class Cookie {
 
   get expires(): Date | null {
     const { maxAge } = this
-    return maxAge === null ? null : new Date(this.#owner.settings.clock.now() + maxAge)
+    return maxAge === null ? null : new Date(this.#owner.deadline ?? this.#owner.settings.clock.now() + maxAge)
   }
 
   set expires(expiry: unknown) {

@@ -6,9 +6,11 @@
  * The one difference is the id. Here, express-session or its like chooses it and writes the cookie, so the saver is
  * told with each save which id the session must have.
  */
+
 import {
   callAsPromise,
   type Data,
+  type Lifetimes,
   type MaybePromise,
   type Session,
   SojournError,
@@ -27,8 +29,10 @@ import {
 } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import type { StoreSettings } from '../options.js'
+import { requestedLifetimeMs } from './cookie.js'
 import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, generateId, type NewRequestId, type PendingIds } from './id-changes.js'
+import { knownLifetimes } from './lifetimes.js'
 import { requestOf, userAgentOf } from './requests.js'
 import { snapshotOf, withoutCookie } from './snapshot.js'
 
@@ -84,6 +88,18 @@ export class TrackedRequest implements SaverContext {
 
   get isJson(): boolean {
     return !this.settings.isOfMiddleware
+  }
+
+  get lifetimes(): Lifetimes | undefined {
+    return knownLifetimes(this.settings)
+  }
+
+  /**
+   * The lifetime of the stored cookie. An import stores a shorter idle timeout than that. Its next request must not change
+   * the id, because the browser may send several at once.
+   */
+  get previousIdleTimeoutMs(): number | undefined {
+    return requestedLifetimeMs(this.data?.cookie, this.settings.clock.now())
   }
 
   /** The data that the request has read or last written. Undefined while the session is not stored. */
@@ -184,7 +200,12 @@ export class TrackedRequest implements SaverContext {
     }
     if (!this.#hasUnusedId) {
       const newId = changeRequestId(session, this.sid, this.#promisedId)
-      if (newId === undefined) return
+      if (newId === undefined) {
+        const { needsLongerLife, idleTimeout } = this.saver
+        if (needsLongerLife)
+          this.settings.warnings.emitOnce('SOJOURN_COOKIE_CUT', Number(idleTimeout), this.lifetimes!.maxLifetimeMs)
+        return
+      }
       this.owner.pendingIds.promised.take(newId.id)
       this.#promisedId = undefined
       this.#newId = newId

@@ -3,7 +3,7 @@ import type { SessionWithRequest } from './requests.js'
 
 const MESSAGES = {
   SOJOURN_COOKIE_CUT: (requestedMs: number, maxLifetimeMs: number) =>
-    `a session's cookie asks for ${requestedMs} ms, and session.maxLifetime is ${maxLifetimeMs} ms. The shorter of the two ends the session and the cookie. Shorten cookie.maxAge, or set a longer session.maxLifetime in all regions`,
+    `a session's cookie asks for ${requestedMs} ms, but the session ends after session.maxLifetime, ${maxLifetimeMs} ms. Shorten cookie.maxAge, or set a longer session.maxLifetime in all regions`,
   SOJOURN_COOKIE_DROPPED: () =>
     "express-session did not send the cookie of a new session, because cookie.secure is true and the request came over plain HTTP. The browser loses its session. Behind a proxy that terminates TLS, call app.set('trust proxy', 1). Without TLS, on your own machine, set cookie.secure to 'auto'",
 }

@@ -10,6 +10,7 @@ import {
   type RequestHeaders,
   type Session,
   type SessionApi,
+  storeIdleTimeoutMs,
   withContext,
 } from '@sojourn/core/internal'
 import { type LoginOptions, loginIn } from '../saving/subject.js'
@@ -18,7 +19,6 @@ import { endSession, endVisitor, ignoring } from '../store/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { type LegacyStore, PreviousStore } from './previous-store.js'
-import { warnOfDefaultTimeout } from './shorter-timeout.js'
 
 /** The sessions of an app's previous middleware, which requests identify by that middleware's cookie. */
 export interface FormerSessions {
@@ -136,14 +136,15 @@ const storeAdopted = async (
   former: FormerSession,
   { sessions, clock, dataOf, ...loginOptions }: Adopter,
 ): Promise<Session | undefined> => {
-  const idleTimeout = idleTimeoutOf(former, clock.now())
+  const lifetimes = sessions.lifetimes?.()
+  const untimedMs = lifetimes?.hasDefaultIdleTimeout && storeIdleTimeoutMs(lifetimes)
+  const idleTimeout = idleTimeoutOf(former, clock.now()) ?? untimedMs
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
-  if (idleTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes?.())
   const data = dataOf(former.data)
   const options = { id: former.id, idleTimeout, ...loginIn(data, { ...loginOptions, clock }) }
   // The entry stays in the previous store for an unknown time. Keep our record for at least the maximum lifetime, so
   // that the entry is not adopted again after the session has ended or expired here.
-  const keptForMs = Math.max(idleTimeout ?? 0, sessions.lifetimes?.().maxLifetimeMs ?? 0)
+  const keptForMs = Math.max(idleTimeout ?? 0, lifetimes?.maxLifetimeMs ?? 0)
   return createFromEntry(sessions, data, withContext(options, { keptForMs }))
 }
 

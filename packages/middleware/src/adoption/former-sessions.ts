@@ -9,6 +9,7 @@ import {
   type RequestHeaders,
   type Session,
   settingsReader,
+  storeIdleTimeoutMs,
 } from '@sojourn/core/internal'
 import { signedIdIn } from '@sojourn/identity'
 import type { FormerSessionsOptions } from '../options.generated.js'
@@ -17,7 +18,6 @@ import { RecentIds } from '../store/recent-ids.js'
 import { getSession, ignoring } from '../store/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import { formerSessionOf } from './former-entry.js'
-import { warnOfDefaultLifetime, warnOfDefaultTimeout } from './shorter-timeout.js'
 
 const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
@@ -44,14 +44,10 @@ class SignedSessions extends Adoption implements FormerSessions {
       this.#noteCookie(id, legacy)
       return adopter.dataOf(legacy)
     }
-    const moved = andThen(getSession(adopter.sessions, id), (found) => {
+    return andThen(getSession(adopter.sessions, id), (found) => {
       if (found === undefined) return this.take(id, { ...adopter, dataOf })
       this.#noteCookie(id, found.data)
       return completeMigration(found, adopter)
-    })
-    return andThen(moved, (session) => {
-      if (session) warnOfDefaultLifetime(adopter.sessions, session)
-      return session
     })
   }
 
@@ -78,9 +74,7 @@ const completeMigration = async (found: Session, { sessions, clock }: Adopter): 
   if (former.id !== found.id) return undefined
   const { cookie, ...data } = found.data
   if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found
-  const ownTimeout = idleTimeoutOf(former, clock.now())
-  if (ownTimeout === undefined) warnOfDefaultTimeout(sessions.lifetimes())
-  const idleTimeout = ownTimeout ?? sessions.lifetimes().idleTimeoutMs
+  const idleTimeout = idleTimeoutOf(former, clock.now()) ?? storeIdleTimeoutMs(sessions.lifetimes())
   if (idleTimeout <= 0) return undefined
   const options = { base: found.data, idleTimeout, write: 'local' } as const
   return sessions.replace(found.id, data, options).catch(ignoring('SESSION_NOT_FOUND'))

@@ -6,10 +6,17 @@
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
  * no live session (ADR 36). Only cookies that are known to be dead are replaced.
  *
- * A cookie's expiry is of one of three kinds. Usually, it is that of the session, and responses renew it. A *lasting*
- * cookie has the maximum lifetime of a session instead. The third kind ends with the browser.
+ * A cookie ends with the browser, unless the app has asked for more ({@link CookieEnd}). One that ends with its session
+ * is renewed by responses. An adapter that cannot do that sets a *lasting* cookie, with the session's maximum lifetime.
  */
-import { type Session, type SessionApi, sessionKey } from '@sojourn/core/internal'
+import {
+  type Clock,
+  LONG_LIFETIME_MS,
+  lifetimeMsFor,
+  type Session,
+  type SessionApi,
+  sessionKey,
+} from '@sojourn/core/internal'
 import { type CookieValue, followCookieName, formatFollowCookie, standInMarker } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
@@ -19,12 +26,12 @@ import { setPurpose } from './cookie-purpose.js'
 import { warnIfDiscarded } from './discarded-cookies.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 
-/** The longest lifetime of a cookie. Browsers cap it at 400 days. */
-const MAX_COOKIE_MS = 34_560_000_000
+/** When a cookie ends: with the browser, with its session, or at a deadline in milliseconds since the epoch. */
+export type CookieEnd = 'browser' | 'session' | number
 
 /**
- * A cookie's value has a time of issue, by which a request sees whether a renewal is due. That field can also hold one
- * of three numbers that are too small to be real times. This one means that the time is not known.
+ * A cookie's value has a time of issue, by which a request sees whether a renewal is due. That field can also hold a
+ * marker, which is too small or too large to be a real time. This one means that the time is not known.
  */
 const UNKNOWN_ISSUE_TIME = 0
 /** The marker of a lasting cookie. */
@@ -34,9 +41,26 @@ const LASTING_MARKER = 1
  * respects that when it gives the session a new cookie (ADR 86).
  */
 const BROWSER_END_MARKER = 2
+/** The marker of a cookie that was set before the store had opened. The next response gives it the default end. */
+const UNDECIDED_MARKER = 3
+/** A cookie with a deadline has that time plus this offset, which is in the year 2286. */
+const DEADLINE_OFFSET = 1e13
+
+/** Returns the end that a cookie's time of issue stands for. Undefined means the default. */
+const endIn = (issuedAt: number): CookieEnd | undefined => {
+  if (issuedAt === BROWSER_END_MARKER) return 'browser'
+  if (issuedAt === UNDECIDED_MARKER) return undefined
+  return issuedAt >= DEADLINE_OFFSET ? issuedAt - DEADLINE_OFFSET : 'session'
+}
+
+/** Returns true if the cookie's deadline has passed. The store may still have its session, by `touchGranularity`. */
+export const isPastDeadline = ({ issuedAt }: CookieValue, clock: Pick<Clock, 'now'>): boolean =>
+  issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET && issuedAt - DEADLINE_OFFSET <= clock.now()
 
 /** The session fields that a cookie is made from. `written` identifies its last write, for the option `follow`. */
-export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
+export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'> & {
+  readonly idleTimeoutMs?: number | undefined
+}
 
 /** The effects of a request on its session that matter for the cookie. */
 export interface SessionUse {
@@ -55,14 +79,14 @@ export interface SentCookies {
   readonly source: { readonly store: SessionApi | undefined }
   /** True if a response can set only one cookie, which must then carry the position of the last write, too. */
   readonly hasOneCookie?: boolean | undefined
-  /** Set if the cookies are lasting ones. It provides the store, whose maximum session lifetime they get. */
-  readonly lastingIn?: { readonly store: SessionApi | undefined } | undefined
+  /** True if a cookie that ends with its session is a lasting one. */
+  readonly isLasting?: boolean | undefined
 }
 
 export class BrowserCookies {
   readonly #settings: MiddlewareSettings
   readonly #request: IncomingRequest
-  readonly #lastingIn: SentCookies['lastingIn']
+  readonly #isLasting: boolean
   readonly #source: SentCookies['source']
   readonly #hasOneCookie: boolean
   /** True if the session's cookie has a position. That overrides the follow cookie, so the next write must remove it. */
@@ -94,21 +118,21 @@ export class BrowserCookies {
   /** The session as the request read it, or as its position was last sent to the browser. */
   #lastFollowed: CookieFields | undefined
 
-  /** True if the cookies that this request sets must end with the browser. */
-  #endsWithBrowser: boolean
-  /** True once the app has chosen that, or the opposite, in this request. */
+  /** The end of the cookies that this request sets. Undefined for the default, which depends on the store. */
+  #end: CookieEnd | undefined
+  /** True once the app has chosen it in this request. */
   #isEndChosen = false
 
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(
     settings: MiddlewareSettings,
-    { request, values, areDead, lastingIn, source, hasOneCookie = false }: SentCookies,
+    { request, values, areDead, isLasting = false, source, hasOneCookie = false }: SentCookies,
     found: Session | undefined,
   ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#request = request
-    this.#lastingIn = lastingIn
+    this.#isLasting = isLasting
     this.#source = source
     this.#hasOneCookie = hasOneCookie
     this.#hasOwnPosition = matchingCookie?.after !== undefined
@@ -122,20 +146,32 @@ export class BrowserCookies {
     this.#lastFollowed = this.#lastSent
     this.#needsSigning = matchingCookie?.needsSigning === true
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
-    this.#endsWithBrowser = matchingCookie
-      ? this.#renewedAt === BROWSER_END_MARKER
-      : found !== undefined && settings.adoptFrom?.endsWithBrowser?.(found.id) === true
+    if (matchingCookie) this.#end = endIn(matchingCookie.issuedAt ?? UNKNOWN_ISSUE_TIME)
+    else if (found) this.#end = settings.adoptFrom?.endsWithBrowser?.(found.id) ? 'browser' : 'session'
   }
 
-  get endsWithBrowser(): boolean {
-    return this.#endsWithBrowser
+  /** By default, a cookie outlasts the browser only if the region has its own idle timeout. */
+  get end(): CookieEnd {
+    if (this.#end !== undefined) return this.#end
+    const { store } = this.#source
+    return store === undefined || store.lifetimes?.().hasDefaultIdleTimeout ? 'browser' : 'session'
   }
 
-  /** Decides if the cookie ends with the browser, or lasts as long as its session. */
-  chooseEnd(endsWithBrowser: boolean): void {
-    if (endsWithBrowser !== this.#endsWithBrowser) this.forceResend()
-    this.#endsWithBrowser = endsWithBrowser
+  chooseEnd(end: CookieEnd): void {
+    if (end !== this.#end) this.forceResend()
+    this.#end = end
     this.#isEndChosen = true
+  }
+
+  /** Forgets the end that the previous user has chosen. A choice in this request stays. */
+  onUserLeft(): void {
+    if (!this.#isEndChosen) this.#end = undefined
+  }
+
+  /** Returns the lifetime of a lasting cookie. Undefined while the store is being opened. */
+  lastingMs({ idleTimeoutMs }: CookieFields): number | undefined {
+    const lifetimes = this.#source.store?.lifetimes?.()
+    return lifetimes && lifetimeMsFor(lifetimes, idleTimeoutMs)
   }
 
   /** True if the browser has a spare cookie that the main cookie overrides. */
@@ -146,30 +182,39 @@ export class BrowserCookies {
   /** Returns the cookie for a session that is not saved yet. The next response corrects its estimated lifetime. */
   issueBeforeSave(id: string, lifetimeMs: number | undefined, use: SessionUse): readonly string[] {
     this.forceResend()
-    return this.issue(this.#withLifetime({ id }, lifetimeMs), use)
+    return this.issue(this.#withLifetime({ id, idleTimeoutMs: lifetimeMs }, lifetimeMs), use)
   }
 
   /** Returns cookies for both ids of a login with an unknown outcome. The old id becomes the spare cookie. */
   issueBoth(newId: string, stored: CookieFields): readonly string[] {
     const { cookie, clock } = this.#settings
-    const lifetimeMs = this.#lastingIn?.store?.lifetimes().maxLifetimeMs ?? stored.expiresAt - clock.now()
+    const lifetimeMs = this.#isLasting ? this.lastingMs(stored) : stored.expiresAt - clock.now()
     const serialize = (id: string, { spare }: { spare: boolean }) =>
-      cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare, ...this.#browserEndOptions })
+      cookie.serializeAll(this.#withLifetime({ id }, lifetimeMs), { spare, ...this.#endOptions })
     this.#hasMainCookie = true
     this.#spareId = stored.id
     return [...serialize(newId, { spare: false }), ...serialize(stored.id, { spare: true })]
   }
 
-  /** The options that make a cookie end with the browser, if it must. */
-  get #browserEndOptions() {
-    return this.#endsWithBrowser ? { endsWithBrowser: true, issuedAt: BROWSER_END_MARKER } : undefined
+  /** The options that make a cookie carry its end, unless it ends with its session. */
+  get #endOptions() {
+    const { end } = this
+    if (end === 'session') return undefined
+    if (end !== 'browser') return { issuedAt: DEADLINE_OFFSET + end }
+    const isUndecided = this.#end === undefined && this.#source.store === undefined
+    return { endsWithBrowser: true, issuedAt: isUndecided ? UNDECIDED_MARKER : BROWSER_END_MARKER }
   }
 
   /** Describes a cookie whose expiry is not that of the stored session. `lastUsedAt` becomes its time of issue. */
-  #withLifetime({ id, written }: Pick<CookieFields, 'id' | 'written'>, lifetimeMs: number | undefined): CookieFields {
-    const lastUsedAt = this.#lastingIn ? LASTING_MARKER : UNKNOWN_ISSUE_TIME
-    const livesForMs = Math.min(lifetimeMs || MAX_COOKIE_MS, MAX_COOKIE_MS)
-    return { id, written, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt }
+  #withLifetime(
+    { id, written, idleTimeoutMs }: Pick<CookieFields, 'id' | 'written' | 'idleTimeoutMs'>,
+    lifetimeMs: number | undefined,
+  ): CookieFields {
+    const lastUsedAt = this.#isLasting ? LASTING_MARKER : UNKNOWN_ISSUE_TIME
+    const now = this.#settings.clock.now()
+    const { end } = this
+    const livesForMs = Math.min(typeof end === 'number' ? end - now : lifetimeMs || LONG_LIFETIME_MS, LONG_LIFETIME_MS)
+    return { id, written, idleTimeoutMs, expiresAt: now + livesForMs, livesForMs, lastUsedAt }
   }
 
   /** True if the session has been in use for half its idle timeout since the browser's cookie was set. */
@@ -182,9 +227,10 @@ export class BrowserCookies {
   needsUpdate({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
     const lastSent = this.#lastSent
     if (id !== lastSent?.id || this.#hasStaleSpare || this.#needsSigning) return true
-    if (this.#endsWithBrowser) return false
+    if (this.#renewedAt === UNDECIDED_MARKER) return true
+    if (this.end !== 'session') return false
     // A lasting cookie needs no renewal. An ordinary one, as another framework's adapter sets it, is replaced once.
-    if (this.#lastingIn) return this.#renewedAt !== LASTING_MARKER
+    if (this.#isLasting) return this.#renewedAt !== LASTING_MARKER
     return expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt
   }
 
@@ -195,12 +241,13 @@ export class BrowserCookies {
 
   /**
    * Records a logout. The main cookie then has no session to protect, so the next session may use it. That session does
-   * not inherit a cookie that ends with the browser.
+   * not inherit the cookie's end.
    * @param isRegenerated true to keep a choice that the app has made in this request
    */
   onLogout(isRegenerated: boolean): void {
     this.#needsSpare = false
-    this.#endsWithBrowser &&= isRegenerated && this.#isEndChosen
+    this.#isEndChosen &&= isRegenerated
+    this.onUserLeft()
   }
 
   /** Returns the `Set-Cookie` headers that bring the browser up to date with the request's session. */
@@ -214,9 +261,8 @@ export class BrowserCookies {
 
   /** Returns the headers that set this session's cookie and its position, or none if the browser's are already current. */
   issue(stored: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
-    const session = this.#lastingIn
-      ? this.#withLifetime(stored, this.#lastingIn.store?.lifetimes().maxLifetimeMs)
-      : stored
+    const hasOwnExpiry = this.#isLasting || typeof this.end === 'number'
+    const session = hasOwnExpiry ? this.#withLifetime(stored, this.lastingMs(stored)) : stored
     const position = (this.#settings.follow ?? mayHavePeers(this.#source.store)) ? session.written : undefined
     const hasMoved = hasWritten && position !== undefined && position !== this.#lastFollowed?.written
     if (hasMoved) this.#lastFollowed = session
@@ -228,7 +274,8 @@ export class BrowserCookies {
   #followCookie({ id, expiresAt, livesForMs }: CookieFields, position: string): string {
     const { cookie, clock } = this.#settings
     const now = clock.now()
-    const originalMaxAge = this.#endsWithBrowser ? undefined : Math.min(livesForMs ?? expiresAt - now, MAX_COOKIE_MS)
+    const originalMaxAge =
+      this.end === 'browser' ? undefined : Math.min(livesForMs ?? expiresAt - now, LONG_LIFETIME_MS)
     const scope = { ...cookie.attributes(null).options, originalMaxAge }
     return formatFollowCookie(followCookieName(cookie.name), { id, position }, scope, now)
   }
@@ -247,13 +294,13 @@ export class BrowserCookies {
       after: standIn ? standIn + (writePosition ?? '') : writePosition,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
-      ...this.#browserEndOptions,
+      ...this.#endOptions,
     })
     if (session.id !== this.#lastSent?.id) warnIfDiscarded(sessionCookies.at(-1)!, this.#request)
     // The session's cookie comes first, because some clients keep only one.
     const cookies = spare ? sessionCookies : [...sessionCookies, ...this.#clearSpare()]
     if (!hasChanged)
-      setPurpose(cookies, !this.#endsWithBrowser && this.#isRenewalOverdue ? 'overdue-renewal' : 'renewal')
+      setPurpose(cookies, this.end === 'session' && this.#isRenewalOverdue ? 'overdue-renewal' : 'renewal')
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session

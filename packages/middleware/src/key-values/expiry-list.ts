@@ -3,9 +3,9 @@
  * concurrent changes merge in all regions. A long list takes several sessions, its *pages*.
  *
  * A page is never ended, because that would drop an entry which another region is adding. For the same reason, every
- * page lasts for `session.maxLifetime`, whatever its entries need.
+ * page lasts for a whole maximum lifetime, even if its entries need less.
  */
-import { exactDuration, isSojournError, KEY_EXPIRY_FIELD, SojournError } from '@sojourn/core/internal'
+import { exactDuration, isSojournError, KEY_EXPIRY_FIELD, lifetimeMsFor, SojournError } from '@sojourn/core/internal'
 import { ignoring } from '../store/store-calls.js'
 import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey } from './key-sessions.js'
 import type { ValueSession } from './stored-value.js'
@@ -26,6 +26,8 @@ export type IsRemoved = (name: string, expiresAt: number) => boolean
 type ListedName = readonly [name: string, expiresAt: number]
 
 const entriesIn = ({ data }: ValueSession): ListedName[] => Object.entries(data.fields ?? {}) as ListedName[]
+
+const lastExpiryOf = (entries: readonly ListedName[]): number => Math.max(...entries.map(([, expiresAt]) => expiresAt))
 
 /** A list as it was read. Read it again after a change. */
 export class ExpiryList {
@@ -67,26 +69,30 @@ export class ExpiryList {
     const key = this.#key
     for (const page of this.#pages.values()) if (await this.#addTo(page, entries)) return
     for (let opened = 0; opened < MAX_NEW_PAGES; opened++) {
-      const page = await key.openShared(EMPTY_PAGE, key.sessions.lifetimes().maxLifetimeMs, [...this.#pages.values()])
+      const page = await key.openShared(EMPTY_PAGE, this.#lifeMsFor(entries), [...this.#pages.values()])
       this.#pages.set(page.id, page)
       if (await this.#addTo(page, entries)) return
     }
     throw new SojournError('SESSION_TOO_LARGE', "a user's list of logins fits no session. Raise limits.maxSessionBytes")
   }
 
+  /** Returns the lifetime of a page with these entries. */
+  #lifeMsFor(entries: readonly ListedName[]): number {
+    return lifetimeMsFor(this.#key.sessions.lifetimes(), lastExpiryOf(entries) - this.#readAt)
+  }
+
   /** Returns false if the page is full, has gone, or cannot live as long as the entries. */
   async #addTo(page: ValueSession, entries: readonly ListedName[]): Promise<boolean> {
     const key = this.#key
     if (isFromEarlierVersion(page) || Object.keys(page.data.fields ?? {}).length >= MAX_PAGE_ENTRIES) return false
-    const { maxLifetimeMs } = key.sessions.lifetimes()
-    const lastExpiry = Math.max(...entries.map(([, expiresAt]) => expiresAt))
-    const neededUntil = Math.min(lastExpiry, this.#readAt + maxLifetimeMs - LIFETIME_TOLERANCE_MS)
-    if (page.expiresAt < neededUntil && !(await key.prolong(page, EMPTY_PAGE, maxLifetimeMs))) return false
+    const lifeMs = this.#lifeMsFor([...entriesIn(page), ...entries])
+    const neededUntil = Math.min(lastExpiryOf(entries), this.#readAt + lifeMs - LIFETIME_TOLERANCE_MS)
+    if (page.expiresAt < neededUntil && !(await key.prolong(page, EMPTY_PAGE, lifeMs))) return false
     try {
       const written = await key.sessions.update(
         page.id,
         { fields: Object.fromEntries(entries) },
-        { idleTimeout: exactDuration(maxLifetimeMs) },
+        { idleTimeout: exactDuration(lifeMs) },
       )
       this.#pages.set(page.id, written)
       return true

@@ -23,6 +23,11 @@ const isUnanswered = (error: unknown): error is SojournError =>
 export class KeyCallOrder {
   readonly #queues = new Map<string, KeyQueue>()
 
+  /** Resolves when the writes that are open now have settled. */
+  async settled(): Promise<void> {
+    await Promise.all([...this.#queues.values()].map(({ afterWrites }) => afterWrites))
+  }
+
   /**
    * Runs a read after the key's earlier writes, and a write after all its earlier calls. If the store turns out to be
    * unavailable, the calls that wait fail with it, because their timeouts would otherwise add up.

@@ -5,38 +5,38 @@
 import {
   isSojournError,
   KEY_EXPIRY_FIELD,
+  longestLifetimeMs,
+  refuseOption,
   SojournError,
+  type StoredSession,
   unitWarning,
-  warnOnce,
 } from '@sojourn/core/internal'
 import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
 import { SessionsSource } from '../store/opening.js'
 import type { ResilientSessions } from '../store/store-calls.js'
 import { type Entries, ExpiryList, type IsRemoved } from './expiry-list.js'
-import { currentTime, SessionsOfKey } from './key-sessions.js'
+import { currentTime, MAX_PARALLEL_CALLS, SessionsOfKey } from './key-sessions.js'
 import { type KeyContent, KeyValue, type OnMiss } from './key-value.js'
 import { asFields, asText, decodeValue, type ValueSessionData } from './stored-value.js'
 
 const MAX_LISTED_KEYS = 10_000
 
 /**
- * Returns the life of a value in milliseconds, and warns if no session can last that long.
+ * Returns the life of a value in milliseconds.
  * @param ttl in seconds. Without one, the value expires like an unused session
- * @throws INVALID_OPTION
+ * @throws INVALID_OPTION if no session can last that long
  */
 const lifeMsOf = (sessions: ResilientSessions, ttl: number | undefined): number => {
-  const { idleTimeoutMs, maxLifetimeMs } = sessions.lifetimes()
-  if (ttl === undefined) return Math.min(idleTimeoutMs, maxLifetimeMs)
-  if (!(ttl > 0)) throw new SojournError('INVALID_OPTION', `ttl: is ${ttl}. Give a positive number of seconds`)
+  const lifetimes = sessions.lifetimes()
+  if (ttl === undefined) return Math.min(lifetimes.idleTimeoutMs, lifetimes.maxLifetimeMs)
+  if (!(ttl > 0)) refuseOption('ttl', `is ${ttl}. Give a positive number of seconds`)
   const askedMs = Math.ceil(ttl * 1_000)
-  if (askedMs <= maxLifetimeMs) return askedMs
-  const hasTtl = Number.isFinite(ttl)
-  const asked = hasTtl ? `has a ttl of ${ttl} seconds` : 'such as an API key has no ttl'
-  warnOnce(
-    hasTtl ? 'SOJOURN_TTL' : 'SOJOURN_NO_TTL',
-    `a stored value ${asked}, but expires after the region's session.maxLifetime of ${maxLifetimeMs / 1_000} seconds. Raise that, or keep such values in your database`,
+  const longestMs = longestLifetimeMs(lifetimes)
+  if (askedMs <= longestMs) return askedMs
+  return refuseOption(
+    'ttl',
+    `is ${ttl} seconds, and no value lasts longer than ${longestMs / 1_000}. Give less, set a longer session.maxLifetime in the region, or keep the value in your database`,
   )
-  return maxLifetimeMs
 }
 
 /** The keys of one adapter. */
@@ -60,6 +60,11 @@ export class KeyValues {
   /** True if the option `deletedFor` is set. */
   get guardsDeletions(): boolean {
     return this.#settings.deletedFor > 0
+  }
+
+  /** Returns the longest time to live that a value can have, in seconds. */
+  async longestTtl(): Promise<number> {
+    return Math.floor(longestLifetimeMs((await this.source.get()).lifetimes()) / 1_000)
   }
 
   /** Returns the key in its namespace. */
@@ -99,6 +104,7 @@ export class KeyValues {
     const lifeMs = lifeMsOf(sessions, ttl || undefined)
     const labels = {
       ...(this.#settings.listed && { key: this.#nameOf(key) }),
+      base: this.#settings.base,
       isTimed: Boolean(ttl),
       [KEY_EXPIRY_FIELD]: ttl ? currentTime(sessions) + lifeMs : null,
     }
@@ -170,6 +176,26 @@ export class KeyValues {
     return this.#valueOf(sessions, key).increment(lifeMsOf(sessions, ttl), by)
   }
 
+  /** Deletes all values that this region has. It reads every session, and needs no names of keys. */
+  async clear(): Promise<void> {
+    const sessions = await this.source.get()
+    const found: StoredSession[] = []
+    const remove = ({ handle, data }: StoredSession) => {
+      // Only a key's name lets it reject new values, with `deletedFor`.
+      const { key } = data as ValueSessionData
+      return key === undefined ? sessions.endHandle(handle) : this.delete(key.slice(this.#nameOf('').length))
+    }
+    const removeFound = () => Promise.all(found.splice(0).map(remove))
+    for await (const session of sessions.sessions()) {
+      const { base, key } = session.data as ValueSessionData
+      const isOwn =
+        base === undefined ? typeof key === 'string' && key.startsWith(this.#nameOf('')) : base === this.#settings.base
+      if (isOwn && KEY_EXPIRY_FIELD in session.data) found.push(session)
+      if (found.length === MAX_PARALLEL_CALLS) await removeFound()
+    }
+    await removeFound()
+  }
+
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
   async keys(prefix = ''): Promise<string[]> {
     if (!this.#settings.listed)
@@ -187,9 +213,9 @@ export class KeyValues {
   }
 }
 
-/** Tells a user of unstorage that a value will expire, although nobody has asked for that. */
-export const warnOfUntimedValue = (): void =>
-  warnOnce(
-    'SOJOURN_VALUE_EXPIRES',
-    'sojournDriver got a value without a ttl. Unlike in other drivers, it expires when it is unused for session.idleTimeout, and after session.maxLifetime at the latest. Keep lasting data, such as the users and accounts of Auth.js, in a database, and give other values a ttl',
+/** Refuses a value that its library expects to last, because it would be lost in silence. @throws INVALID_OPTION */
+export const refuseUntimedValue = (adapter: string): never =>
+  refuseOption(
+    'ttl',
+    `a value has none, but every value in Sojourn expires. Keep lasting data, such as users, accounts and API keys, in a database. For other values, give ${adapter} the option ttl, in seconds`,
   )

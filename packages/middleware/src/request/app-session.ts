@@ -115,7 +115,11 @@ export interface SessionOwner {
   lockable(): Lockable
   /** @param keep set by `regenerate`: the names of the fields to carry over to the new session */
   destroy(keep?: readonly string[], quorum?: WriteOptions): Promise<void>
-  remember(duration: Duration | 'default' | false): void
+  remember(duration: Duration | false): void
+  /** The time at which the session ends even if it is in use, if the app has set one. */
+  readonly deadline: number | undefined
+  /** Sets that time, in milliseconds since the epoch. */
+  endAt(deadline: number): void
 }
 
 /**
@@ -391,13 +395,4 @@ const defineFlashAccessor = (session: object, messages: FlashMessages): void => 
     get: () => createFlashMember(session, messages),
     set: (value) => overrideMember(session, 'flash', value),
   })
-}
-
-/** Warns of the field `maxAge`, from which koa-session takes a lifetime. Here, it is only data. */
-export const warnOfMaxAge = (session: { readonly maxAge?: unknown } | null | undefined): void => {
-  if (session?.maxAge !== undefined)
-    warnOnce(
-      'SOJOURN_MAX_AGE',
-      'session.maxAge is ordinary data here, and sets no lifetime. Call session.remember() for that',
-    )
 }

@@ -14,6 +14,7 @@ import {
   isUnreadableRecord,
   LazySession,
   type Lifetimes,
+  LONG_LIFETIME_MS,
   type MaybePromise,
   parseDuration,
   rejectOnThrow,
@@ -22,7 +23,7 @@ import {
   type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
-import { BrowserCookies, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
+import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { isRenewal, ONLY_PRIVATE } from '../cookies/cookie-purpose.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
@@ -79,7 +80,7 @@ export interface RequestSessionOptions extends SentCookies {
 /** The lifetime of the session that `regenerate` has ended. */
 interface PreviousLifetime {
   readonly idleTimeoutMs: number | undefined
-  readonly endsWithBrowser: boolean
+  readonly cookieEnd: CookieEnd
   /** Returns true once the new session has all fields of that one. */
   readonly isDataKept: () => boolean
 }
@@ -180,7 +181,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const previous = this.#previousLifetime
     if (previous === undefined || this.#saver.idleTimeout !== undefined || !previous.isDataKept()) return
     this.#saver.idleTimeout = previous.idleTimeoutMs
-    this.#browserCookies.chooseEnd(previous.endsWithBrowser)
+    this.#browserCookies.chooseEnd(previous.cookieEnd)
   }
 
   get sessions(): OpenSessions {
@@ -245,7 +246,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** The store's default idle timeout and maximum lifetime. Undefined while the store is being opened. */
-  get #lifetimes(): Lifetimes | undefined {
+  get lifetimes(): Lifetimes | undefined {
     const sessions = this.sessions()
     if (!isThenable(sessions)) return sessions.lifetimes?.()
     // The next save reports a failure to open.
@@ -255,20 +256,37 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   get idleTimeoutMs(): number | undefined {
     const { idleTimeout, live: stored } = this.#saver
+    if (this.deadline !== undefined) return Math.max(1, this.deadline - this.settings.clock.now())
     if (typeof idleTimeout === 'number') return idleTimeout
     const storedTimeoutMs =
       idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
-    return storedTimeoutMs ?? this.#lifetimes?.idleTimeoutMs
+    return storedTimeoutMs ?? this.lifetimes?.idleTimeoutMs
   }
 
   get endsWithBrowser(): boolean {
-    return this.#browserCookies.endsWithBrowser
+    return this.#browserCookies.end === 'browser'
   }
 
-  remember(duration: Duration | 'default' | false): void {
-    const isDefault = duration === 'default' || duration === false
-    this.#saver.idleTimeout = isDefault ? 'default' : parseDuration(duration, 'idleTimeout')
-    this.#browserCookies.chooseEnd(duration === false)
+  get deadline(): number | undefined {
+    const { end } = this.#browserCookies
+    return typeof end === 'number' ? end : undefined
+  }
+
+  endAt(deadline: number): void {
+    const now = this.settings.clock.now()
+    const end = Math.floor(Math.min(deadline, now + LONG_LIFETIME_MS))
+    this.#saver.idleTimeout = Math.max(1, Math.ceil(end - now))
+    this.#browserCookies.chooseEnd(end)
+  }
+
+  /** Returns true if a save of this data would start a session, or log a user in. */
+  startsWith(data: object): boolean {
+    return this.id === undefined || ['login', 'switch'].includes(this.#saver.loginChangeTo(snapshotOf(data).data))
+  }
+
+  remember(duration: Duration | false): void {
+    this.#saver.idleTimeout = duration === false ? 'default' : parseDuration(duration, 'idleTimeout')
+    this.#browserCookies.chooseEnd(duration === false ? 'browser' : 'session')
   }
 
   /** Renews the session in the background, if that is due. */
@@ -387,7 +405,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const replaced = this.#replaceSessionObject(keep ?? [])
     this.#previousLifetime = keep && {
       idleTimeoutMs: previousSaver.live && this.idleTimeoutMs,
-      endsWithBrowser: this.endsWithBrowser,
+      cookieEnd: this.#browserCookies.end,
       isDataKept: () => fields.length > 0 && fields.every((key) => keep.includes(key) || replaced?.isCopied(key)),
     }
     this.#saver = new Saver(this, ENDED)
@@ -453,15 +471,17 @@ export class RequestSession implements SessionOwner, SaverContext {
     const saver = this.#saver
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
-    const mayOnlyRenew = this.queue.isIdle && !quorum
+    const needsSuccessor = !isLate && saver.needsLongerLife
+    const mayOnlyRenew = this.queue.isIdle && !quorum && !needsSuccessor
     if (mayOnlyRenew && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data))
       return this.queue.run(renew)
     const next = snapshotOf(sessionObject, undefined, saver.base)
+    if (this.#hasUserLeft(next.data)) this.#browserCookies.onUserLeft()
     if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.ids.idFor(next.data)
     const id = saver.ids.takeReserved(next.data)
     const write = () => {
       // Compare again when this save's turn comes, because the saves before it may have stored the same data.
-      const isStored = !id && (isLate || !mayOnlyRenew) && hasSameData(next.data, saver.base.data)
+      const isStored = !id && !needsSuccessor && (isLate || !mayOnlyRenew) && hasSameData(next.data, saver.base.data)
       if (isStored) return quorum ? saver.confirm() : renew()
       const isLogout = this.#options.unusedCookie && saver.loginChangeTo(next.data) === 'logout'
       const written = this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))
@@ -473,6 +493,12 @@ export class RequestSession implements SessionOwner, SaverContext {
       await write()
       saver.checkStored()
     })
+  }
+
+  /** Returns true if the data no longer has the session's user. */
+  #hasUserLeft(next: Data): boolean {
+    const saver = this.#saver
+    return saver.live?.subject !== undefined && ['logout', 'switch'].includes(saver.loginChangeTo(next))
   }
 
   /** Runs a write under the lock of `withLock` or of the whole request, if there is one. */
@@ -580,7 +606,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
     const stored = this.#saver.live
-    return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : []
+    return stored ? this.#issueBeforeSave(stored.id, this.#browserCookies.lastingMs(stored), this.#saver.base.data) : []
   }
 
   /** Like {@link renew}, but also prepares the request for {@link closeAhead}. */

@@ -17,6 +17,8 @@ import {
   isSojournError,
   isThenable,
   LazySession,
+  type Lifetimes,
+  lifetimeMsFor,
   type MaybePromise,
   type Random,
   type Session,
@@ -45,7 +47,7 @@ import { isSmall } from './small-data.js'
 import { type LoginOptions, loginIn } from './subject.js'
 import { ownSuccessor, successorOf } from './successor.js'
 import { changeTracked, createTracked, type Tracked, writeTracked } from './tracked-writes.js'
-import { chooseWrite, type IdChange } from './write-choice.js'
+import { chooseWrite, type IdChange, type SessionChange } from './write-choice.js'
 
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
@@ -75,6 +77,12 @@ export interface SaverContext {
   readonly isJson?: boolean
   /** True if a change must wait for the linked regions, because the browser's next request cannot name it. */
   readonly awaitsLinks?: boolean
+  /** The time at which the session must end even if it is in use, if the app has set one. */
+  readonly deadline?: number | undefined
+  /** The idle timeout that the app has asked for until now, if the stored one may differ from it. */
+  readonly previousIdleTimeoutMs?: number | undefined
+  /** The store's default timeouts. Undefined while it is being opened. */
+  readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Called with SESSION_EXISTS if the id of a new session is or was in use. It may throw a more helpful error. */
@@ -181,6 +189,19 @@ export class Saver {
     return this.pinnedId !== undefined && this.pinnedId === this.live?.id
   }
 
+  /**
+   * True if the app has asked for an idle timeout that the stored session's lifetime would cut short. Other regions may
+   * forget a session after that lifetime, so it cannot be extended, and the data must move to a successor.
+   */
+  get needsLongerLife(): boolean {
+    const { live, idleTimeout } = this
+    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession) || this.#isPinned) return false
+    const previousMs = this.#context.previousIdleTimeoutMs ?? live.idleTimeoutMs
+    if (previousMs === undefined || idleTimeout <= previousMs) return false
+    const { lifetimes } = this.#context
+    return lifetimes !== undefined && lifetimeMsFor(lifetimes, idleTimeout) > lifetimeMsFor(lifetimes, previousMs)
+  }
+
   userIn(data: Data): string | undefined {
     return userIn(data, this.#context.settings)
   }
@@ -200,6 +221,7 @@ export class Saver {
     const { clock } = this.#context.settings
     // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
     const isRenewed =
+      (idleTimeout === undefined && this.#context.deadline !== undefined) ||
       (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !mustConfirm) return
@@ -273,7 +295,8 @@ export class Saver {
    * @param isLate true if the response's headers have been sent
    */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
-    const change = this.loginChangeTo(next.data)
+    const loginChange = this.loginChangeTo(next.data)
+    const change = loginChange === 'none' && this.needsLongerLife ? 'extension' : loginChange
     if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true
     if (isLate && this.live && change === 'login') this.#hasLateLogin = true
     const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
@@ -292,7 +315,7 @@ export class Saver {
       case 'bind':
         return queue.asOneWrite(() => this.#bind(this.live!, next))
       case 'copy':
-        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up'))
+        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up' || change === 'extension'))
       case 'log out':
         return queue.asOneWrite(() => this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate)))
       case 'drop':
@@ -307,7 +330,7 @@ export class Saver {
   }
 
   /** Returns the way in which this save can change the session's id. */
-  #idChangeFor(data: Data, change: LoginChange, id: string | undefined, isLate: boolean): IdChange {
+  #idChangeFor(data: Data, change: SessionChange, id: string | undefined, isLate: boolean): IdChange {
     if (isLate || this.#hasRefusedLogin || (change === 'step-up' && this.#isPinned)) return 'too late'
     // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
     if (id !== undefined && id !== idIn(this.state)) return 'new session'
@@ -343,7 +366,8 @@ export class Saver {
     first = ownSuccessor(next),
     predecessor?: Session,
   ): Promise<void> {
-    const login = this.#loginOptionsFor(next)
+    const isExtension = predecessor !== undefined && this.needsLongerLife && this.loginChangeTo(next.data) === 'none'
+    const login = isExtension ? this.#sameLoginAs(predecessor, next) : this.#loginOptionsFor(next)
     // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
     const id = chosenId ?? (login && this.ids.forNewSession())
     // An open store is called at once, so that a `destroy` which the app calls next cannot overtake the creation.
@@ -439,8 +463,8 @@ export class Saver {
 
   /**
    * Logs in to a new session, the successor, and only then ends the previous one. So a login that fails loses nothing.
-   * @param isDependent true for a step-up, in which the same user logs in again. It rests on the earlier login, so a
-   * logout of that ends the successor, too
+   * @param isDependent true for a step-up, in which the same user logs in again, and for an extension. It rests on the
+   * earlier login, so a logout of that ends the successor, too
    */
   async #copy(next: Snapshot, id: string | undefined, isDependent: boolean): Promise<void> {
     const { sessions, settings, queue } = this.#context
@@ -508,6 +532,12 @@ export class Saver {
     return login && { ...login, device: this.#context.device() ?? null }
   }
 
+  /** Like {@link #loginOptionsFor}, for a successor that is no new login, and so must not look like a recent one. */
+  #sameLoginAs({ auth, device }: Session, next: Snapshot) {
+    const login = this.#loginOptionsFor(next)
+    return login && { ...login, auth: { ...login.auth, ...auth }, device: device ?? login.device }
+  }
+
   /** Returns the options of a write. Empty lists are left out, so that they are neither checked nor sent. */
   #replaceOptions(sessions: ResilientSessions) {
     const { counters, atomic, merge } = this.#context.settings
@@ -520,6 +550,9 @@ export class Saver {
   }
 
   #idleTimeoutMs(sessions: ResilientSessions): number | undefined {
+    const { deadline, settings } = this.#context
+    // Every write renews the session, so each gets only the time that is left.
+    if (deadline !== undefined) return Math.max(1, Math.ceil(deadline - settings.clock.now()))
     return this.idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : this.idleTimeout
   }
 }

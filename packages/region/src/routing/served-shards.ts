@@ -92,7 +92,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   }
 
   override lifetimes(): Lifetimes {
-    return this.#settings.lifetimes
+    return this.#settings.lifetimes.current
   }
 
   override now(): number {

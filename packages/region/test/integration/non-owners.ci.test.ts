@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { systemClock } from '@sojourn/core'
 import { openRegion, type Region, type RegionOptions, visitRegion } from '@sojourn/region'
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
 import { memorySink } from '#support/services/memory-sink.js'
@@ -97,7 +97,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
 
   it('[GUEST-10] an idle timeout travels with the call, and does not decide where shards run', async () => {
     const { enter } = await directory()
-    const [long, usual] = [await enter(APP), await enter({ ...APP, session: {} })]
+    const [long, usual] = [await enter(APP), await enter({ ...APP, session: { idleTimeout: '30m' } })]
     await untilRunning([long, usual], [2, 2])
     const hoursAt = async (region: Region, options = {}) => {
       const made = await Promise.all(
@@ -114,18 +114,15 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     expect(await hoursAt(await enter({ ...APP, session: {}, processes: { runsShards: false } }))).toEqual([24])
   })
 
-  it("[GUEST-10] a job that lacks the app's idle timeout warns once, unless it runs no shards", async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const warnings = () =>
-      warn.mock.calls.filter(([, options]) => Object(options).code === 'SOJOURN_IDLE_TIMEOUT_DIFFERS')
-    const { enter, visit } = await directory()
+  it("[GUEST-10] a job without an idle timeout takes the app's, for as long as the app runs", async () => {
+    const { enter } = await directory()
     const app = await enter(APP)
-    const caller = await enter({ ...APP, session: {}, processes: { runsShards: false } })
-    await expectStaying([app, caller, await visit()], [4, 0, 0])
-    expect(warnings()).toEqual([])
-    await untilRunning([app, await enter({ ...APP, session: {} })], [2, 2])
-    expect(warnings()).toEqual([[expect.stringContaining('runsShards: false'), expect.anything()]])
+    const job = await enter({ ...APP, session: {} })
+    expect(job.lifetimes()).toEqual(app.lifetimes())
+    expect(await job.create({})).toHaveProperty('idleTimeoutMs', 24 * HOUR_MS)
+    await app.close()
+    await untilRunning([job], [4])
+    expect(job.lifetimes()).toMatchObject({ idleTimeoutMs: HOUR_MS / 2, hasDefaultIdleTimeout: true })
   })
 
   it('a process with different settings does not take the only shard, however many processes share them', async () => {

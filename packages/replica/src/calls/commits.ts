@@ -25,6 +25,7 @@ import {
   type LiveRecord,
   LOST_RECORD_TEXT,
   type LoginInfo,
+  longestLifetimeMs,
   type MaybePromise,
   matchSecret,
   NO_SESSION,
@@ -388,7 +389,8 @@ export class Commits {
 
   decideEnd(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
     const { settings, store } = this.#runtime
-    return endSession(record, now, { key, reason, author: store.actor, maxLifetimeMs: settings.maxLifetimeMs })
+    const maxLifetimeMs = longestLifetimeMs(settings.lifetimes)
+    return endSession(record, now, { key, reason, author: store.actor, maxLifetimeMs })
   }
 
   /** Wraps a stored entry in the session object that callers receive. */

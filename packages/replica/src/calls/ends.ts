@@ -169,7 +169,8 @@ export class Ends {
     const { store, settings, clock } = this.#runtime
     const timestamp = nextTimestamp(undefined, clock.now(), store.actor)
     const except = [{ key, since: known.identity?.authentication?.timestamp }]
-    const entry = { timestamp, reason, except, retainUntil: timestamp.time + settings.maxLifetimeMs }
+    const retainUntil = Math.max(timestamp.time + settings.lifetimes.maxLifetimeMs, known.limit.retainUntil)
+    const entry = { timestamp, reason, except, retainUntil }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
       if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)

@@ -23,7 +23,7 @@ export const reportReuse = (context: AutomaticEndsContext, key: SessionKey): voi
 /** Ends a session that is stored here. Resolves when the end is in the journal. */
 export const endAutomatically = async (context: ReplicaContext, key: SessionKey, reason: EndReason): Promise<void> => {
   const { store, clock, settings } = context
-  const { maxLifetimeMs } = settings
+  const { maxLifetimeMs } = settings.lifetimes
   const committed = await store.transact(key, (reading) => {
     const isLive = reading.state === 'held' && reading.record.kind === 'live'
     if (!isLive) return NO_SESSION

@@ -29,6 +29,7 @@ import {
   isFarAhead,
   isVisible,
   joinRecords,
+  LONG_LIFETIME_MS,
   NO_SESSION,
   providerSessionOf,
   providerSubjectOf,
@@ -36,6 +37,7 @@ import {
   sameRecord,
   sessionOfIdEnd,
   Task,
+  withRetention,
   yieldToLoop,
 } from '@sojourn/core/internal'
 import type { Commit, RecordRead } from '@sojourn/store'
@@ -287,6 +289,7 @@ export class Subjects {
     this.#scopesToCheck.delete(scope)
     try {
       await this.#recordProviderSession(scope)
+      if (this.#scopesOfPeers.has(scope)) await this.#prolongCutoff(scope)
       await this.#applyCutoff(scope)
       if (this.#scopesOfPeers.has(scope)) await this.#endFutureLogins(scope)
       await this.#enforceLimit(scope)
@@ -311,6 +314,24 @@ export class Subjects {
     })
     await committed.done
     if (this.#providerLogins.get(session) === login) this.#providerLogins.delete(session)
+  }
+
+  /**
+   * Keeps a peer's cutoff until this region's longest session has expired. A peer that has no long sessions itself, such
+   * as one of 0.10.0, keeps it for only 30 days. A region that is partitioned for longer would then miss the logout.
+   */
+  async #prolongCutoff(scope: SubjectHash): Promise<void> {
+    const { store, settings } = this.#context
+    if (!settings.lifetimes.hasDefaultLifetime) return
+    const committed = await store.transact(cutoffKey(scope), (reading) => {
+      if (reading.state !== 'held' || reading.record.kind !== 'ended' || !reading.record.cutoff) return NO_SESSION
+      const { record } = reading
+      const cutoff = withRetention(reading.record.cutoff, LONG_LIFETIME_MS)
+      if (cutoff === record.cutoff) return NO_SESSION
+      const retainUntil = Math.max(record.end.retainUntil, ...cutoff.entries.map((entry) => entry.retainUntil))
+      return { next: { ...record, end: { ...record.end, retainUntil }, cutoff }, item: undefined, event: undefined }
+    })
+    await committed.done
   }
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */

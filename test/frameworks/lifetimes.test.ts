@@ -1,0 +1,240 @@
+/** A session and its cookie last as long as the app has asked, on every way to the store. */
+import type { AnyData } from '@sojourn/core'
+import type { ReplicaOptions } from '@sojourn/replica'
+import { secondaryStorage } from 'sojourn/better-auth'
+import { createSojournSessionStorage } from 'sojourn/react-router'
+import { sojournDriver } from 'sojourn/unstorage'
+import { afterEach, describe, expect, it } from 'vitest'
+import { Browser } from '#support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { closeOpened, serve } from '#support/adapters/express-app.js'
+import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
+import { SECRET, steppedClock } from '#support/regions/region.js'
+import { Opened } from '#support/regions/serve.js'
+import { withRegions } from '#support/simulation/virtual-regions.js'
+
+const MINUTE_MS = 60_000
+const DAY_MS = 86_400_000
+const DEFAULTS = { session: {} }
+const { subject } = CONTRACT_OPTIONS
+
+const opened = new Opened()
+afterEach(() => closeOpened().then(() => opened.close()))
+
+/** Returns the `Max-Age` of the first cookie in seconds, or undefined if it ends with the browser. */
+const maxAgeIn = (cookies: string | string[]) => Number(/Max-Age=(\d+)/.exec([cookies].flat()[0]!)?.[1]) || undefined
+
+const ROUTES: Record<string, Handler> = {
+  '/': ({ session }) => session.user ?? null,
+  '/cart': ({ session }) => void Object.assign(session, { cart: 1 }),
+  '/login': ({ session, query }) => {
+    session.user = query.user ?? 'ada'
+    if (query.days) session.cookie.maxAge = query.days * DAY_MS
+  },
+  '/remember': ({ session }) => void Object.assign(session.cookie, { maxAge: 60 * DAY_MS }),
+}
+
+describe.each([
+  ['the middleware', 'its region'],
+  ['the middleware', 'a client'],
+  ['SojournStore', 'its region'],
+  ['SojournStore', 'a client'],
+])('%s with %s', (way, place) => {
+  const visitor = async (session: ReplicaOptions['session'] = {}, options: object = { subject }) => {
+    const clock = steppedClock()
+    const { replica, url: serverUrl } = await opened.serve({ region: { session, secret: SECRET, ports: { clock } } })
+    const sessions = place === 'a client' ? await opened.connect({ url: serverUrl }) : replica
+    const answering = Object.entries(ROUTES).map(([path, route]) => [
+      path,
+      (req: AnyData, res: AnyData) => res.json(route(req, res, undefined) ?? null),
+    ])
+    const { url } =
+      way === 'SojournStore'
+        ? await serve(sessions, Object.fromEntries(answering), { clock, ...options })
+        : await sessionApp(ROUTES, { sessions, clock, subject: undefined, ...options })
+    const browser = new Browser()
+    const get = (path: string) => browser.json('GET', url + path)
+    /** Visits every ten days, and returns the day of the first visit without a user. */
+    const dayOfLogout = async (limit: number) => {
+      for (let day = 10; day <= limit; day += 10) {
+        clock.advance(10 * DAY_MS)
+        if ((await get('/')) === null) return day
+      }
+      return undefined
+    }
+    return { get, dayOfLogout, clock, replica }
+  }
+
+  it.each([
+    [{}, 60, undefined],
+    [{}, 30, 30],
+    [{ maxLifetime: '30d' } as const, 60, 30],
+  ])('[EXP-7] with the options %j, an active login for %i days ends on day %s', async (session, days, end) => {
+    const { get, dayOfLogout } = await visitor(session)
+    await get('/cart')
+    await get(`/login?days=${days}`)
+    expect(await dayOfLogout(70)).toBe(end)
+  })
+
+  it.each([{ subject }, {}])('[WEB-86] a stored session that asks for 60 days gets one successor', async (options) => {
+    const { get, dayOfLogout, clock, replica } = await visitor({}, options)
+    const logins = async () => {
+      const auths = []
+      for await (const { auth } of replica.sessionsOf('ada')) auths.push(auth)
+      return auths
+    }
+    await get('/login')
+    const before = await logins()
+    clock.advance(MINUTE_MS)
+    for (let count = 0; count < 2; count++) await get('/remember')
+    expect(await logins()).toEqual(before)
+    expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 1 })
+    expect(await dayOfLogout(40)).toBeUndefined()
+  })
+
+  it.each([
+    [{}, way === 'SojournStore' ? 'ada' : null],
+    [{ idleTimeout: '30m' } as const, null],
+  ])('[EXPR-6] with the options %j and no maxAge, the user after 23 hours is %s', async (session, user) => {
+    const { get, clock } = await visitor(session)
+    await get('/login')
+    clock.advance(23 * 60 * MINUTE_MS)
+    expect(await get('/')).toBe(user)
+  })
+})
+
+describe('the cookie of the middleware', () => {
+  const visitor = async (routes: Record<string, Handler> = {}) => {
+    const { url, clock } = await sessionApp({ ...ROUTES, ...routes }, { region: DEFAULTS })
+    const browser = new Browser()
+    const cookiesOf = async (path: string) => (await browser.request('GET', url + path)).headers.getSetCookie()
+    return { cookiesOf, clock, json: (path: string) => browser.json('GET', url + path) }
+  }
+
+  it('[WEB-31] ends with the browser by default, also after a user who was remembered', async () => {
+    const { cookiesOf } = await visitor()
+    expect(maxAgeIn(await cookiesOf('/login'))).toBeUndefined()
+    expect(maxAgeIn(await cookiesOf('/login?days=1'))).toBeGreaterThanOrEqual(86_400)
+    expect(maxAgeIn(await cookiesOf('/login?user=bob'))).toBeUndefined()
+  })
+
+  it('[WEB-85] ends at a date, although requests read and write, unless the app moves that', async () => {
+    const { cookiesOf, clock, json } = await visitor({
+      '/refresh': ({ session }) => {
+        session.user = 'ada'
+        session.cookie.expires = new Date(clock.now() + 60 * MINUTE_MS)
+      },
+    })
+    await cookiesOf('/refresh')
+    clock.advance(50 * MINUTE_MS)
+    expect(maxAgeIn(await cookiesOf('/refresh'))).toBe(3_600)
+    for (const path of ['/cart', '/']) {
+      clock.advance(29 * MINUTE_MS)
+      expect(await cookiesOf(path)).toEqual([])
+    }
+    expect(await json('/')).toBe('ada')
+    clock.advance(2 * MINUTE_MS)
+    expect(await json('/')).toBeNull()
+  })
+})
+
+describe("React Router's storage", () => {
+  const visitor = async (region: Parameters<typeof regionOfTest>[0]) => {
+    const { sessions, clock } = await regionOfTest(region)
+    const { getSession, commitSession } = createSojournSessionStorage({ sessions, clock, ...CONTRACT_OPTIONS })
+    let cookie = ''
+    const commit = async (data: object, options?: object) => {
+      const session = await getSession(cookie.split(';')[0])
+      for (const [name, value] of Object.entries(data)) session.set(name, value)
+      cookie = await commitSession(session, options)
+      return maxAgeIn(cookie)
+    }
+    return { commit, clock }
+  }
+
+  it('[WEB-31] lets a cookie outlast the browser only for a login with a maxAge', async () => {
+    const { commit } = await visitor(DEFAULTS)
+    expect(await commit({ user: 'ada' })).toBeUndefined()
+    await commit({}, { maxAge: 60 * 86_400 })
+    expect(await commit({ theme: 'dark' }, { maxAge: undefined })).toBe(400 * 86_400)
+    expect(await commit({ user: 'bob' })).toBeUndefined()
+  })
+
+  it("[WEB-31] follows the region's idle timeout, unless a login has `maxAge: undefined`", async () => {
+    const { commit } = await visitor({ session: { idleTimeout: '7d' } })
+    expect(await commit({ cart: 1 })).toBe(30 * 86_400)
+    expect(await commit({ user: 'ada' }, { maxAge: undefined })).toBeUndefined()
+  })
+
+  it('[WEB-85] keeps a deadline at later commits', async () => {
+    const { commit, clock } = await visitor(DEFAULTS)
+    expect(await commit({ user: 'ada' }, { expires: new Date(clock.now() + 60 * MINUTE_MS) })).toBe(3_600)
+    clock.advance(40 * MINUTE_MS)
+    expect(await commit({ theme: 'dark' })).toBe(1_200)
+  })
+})
+
+describe('a logout everywhere', () => {
+  it.each([
+    ['long sessions', {}],
+    ['only short sessions', { maxLifetime: '30d' } as const],
+  ])('[CUT-6] of a region with %s outlasts a partition of 100 days', async (_, session) => {
+    const clock = steppedClock()
+    await withRegions(['eu', 'us', 'ap'], { seed: 1, ports: { clock }, each: { eu: { session } } }, async (regions) => {
+      await regions.cutOff('ap')
+      const { id } = await regions.ap.create({}, { subject: 'ada', idleTimeout: '300d' })
+      await regions.eu.endSubject('ada')
+      await regions.settled('eu', 'us')
+      await regions.cutAll()
+      clock.advance(100 * DAY_MS)
+      await regions.reopen('eu', { session })
+      await regions.reopen('us')
+      regions.heal('eu', 'us')
+      await regions.settled('eu', 'us')
+      regions.healAll()
+      await regions.settled()
+      expect(await regions.ap.get(id)).toBeUndefined()
+    })
+  })
+})
+
+describe('the values of unstorage and Better Auth', () => {
+  it('[KV-12] need a ttl that a session can have, unless they are sessions', async () => {
+    const { sessions } = await regionOfTest()
+    const driver = sojournDriver({ sessions })
+    const refusal = { code: 'INVALID_OPTION', option: 'ttl' }
+    await expect(driver.setItem('user:1', '1')).rejects.toMatchObject(refusal)
+    await expect(driver.setItem('user:1', '1', { ttl: 401 * 86_400 })).rejects.toMatchObject(refusal)
+    await expect(secondaryStorage({ sessions }).set('api-key:nightly', 'key')).rejects.toMatchObject(refusal)
+    expect(await sessions.count()).toBe(0)
+    await driver.setItem('3b241101-e2bb-4255-8caf-4136c566a962', '1')
+    await sojournDriver({ sessions, deletedFor: '1h' }).setItem('login', '1')
+    await secondaryStorage({ sessions, ttl: 60 }).set('api-key:nightly', 'key')
+  })
+
+  it("[EXP-7] last for 90 days, also a key that had less, and a user's list of logins", async () => {
+    const { sessions, clock } = await regionOfTest()
+    const storage = secondaryStorage({ sessions })
+    for (const days of [1, 90]) {
+      await storage.set('key', 'value', days * 86_400)
+      const list = [{ token: `for-${days}-days`, expiresAt: clock.now() + days * DAY_MS }]
+      await storage.set('active-sessions-ada', JSON.stringify(list), days * 86_400)
+    }
+    clock.advance(89 * DAY_MS)
+    expect(await storage.get('key')).toBe('value')
+    expect(await storage.get('active-sessions-ada')).toContain('for-90-days')
+  })
+
+  it.each([false, true])('[KV-17] clear deletes only those of its driver, with listed: %s', async (listed) => {
+    const { sessions } = await regionOfTest()
+    const driver = sojournDriver({ sessions, ttl: 60, listed })
+    const other = sojournDriver({ sessions, ttl: 60, listed, base: 'unstorage:other' })
+    const { id } = await sessions.create({ base: 'unstorage' })
+    await other.setItem('key', '1')
+    await Promise.all([driver.setItem('key', '2'), driver.clear()])
+    expect([await driver.getItem('key'), await other.getItem('key')]).toEqual([null, '1'])
+    expect(await sessions.get(id)).toBeDefined()
+    await driver.setItem('key', '3')
+    expect(await driver.getItem('key')).toBe('3')
+  })
+})
