@@ -31,7 +31,10 @@ const ROUTES: Record<string, Handler> = {
     session.user = query.user ?? 'ada'
     if (query.days) session.cookie.maxAge = query.days * DAY_MS
   },
-  '/remember': ({ session }) => void Object.assign(session.cookie, { maxAge: 60 * DAY_MS }),
+  '/remember': (req) => {
+    req.session.cookie.maxAge = 60 * DAY_MS
+    return req.sessionID
+  },
 }
 
 describe.each([
@@ -44,14 +47,16 @@ describe.each([
     const clock = steppedClock()
     const { replica, url: serverUrl } = await opened.serve({ region: { session, secret: SECRET, ports: { clock } } })
     const sessions = place === 'a client' ? await opened.connect({ url: serverUrl }) : replica
-    const answering = Object.entries(ROUTES).map(([path, route]) => [
-      path,
-      (req: AnyData, res: AnyData) => res.json(route(req, res, undefined) ?? null),
-    ])
+    const beforeSave = { run: (): unknown => undefined }
+    const answering = (route: Handler) => async (req: AnyData, res: AnyData) => {
+      await beforeSave.run()
+      res.json(route(req, res, undefined) ?? null)
+    }
+    const routes = Object.fromEntries(Object.entries(ROUTES).map(([path, route]) => [path, answering(route)]))
     const { url } =
       way === 'SojournStore'
-        ? await serve(sessions, Object.fromEntries(answering), { clock, ...options })
-        : await sessionApp(ROUTES, { sessions, clock, subject: undefined, ...options })
+        ? await serve(sessions, routes, { clock, ...options })
+        : await sessionApp(routes, { sessions, clock, subject: undefined, ...options })
     const browser = new Browser()
     const get = (path: string) => browser.json('GET', url + path)
     /** Visits every ten days, and returns the day of the first visit without a user. */
@@ -62,7 +67,7 @@ describe.each([
       }
       return undefined
     }
-    return { get, dayOfLogout, clock, replica }
+    return { get, dayOfLogout, clock, replica, beforeSave }
   }
 
   it.each([
@@ -86,10 +91,20 @@ describe.each([
     await get('/login')
     const before = await logins()
     clock.advance(MINUTE_MS)
-    for (let count = 0; count < 2; count++) await get('/remember')
+    const id = await get('/remember')
+    expect(await get('/remember')).toBe(id)
+    expect(await replica.get(id)).toBeDefined()
     expect(await logins()).toEqual(before)
     expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 1 })
     expect(await dayOfLogout(40)).toBeUndefined()
+  })
+
+  it('[WEB-86] a logout during the request that asks for 60 days is not undone', async () => {
+    const { get, replica, beforeSave } = await visitor({}, {})
+    await get('/login')
+    beforeSave.run = () => replica.endAll()
+    await get('/remember')
+    expect(await replica.count()).toBe(0)
   })
 
   it.each([

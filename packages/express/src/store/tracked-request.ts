@@ -32,7 +32,7 @@ import type { StoreSettings } from '../options.js'
 import { requestedLifetimeMs } from './cookie.js'
 import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, generateId, type NewRequestId, type PendingIds } from './id-changes.js'
-import { knownLifetimes } from './lifetimes.js'
+import { idleTimeoutFor, knownLifetimes } from './lifetimes.js'
 import { requestOf, userAgentOf } from './requests.js'
 import { snapshotOf, withoutCookie } from './snapshot.js'
 
@@ -130,12 +130,21 @@ export class TrackedRequest implements SaverContext {
     throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
   }
 
-  /** Returns the id that the session will get, if it has an unsaved login that changes its id (`lasting-id.ts`). */
+  /** Returns the id that the session will get, if an unsaved login or lifetime changes its id (`lasting-id.ts`). */
   promiseId(session: object): string | undefined {
-    if (this.isAbandoned || this.#hasUnusedId || !this.#hasUnsavedLogin(session)) return undefined
+    if (this.isAbandoned || this.#hasUnusedId) return undefined
+    if (!this.#hasUnsavedLogin(session) && !(this.needsLongerLife(session) && !this.saver.ids.hasReserved))
+      return undefined
     this.#promisedId ??= generateId(session)
     if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
     return this.#promisedId
+  }
+
+  /** Returns true if the app has given a stored session a longer cookie than its lifetime allows, which takes a new id. */
+  needsLongerLife({ cookie }: { readonly cookie?: unknown }): boolean {
+    if (this.data === undefined || this.isAbandoned) return false
+    this.saver.idleTimeout = idleTimeoutFor(this.settings, cookie, undefined, this.data)
+    return this.saver.needsLongerLife
   }
 
   /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */
