@@ -29,12 +29,7 @@ const ODD: readonly (readonly [what: string, saved: unknown, found: unknown])[] 
   ['half a surrogate pair', 'a\ud83d', 'a\ufffd'],
   ['half a surrogate pair in a key', { 'a\udc00': 1 }, { 'a\ufffd': 1 }],
   ['a symbol key', { [Symbol('key')]: 1, a: 2 }, { a: 2 }],
-  [
-    'boxed primitives',
-    [Object(1), Object('a'), Object(false), Object(2n), Object(Number.NaN)],
-    [1, 'a', false, '2', null],
-  ],
-  ['a bigint, which JSON refuses', 2n ** 70n, '1180591620717411303424'],
+  ['boxed primitives', [Object(1), Object('a'), Object(false), Object(Number.NaN)], [1, 'a', false, null]],
   ['a map and a set', [new Map([['a', 1]]), new Set([1])], [{}, {}]],
   ['toJSON, which is given the key', { toJSON: (key: string) => `under ${key}` }, 'under odd'],
   ['toJSON of a date or bytes', [{ toJSON: () => since }, { toJSON: () => Uint8Array.of(1) }], [{}, { 0: 1 }]],
@@ -46,7 +41,6 @@ const ODD: readonly (readonly [what: string, saved: unknown, found: unknown])[] 
     { constructor: 1, prototype: { constructor: [2] } },
     { constructor: 1, prototype: { constructor: [2] } },
   ],
-  ['the key __proto__', JSON.parse('{"__proto__":{"isAdmin":true},"a":1}'), { a: 1 }],
 ]
 
 const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
@@ -64,11 +58,18 @@ describe('values that JSON cannot represent', () => {
     },
   )
 
+  it('[EXPR-5] a bigint, which JSON refuses, and the key __proto__ fail the save', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu })
+    for (const odd of [2n, Object(2n), JSON.parse('{"__proto__":{"isAdmin":true}}')])
+      await expect(store.set('sid', dataOf({ odd }))).rejects.toMatchObject({ code: 'INVALID_DATA', path: '/odd' })
+    expect(await eu.count()).toBe(0)
+  })
+
   it('[EXPR-5] a login succeeds although its session holds values that JSON cannot represent', async () => {
     const { eu } = await regionsOf(['eu'])
     const oddLogin: RequestHandler = (req, res, next) => {
-      // express-session's own JSON conversion refuses a bigint.
-      const fields = ODD.filter(([what]) => !/bigint|boxed/.test(what)).map(([what, odd]) => [what, odd])
+      const fields = ODD.map(([what, odd]) => [what, odd])
       req.session.fields = Object.fromEntries(fields)
       login(req, res, next)
     }

@@ -113,9 +113,11 @@ describe("[WEB-7] other members of express-session's API", () => {
 
 describe('[WEB-8] fields named like session methods', () => {
   it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])(
-    'a field named like a session method is stored like any other field: %s',
+    '[WEB-41] a new field named like a member fails its request, unless `fields` lists it: %s',
     async (name) => {
-      const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
+      const routes = { '/set': sloppy(`req.session.${name} = 'mine'`), '/get': ((req) => req.session[name]) as Handler }
+      await expect((await visitor(routes))('/set')).rejects.toThrow(new RegExp(`500.*option fields: .*${name}`, 's'))
+      const get = await visitor(routes, { fields: [name] })
       await get('/set')
       expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
     },

@@ -80,17 +80,14 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({})
   })
 
-  it('the middleware warns about an adopted field that hides a session method', async () => {
+  it('[WEB-41] the middleware keeps an adopted field that hides a session method', async () => {
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
     const browser = new Browser()
     await browser.json('GET', `${legacy.url}/login`)
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warned.mockRestore())
     const store = { get: async () => ({ user: 'ada', resetMaxAge: true }) }
     const url = await moved({ sessions: eu, adoptFrom: formerSessions({ store, ...SIGNED }) })
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada', resetMaxAge: true })
-    expect(warned).toHaveBeenCalledWith(expect.stringContaining("fields: ['resetMaxAge']"), expect.anything())
   })
 
   it('[EXPR-32] a login is not lost while the previous store fails', async () => {

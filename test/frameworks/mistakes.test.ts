@@ -1,7 +1,5 @@
 /** A mistake in the app's options or functions fails its requests with status 500, and never ends the process. */
 import type { Server } from 'node:http'
-import type { Data } from '@sojourn/core'
-import { subjectIn } from '@sojourn/middleware'
 import express from 'express'
 import fastify from 'fastify'
 import Koa from 'koa'
@@ -10,7 +8,7 @@ import { devicesRouter } from 'sojourn/devices'
 import { session as forExpress } from 'sojourn/express'
 import { session as forFastify, type MiddlewareOptions } from 'sojourn/fastify'
 import { session as forKoa } from 'sojourn/koa'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 
 const APPS: Record<string, (options: MiddlewareOptions) => Server | Promise<Server>> = {
@@ -68,14 +66,4 @@ it("a handler for another framework's way of mounting names the right one", asyn
   expect(callAsKoa(forExpress({ sessions }))).toThrow('sojourn/koa')
   expect(callAsKoa(devicesRouter({ sessions }))).toThrow('devicesHandler')
   expect(callAsKoa(forFastify)).toThrow('app.register(session, options)')
-})
-
-it("a subject that overlooks Passport's login causes a warning", async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  const warnsOf = (passport: Data[string]) => {
-    subjectIn({ passport }, (data) => data.passport?.user)
-    return warn.mock.calls.some(([, options]) => Object(options).code === 'SOJOURN_NO_SUBJECT')
-  }
-  expect([{}, { user: 'ada' }, 'ada'].map(warnsOf)).toEqual([false, false, true])
 })

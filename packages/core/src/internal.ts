@@ -63,7 +63,7 @@ export { isMap, type LiveOp, MapNode, type Register, type Registers } from './do
 export { type ChangeDelta, mutate } from './document/mutate.js'
 export { type KeyOrder, sameKeys } from './document/order/key-order.js'
 export { orderAfterWrite, orderOfValue } from './document/order/written-order.js'
-export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, type PointerSet } from './document/pointer.js'
+export { childOf, isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, type PointerSet } from './document/pointer.js'
 export {
   type CommitsSinceRead,
   changedFields,

@@ -43,22 +43,17 @@ export const checkAttributeCombination = (
   const advice = `leave it out, or name the cookie __Secure-${withoutPrefix(name)}. A new name logs all users out`
   if (domain !== undefined && isHostOnly) refuseOption('domain', `a __Host- cookie has no domain; ${advice}`)
   if (path !== '/' && isHostOnly) refuseOption('path', `a __Host- cookie has the path /; ${advice}`)
-  if (domain !== undefined && url !== undefined) warnIfOutside(domain.toLowerCase(), new URL(url).hostname)
+  if (domain !== undefined && url !== undefined && !`.${new URL(url).hostname}`.endsWith(`.${domain.toLowerCase()}`))
+    refuseOption(
+      'domain',
+      'url is not within it, and browsers discard such a cookie. Leave the domain out, or give the address that sets the cookie as url, and list pages at other hosts in origins',
+    )
   if (transport === 'https') return
   const where = transport === 'http' ? 'over plain HTTP' : 'on http://localhost'
   if (sameSite === 'none')
     refuseOption('sameSite', `browsers accept SameSite=None with Secure only; give 'lax' or 'strict' ${where}`)
   if (partitioned)
     refuseOption('partitioned', `browsers accept a partitioned cookie with Secure only; leave it out ${where}`)
-}
-
-/** Only warns, because the pages at `url` may call an API in the cookie's domain. */
-const warnIfOutside = (domain: string, host: string): void => {
-  if (host !== domain && !host.endsWith(`.${domain}`))
-    warnOnce(
-      'SOJOURN_COOKIE_DOMAIN',
-      `browsers discard a session cookie for the domain ${domain} that comes from ${host}, so nobody can log in there. Leave the cookie's domain out, or correct its url`,
-    )
 }
 
 /** Removes `__Host-` or `__Secure-` from a cookie's name. */

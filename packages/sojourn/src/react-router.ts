@@ -2,6 +2,7 @@
 import { type AnyData, SojournError, systemClock, type WriteOptions } from '@sojourn/core'
 import {
   type AppSession,
+  BaseSession,
   checkPeer,
   closeWithServer,
   inspecting,
@@ -123,7 +124,9 @@ const routerSessionOf = <Data, FlashData>(requestSession: RequestSession): Sessi
  * @throws INVALID_OPTION
  */
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
-  const middleware = new SessionMiddleware(options, undefined, { hasOneCookie: true })
+  // React Router's session keeps its data apart from its members, so a field may have any name.
+  const fields = Object.getOwnPropertyNames(BaseSession.prototype).filter((name) => name !== 'constructor')
+  const middleware = new SessionMiddleware({ ...options, fields }, undefined, { hasOneCookie: true })
   if (options.lock)
     throw new SojournError(
       'INVALID_OPTION',

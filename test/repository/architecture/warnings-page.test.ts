@@ -15,7 +15,6 @@ const allCode = sources.map(({ code }) => code).join('\n')
 
 /** The codes that are put together at run time: their beginning, and a function that finds their endings. */
 const ENDINGS: { readonly [beginning: string]: () => string[] } = {
-  SOJOURN_: () => capturesOf(allCode, /warnOfLossyType\('(\w+)'/g),
   SOJOURN_DROPPED_: () => capturesOf(/const DROP_MESSAGES = \{(.*?)^\}/ms.exec(allCode)![1]!, /^ {2}(\w+):/gm),
 }
 
@@ -30,7 +29,7 @@ const codes = sources.flatMap((source) => {
 
 describe('[README-4] docs/reference/warnings.md', () => {
   it('docs/reference/warnings.md has one entry with an explanation for each code of a warning', () => {
-    expect(codes).toEqual(expect.arrayContaining(['SOJOURN_UNSAFE', 'SOJOURN_MAP', 'SOJOURN_DROPPED_LATE']))
+    expect(codes).toEqual(expect.arrayContaining(['SOJOURN_UNSAFE', 'SOJOURN_DROPPED_LATE']))
     expect(capturesOf(page, /^### `(\w+)`\n\n[^#\n]{40}/gm).sort()).toEqual([...new Set(codes)].sort())
   })
 

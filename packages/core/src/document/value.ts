@@ -433,19 +433,21 @@ export const estimateBytes = (value: unknown, depth = 0): number => {
  * object or array several times faster than a loop.
  * @param onCopy called with each object and array of the copy and its original
  */
-export const mutableCopy = <T>(value: T, onCopy?: OnCopy): T => {
+export const mutableCopy = <T>(value: T, onCopy?: OnCopy, copyBytes?: (bytes: Uint8Array) => Uint8Array): T => {
   if (Array.isArray(value)) {
     const items = [...value]
     for (let at = 0; at < items.length; at++)
-      if (typeof items[at] === 'object') items[at] = mutableCopy(items[at], onCopy)
+      if (typeof items[at] === 'object') items[at] = mutableCopy(items[at], onCopy, copyBytes)
     onCopy?.(items, value)
     return items as T
   }
-  if (!isPlainObject(value))
-    return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
+  if (!isPlainObject(value)) {
+    if (isBytes(value)) return (copyBytes?.(value) ?? new Uint8Array(value)) as T
+    return (isDate(value) ? new Date(value) : value) as T
+  }
   const copy: Record<string, unknown> = { ...value }
   for (const key in copy)
-    if (typeof copy[key] === 'object' && hasKey.call(copy, key)) copy[key] = mutableCopy(copy[key], onCopy)
+    if (typeof copy[key] === 'object' && hasKey.call(copy, key)) copy[key] = mutableCopy(copy[key], onCopy, copyBytes)
   onCopy?.(copy, value)
   return copy as T
 }

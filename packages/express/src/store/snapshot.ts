@@ -1,6 +1,7 @@
 /** Converts between the session objects of express-session and stored data, in both directions. */
-import { type Data, mutableCopy, type OnCopy } from '@sojourn/core/internal'
+import type { Data, OnCopy } from '@sojourn/core/internal'
 import {
+  appCopy,
   inspecting,
   jsonCopy,
   jsonSnapshotOf,
@@ -41,7 +42,7 @@ export const fillSession = (
   session: Record<string, unknown> = {},
   onCopy?: OnCopy,
 ): SessionData => {
-  const copy = isJson ? jsonCopy : mutableCopy
+  const copy = isJson ? jsonCopy : appCopy
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt, now)

@@ -10,13 +10,11 @@ const load = async () => {
   return { sessionCookie, warnings: () => warned.mock.calls.join() }
 }
 
-it("[COOKIE-2] a url outside the cookie's domain causes a warning", async () => {
-  const { sessionCookie, warnings } = await load()
+it("[COOKIE-2] a url outside the cookie's domain is refused", async () => {
+  const { sessionCookie } = await load()
   const cookie = { name: '__Secure-sid', domain: 'Shop.test' }
   for (const url of ['https://shop.test', 'https://www.shop.test']) sessionCookie({ ...cookie, url })
-  expect(warnings()).toBe('')
-  sessionCookie({ ...cookie, url: 'https://myshop.test' })
-  expect(warnings()).toContain('shop.test that comes from myshop.test')
+  expect(() => sessionCookie({ ...cookie, url: 'https://myshop.test' })).toThrow(/domain: url is not within.*origins/)
 })
 
 it.each(['maxHeaderBytes', 'maxSameName'])(

@@ -23,7 +23,6 @@ import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
 import { mayHavePeers } from '../store/store-calls.js'
 import { setPurpose } from './cookie-purpose.js'
-import { warnIfDiscarded } from './discarded-cookies.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 
 /** When a cookie ends: with the browser, with its session, or at a deadline in milliseconds since the epoch. */
@@ -85,7 +84,6 @@ export interface SentCookies {
 
 export class BrowserCookies {
   readonly #settings: MiddlewareSettings
-  readonly #request: IncomingRequest
   readonly #isLasting: boolean
   readonly #source: SentCookies['source']
   readonly #hasOneCookie: boolean
@@ -131,7 +129,6 @@ export class BrowserCookies {
   ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
-    this.#request = request
     this.#isLasting = isLasting
     this.#source = source
     this.#hasOneCookie = hasOneCookie
@@ -296,7 +293,6 @@ export class BrowserCookies {
       spare,
       ...this.#endOptions,
     })
-    if (session.id !== this.#lastSent?.id) warnIfDiscarded(sessionCookies.at(-1)!, this.#request)
     // The session's cookie comes first, because some clients keep only one.
     const cookies = spare ? sessionCookies : [...sessionCookies, ...this.#clearSpare()]
     if (!hasChanged)

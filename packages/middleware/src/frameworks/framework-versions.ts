@@ -2,7 +2,7 @@
  * Checks the version of an adapter's framework at run time. A version range in `peerDependencies` would block the
  * install for apps that have an older framework but do not use its adapter (ADR 112).
  */
-import { node, warnOnce } from '@sojourn/core/internal'
+import { node, SojournError } from '@sojourn/core/internal'
 
 /** The oldest supported version of each framework, as major and minor. Fastify checks plugin versions itself. */
 const MIN_VERSIONS = {
@@ -17,9 +17,9 @@ const MIN_VERSIONS = {
  * Returns the installed version of a package, or undefined in bundles and edge runtimes. It searches the module paths,
  * because not every package exports its package.json.
  */
-const installedVersion = (name: string): string | undefined => {
+const installedVersion = (name: string, from: () => string): string | undefined => {
   try {
-    const load = node!.getBuiltinModule('node:module').createRequire(import.meta.url)
+    const load = node!.getBuiltinModule('node:module').createRequire(from())
     for (const folder of load.resolve.paths(name) ?? [])
       try {
         return load(`${folder}/${name}/package.json`).version
@@ -28,13 +28,21 @@ const installedVersion = (name: string): string | undefined => {
   return undefined
 }
 
-/** Warns if a framework is too old. It does not throw, as the app may use another copy than the one beside Sojourn. */
-export const checkPeer = (name: keyof typeof MIN_VERSIONS, version = installedVersion(name)): void => {
+/** The copy beside Sojourn, and that of the working directory. In a monorepo, the app may use either. */
+const installedVersions = (name: string) => [
+  installedVersion(name, () => import.meta.url),
+  installedVersion(name, () => `${node!.cwd()}/`),
+]
+
+/** @throws INVALID_OPTION if the framework is installed, and every copy of it is too old */
+export const checkPeer = (name: keyof typeof MIN_VERSIONS, versions = installedVersions(name)): void => {
   const [major, minor] = MIN_VERSIONS[name]
-  const [foundMajor = major, foundMinor = minor] = version?.split('.').map(Number) ?? []
-  if (foundMajor < major || (foundMajor === major && foundMinor < minor))
-    warnOnce(
-      `SOJOURN_OLD_PEER: ${name}`,
-      `${name} ${version} is installed, and its adapter needs ${major}.${minor} or later. Upgrade it`,
-    )
+  const isTooOld = (version: string) => {
+    const [foundMajor = major, foundMinor = minor] = version.split('.').map(Number)
+    return foundMajor < major || (foundMajor === major && foundMinor < minor)
+  }
+  const found = versions.filter((version) => version !== undefined)
+  if (found.length === 0 || !found.every(isTooOld)) return
+  const message = `${name} ${found[0]} is installed, and its adapter needs ${major}.${minor} or later. Upgrade it`
+  throw new SojournError('INVALID_OPTION', message, { option: name })
 }

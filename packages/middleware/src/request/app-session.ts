@@ -8,26 +8,22 @@ import {
   callAsPromise,
   type Data,
   isPlainObject,
-  isProduction,
-  mutableCopy,
   type OnCopy,
   printShortWarning,
-  rejection,
-  reportUnsafe,
   SojournError,
   slotsOf,
   unitWarning,
   type WriteOptions,
-  warnOnce,
 } from '@sojourn/core/internal'
 import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
-import { withOutageStatus } from '../responses/error-status.js'
+import { withOutageStatus, withStatus } from '../responses/error-status.js'
+import { appCopy } from '../snapshots/plain.js'
 import type { RequestUses } from '../snapshots/request-uses.js'
 import { type Fields, ordinaryField, setOrigin, unreadField, withMissingFields } from '../snapshots/unread-fields.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
-import { methodOptions, type ReloadOptions, warnOfOption } from './method-options.js'
+import { methodOptions, type ReloadOptions } from './method-options.js'
 
 /** An error-first callback. Without one, a method returns a promise. */
 export type Callback = (error?: unknown) => void
@@ -143,7 +139,8 @@ const logOut = (owner: SessionOwner, options: unknown): Promise<void> => {
   try {
     return owner.destroy(undefined, methodOptions('destroy', options))
   } catch (error) {
-    return owner.destroy().then(() => rejection(error))
+    void answer(owner.destroy(), undefined)
+    throw error
   }
 }
 
@@ -201,12 +198,14 @@ export class BaseSession {
 
   save(...args: MethodArguments) {
     const callback = callbackIn(args)
-    const saving = callAsPromise(() => ownerOf(this).save(methodOptions('save', args[0]), callback !== undefined))
+    const quorum = methodOptions('save', args[0])
+    const saving = callAsPromise(() => ownerOf(this).save(quorum, callback !== undefined))
     return answer(saving, callback)
   }
 
   reload(...args: MethodArguments) {
-    const reloading = callAsPromise(() => ownerOf(this).reload(methodOptions('reload', args[0])))
+    const options = methodOptions('reload', args[0])
+    const reloading = callAsPromise(() => ownerOf(this).reload(options))
     return answer(reloading, callbackIn(args))
   }
 
@@ -215,11 +214,16 @@ export class BaseSession {
   }
 
   regenerate(...args: [keep?: readonly string[] | Callback, callback?: Callback]) {
-    if (isPlainObject(args[0]))
-      warnOfOption('regenerate', 'it takes none. For a quorum, use destroy({ write }) or save({ write })')
     const hasList = Array.isArray(args[0])
     const keep = hasList ? (args[0] as readonly string[]) : []
-    return answer(ownerOf(this).destroy(keep), callbackIn(args))
+    const ending = ownerOf(this).destroy(keep)
+    if (!isPlainObject(args[0]) || Object.keys(args[0]).length === 0) return answer(ending, callbackIn(args))
+    // As with `destroy`, the mistake does not keep the previous session alive.
+    void answer(ending, undefined)
+    throw new SojournError(
+      'INVALID_OPTION',
+      "session.regenerate() takes only the names of fields to keep, as in regenerate(['cart']). For a quorum, use destroy({ write }) or save({ write })",
+    )
   }
 
   remember(duration: Duration | false) {
@@ -268,38 +272,38 @@ const createFlashMember = (session: object, stored: FlashMessages | undefined): 
   return member
 }
 
-/** Stores data in a field that has the name of a member, such as `id`. The field hides the member, with a warning. */
+/** Stores data in a field that has the name of a member, such as `id`. The field hides the member. */
 const overrideMember = (session: object, key: string, value: unknown): void => {
-  const field = flashFields.get(value as object) ?? value
-  setField(session, key, field)
-  warnOfField(session, key, field)
+  setField(session, key, flashFields.get(value as object) ?? value)
 }
 
 /**
- * The members that an app may mistake for its own field with the user, as in `if (session.id)`. Each maps to a phrase
- * for the warning, which says who would pass that test.
+ * Refuses a new field with the name of a member, such as `id`. In a session without that field, the app would get the
+ * member instead, so `if (session.id)` would let every visitor pass. Messages in the form of connect-flash are exempt,
+ * because the member `flash` also acts as an empty object of those.
+ * @param earlier data that is stored already. Its fields stay usable, so that nobody is locked out of their session
+ * @throws INVALID_DATA
  */
-const VISITORS_WITH_MEMBER = new Map([
-  ['id', 'every visitor'],
-  ['handle', 'every visitor with any data'],
-])
-
-/** Warns that a field of the app has the name of a member. In production, `id` and `handle` count as unsafe. */
-const warnOfField = (session: object, key: string, field: unknown): void => {
-  if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
-  const remedy = `give the middleware the option fields: ['${key}']`
-  const visitors = VISITORS_WITH_MEMBER.get(key)
-  const message = visitors
-    ? `a session has the field ${key}. Without that field, session.${key} is Sojourn's own ${key}, so a guard such as if (session.${key}) lets ${visitors} pass. Rename the field, or ${remedy}`
-    : `a session has the field ${key}, which hides the member of that name: calling it throws "not a function". To use the member, delete or rename the field. To keep the field, ${remedy}`
-  if (visitors && isProduction()) reportUnsafe(`A${message.slice(1)}`)
-  else warnOnce(`SOJOURN_FIELD: ${key}`, message)
+export const refuseMemberFields = (
+  Session: SessionClass,
+  { fields }: MiddlewareSettings,
+  next: Data,
+  ...earlier: readonly (Data | undefined)[]
+): void => {
+  for (const key of Object.keys(next)) {
+    // `withOverridableMembers` has put all members on this prototype.
+    if (!Object.hasOwn(Session.prototype, key) || key === 'constructor' || fields.includes(key)) continue
+    if ((key === 'flash' && isFlashMessages(next[key])) || earlier.some((data) => data && Object.hasOwn(data, key)))
+      continue
+    const message = `session.${key} is a member of every session, so a check such as if (session.${key}) would also pass without your field. Rename the field, or give the middleware the option fields: ['${key}']`
+    throw withStatus(new SojournError('INVALID_DATA', message, { path: `/${key}` }), 500)
+  }
 }
 
 /**
  * Returns the setter of a member, such as `id`. An assigned value becomes a field that hides the member, until the
  * member's own value is assigned again. Loggers do both to redact a field, and must neither store the secret id as
- * data, nor cause a warning. So the warning waits for a microtask.
+ * data, nor fail. So only a save refuses the field ({@link refuseMemberFields}).
  * @param method the member's value, unless that comes from a getter
  */
 const memberSetter = (Base: SessionClass, key: string, method: unknown) =>
@@ -310,10 +314,7 @@ const memberSetter = (Base: SessionClass, key: string, method: unknown) =>
     // `session.flash ||= {}` and `session.flash = session.flash || {}` both ask for a field.
     else if (flashFields.has(value as object) && !isHidden) overrideMember(this, key, value)
     else if (method ? value === method : Base.takeBack(owner, key, value)) Reflect.deleteProperty(this, key)
-    else {
-      Object.defineProperty(this, key, { configurable: true, enumerable: true, get: valueGetter(value), set })
-      void Promise.resolve().then(() => Object.hasOwn(this, key) && warnOfField(this, key, value))
-    }
+    else Object.defineProperty(this, key, { configurable: true, enumerable: true, get: valueGetter(value), set })
   }
 
 const valueGetter = (value: unknown) => () => value
@@ -371,7 +372,7 @@ export const createAppSession = (
     const slot = slots[key]
     // A key that is already `in` the empty session is the name of a member, and needs special handling.
     if (key in session) {
-      setMemberField(Session, owner, session, key, read ? mutableCopy(data[key], read.onCopy) : slot)
+      setMemberField(Session, owner, session, key, read ? appCopy(data[key], read.onCopy) : slot)
       read?.uses.read(key)
     } else Object.defineProperty(session, key, read ? unreadField(key) : ordinaryField(slot))
   }

@@ -10,7 +10,8 @@
  * Forwarding it would bring back data that the app has discarded since.
  */
 import { types } from 'node:util'
-import { type Data, mutableCopy, sameValue } from '@sojourn/core/internal'
+import { type Data, sameValue } from '@sojourn/core/internal'
+import { appCopy } from '../snapshots/plain.js'
 import { snapshotOf } from '../snapshots/snapshot.js'
 import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
 
@@ -86,7 +87,7 @@ export class ReplacedSession {
       enumerable: true,
       get() {
         if (!replaced.#isClone(this)) return replaced.#get(key)
-        const copy = mutableCopy(replaced.#fields.get(key))
+        const copy = appCopy(replaced.#fields.get(key))
         replaced.#setOn(this, key, copy)
         return copy
       },

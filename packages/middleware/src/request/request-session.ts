@@ -25,6 +25,7 @@ import {
 } from '@sojourn/core/internal'
 import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { isRenewal, ONLY_PRIVATE } from '../cookies/cookie-purpose.js'
+import { refuseDiscardedCookie } from '../cookies/discarded-cookies.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
 import { writeUnderLock } from '../locks/locked-write.js'
@@ -36,10 +37,17 @@ import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { decodeUserAgent } from '../saving/subject.js'
+import { refusingLosses } from '../snapshots/plain.js'
 import { keepsSessionOpen, type RequestUses } from '../snapshots/request-uses.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
 import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
-import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
+import {
+  type AppSession,
+  createAppSession,
+  refuseMemberFields,
+  type SessionClass,
+  type SessionOwner,
+} from './app-session.js'
 import type { ReloadOptions } from './method-options.js'
 import { ReplacedSession } from './replaced-session.js'
 
@@ -475,7 +483,8 @@ export class RequestSession implements SessionOwner, SaverContext {
     const mayOnlyRenew = this.queue.isIdle && !quorum && !needsSuccessor
     if (mayOnlyRenew && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data))
       return this.queue.run(renew)
-    const next = snapshotOf(sessionObject, undefined, saver.base)
+    const next = refusingLosses(() => snapshotOf(sessionObject, undefined, saver.base))
+    this.#checkStorable(next.data)
     if (this.#hasUserLeft(next.data)) this.#browserCookies.onUserLeft()
     if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.ids.idFor(next.data)
     const id = saver.ids.takeReserved(next.data)
@@ -499,6 +508,14 @@ export class RequestSession implements SessionOwner, SaverContext {
   #hasUserLeft(next: Data): boolean {
     const saver = this.#saver
     return saver.live?.subject !== undefined && ['logout', 'switch'].includes(saver.loginChangeTo(next))
+  }
+
+  /** Refuses data that the browser's next request would not find again. @throws INVALID_DATA, INVALID_OPTION */
+  #checkStorable(data: Data): void {
+    const { Session, values } = this.#options
+    const { found, settings } = this
+    refuseMemberFields(Session, settings, data, this.#saver.base.data, found && fieldsOf(found))
+    if (values.length === 0 && Object.keys(data).length > 0) refuseDiscardedCookie(settings.cookie, this.request)
   }
 
   /** Runs a write under the lock of `withLock` or of the whole request, if there is one. */

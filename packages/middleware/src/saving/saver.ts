@@ -44,7 +44,7 @@ import { idsBeforeLogin, NewIds } from './new-ids.js'
 import type { SaveQueue } from './save-queue.js'
 import { ENDED, idIn, type RequestSessionState } from './session-state.js'
 import { isSmall } from './small-data.js'
-import { type LoginOptions, loginIn } from './subject.js'
+import { type LoginOptions, loginIn, refuseMissedLogin } from './subject.js'
 import { ownSuccessor, successorOf } from './successor.js'
 import { changeTracked, createTracked, type Tracked, writeTracked } from './tracked-writes.js'
 import { chooseWrite, type IdChange, type SessionChange } from './write-choice.js'
@@ -295,6 +295,7 @@ export class Saver {
    * @param isLate true if the response's headers have been sent
    */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
+    refuseMissedLogin(next.data, this.base.data, this.#context.settings)
     const loginChange = this.loginChangeTo(next.data)
     const change = loginChange === 'none' && this.needsLongerLife ? 'extension' : loginChange
     if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true

@@ -3,7 +3,8 @@
  * JSON, so the copy follows JSON's rules, except that it keeps dates and bytes. {@link asJson} removes that exception.
  */
 import { types } from 'node:util'
-import { type OnCopy, warnOnce } from '@sojourn/core/internal'
+import { childOf, mutableCopy, type OnCopy, SojournError } from '@sojourn/core/internal'
+import { withStatus } from '../responses/error-status.js'
 
 /** A key that is never copied, because it would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'
@@ -66,11 +67,7 @@ export const toPlain = (
       ? previous.value
       : copyContainer(value, [...ancestors, value], onCopy, previous)
   if (!isJson && types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
-  if (!isJson && types.isUint8Array(value)) {
-    if (Buffer.isBuffer(value))
-      warnOfLossyType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
-    return new Uint8Array(value)
-  }
+  if (!isJson && types.isUint8Array(value)) return new Uint8Array(value)
   const ancestorsAndSelf = isObject(value) ? [...ancestors, value] : ancestors
   const toJSON = (value as { toJSON?: unknown }).toJSON
   if (typeof toJSON === 'function')
@@ -79,9 +76,39 @@ export const toPlain = (
   return copyIgnoringToJson(value, ancestorsAndSelf, onCopy)
 }
 
-/** Warns that a value of this type will not be read back as it was written. */
-const warnOfLossyType = (type: string, result: string): void =>
-  warnOnce(`SOJOURN_${type.toUpperCase()}`, `a ${type} in a session comes back as ${result}`)
+/** Set during {@link refusingLosses}, with the top-level field that is being copied. */
+let strictCopy: { field: string } | undefined
+
+/**
+ * Runs a copy that fails instead of losing a value, for a save. Other copies only compare data, or take it over from
+ * another store.
+ * @throws INVALID_DATA for a bigint, a `Map` or `Set` with content, or the key `__proto__`. Within {@link asJson},
+ * a `Map` or `Set` becomes an empty object, as in other stores
+ */
+export const refusingLosses = <T>(copy: () => T): T => {
+  const outer = strictCopy
+  strictCopy = { field: '' }
+  try {
+    return copy()
+  } finally {
+    strictCopy = outer
+  }
+}
+
+const onLoss = (valueAndRemedy: string, status = 500): void => {
+  if (strictCopy === undefined) return
+  const { field } = strictCopy
+  throw withStatus(
+    new SojournError('INVALID_DATA', `session.${field} has ${valueAndRemedy}`, { path: childOf('', field) }),
+    status,
+  )
+}
+
+/** The result has its own memory, unlike that of `Buffer.from(bytes)`, so its `buffer` holds only these bytes. */
+const toBuffer = (bytes: Uint8Array): Uint8Array => Buffer.from(new Uint8Array(bytes).buffer)
+
+/** Copies a stored value for the app. Bytes become a `Buffer`, which also serves an app that stored a `Uint8Array`. */
+export const appCopy = <T>(value: T, onCopy?: OnCopy): T => mutableCopy(value, onCopy, toBuffer)
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)
@@ -98,6 +125,7 @@ const copyIgnoringToJson = (value: unknown, ancestors: readonly object[], onCopy
     case 'number':
       return Number.isFinite(value) ? value : null
     case 'bigint':
+      onLoss('a bigint, which would come back as text. Store String(value) or Number(value)')
       return value.toString()
     case 'object':
       return value === null ? null : copyObject(value, ancestors, onCopy)
@@ -119,8 +147,9 @@ const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy 
     if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), ancestors, onCopy)
   }
   if (isJson) return copyContainer(value, ancestors, onCopy)
-  if (types.isMap(value)) warnOfLossyType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
-  if (types.isSet(value)) warnOfLossyType('Set', 'an empty object, as in JSON. Store [...set]')
+  if (!isJson && types.isMap(value) && value.size > 0)
+    onLoss('a Map, whose entries would be lost. Store Object.fromEntries(map)')
+  if (!isJson && types.isSet(value) && value.size > 0) onLoss('a Set, whose items would be lost. Store [...set]')
   return copyContainer(value, ancestors, onCopy)
 }
 
@@ -193,8 +222,9 @@ export const plainFields = (
 ): Record<string, unknown> => {
   const copy: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
+    if (strictCopy && ancestors.length === 0) strictCopy.field = key
     if (key === PROTO_KEY) {
-      warnOnce('SOJOURN_PROTO', 'a field named __proto__ is left out of the session')
+      onLoss('the key __proto__, which no session can hold. Validate input before you store it', 400)
       continue
     }
     if (key === omittedKey) {

@@ -12,13 +12,12 @@ import {
   isPlainObject,
   matchElements,
   movesKeys,
-  mutableCopy,
   NEW,
   sameInOrder,
   tokenFor,
 } from '@sojourn/core/internal'
 import { jsonCopy } from './json-form.js'
-import { asJson, toPlain } from './plain.js'
+import { appCopy, asJson, toPlain } from './plain.js'
 import { fieldOf, type Snapshot, Sources } from './snapshot.js'
 import { asStored } from './stored-identities.js'
 import type { Fields } from './unread-fields.js'
@@ -33,7 +32,7 @@ interface SourcesPair {
 
 /** Copies a stored value for the app. */
 const copyForApp = ({ after, isJson }: SourcesPair, stored: unknown): unknown =>
-  (isJson ? jsonCopy : mutableCopy)(stored, after.add)
+  (isJson ? jsonCopy : appCopy)(stored, after.add)
 
 /** Returns true if the app's value still equals the one that was read. */
 const isAsRead = ({ isJson }: SourcesPair, read: unknown, own: unknown): boolean =>

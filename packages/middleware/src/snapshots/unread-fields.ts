@@ -9,7 +9,8 @@
  * request would keep that in memory until a full collection (ADR 80).
  */
 import { types } from 'node:util'
-import { type Data, mutableCopy, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
+import { type Data, type OnCopy, SojournError, slotsOf } from '@sojourn/core/internal'
+import { appCopy } from './plain.js'
 import type { RequestUses } from './request-uses.js'
 
 export type Fields = Record<string, unknown>
@@ -105,7 +106,7 @@ const read = (receiver: object, key: string, getter: unknown): unknown => {
   if (typeof value !== 'object' || value === null || (isCopied && receiver === session)) return value
   // A clone from before a reload has an earlier origin.
   if (receiver === session || (originOf(session) === origin && getterOf(session, key) === getter)) {
-    const copy = isCopied ? value : mutableCopy(value, onCopy)
+    const copy = isCopied ? value : appCopy(value, onCopy)
     // The getter stays until the app reads the field, and for good if the session is frozen.
     const keepsGetter = !isUsed && (receiver === session || types.isProxy(receiver))
     if (keepsGetter || !Reflect.defineProperty(session, key, ordinaryField(copy))) {
@@ -115,7 +116,7 @@ const read = (receiver: object, key: string, getter: unknown): unknown => {
     // A proxy shows the ordinary property by now. A clone still has the getter, and must not share the session's value.
     if (receiver === session || getterOf(receiver, key) !== getter) return copy
   }
-  const own = mutableCopy(value, isCopied ? undefined : onCopy)
+  const own = appCopy(value, isCopied ? undefined : onCopy)
   Reflect.defineProperty(receiver, key, ordinaryField(own))
   return own
 }

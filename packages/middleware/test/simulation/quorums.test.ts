@@ -4,7 +4,7 @@ import { CALLS } from '@sojourn/core/internal'
 import { SojournStore } from 'sojourn/express'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { createSojournSessionStorage } from 'sojourn/react-router'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
 
 type Handler = (session: AppSession) => unknown
@@ -113,15 +113,6 @@ it('[WEB-55] a save with a level fails if a logout has dropped its data, but not
   expect([response.status, await regions.eu.count()]).toEqual([200, 0])
 })
 
-it('[WEB-56] save({ user }) warns, without showing the data', async () => {
-  await using regions = await openRegions(['eu'])
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  await request(regions.eu, undefined, (session) => session.save({ user: 'ada' } as never))
-  const options = expect.objectContaining({ code: 'SOJOURN_METHOD_OPTION: save' })
-  expect(warn).toHaveBeenCalledWith(expect.not.stringContaining('ada'), options)
-})
-
 it.each<[string, unknown, RegExp]>([
   ['save', { wirte: 'all' }, /wirte.*write/],
   ['save', { write: 'most' }, /most.*majority/],
@@ -136,18 +127,17 @@ it.each<[string, unknown, RegExp]>([
   expect(await regions.eu.count()).toBe(method === 'destroy' ? 0 : 1)
 })
 
-it.each([{ user: 'bob' }, { provider: 'local' }, { title: 'News', read: true, timeout: 5 }])(
-  '[WEB-56] save, reload and destroy ignore the data %j as their argument',
-  async (data) => {
+it.each(['save', 'reload', 'destroy', 'regenerate'])(
+  '[WEB-56] %s({ user }) fails its request even if nobody awaits it, and does not show the data',
+  async (method) => {
     await using regions = await openRegions(['eu'])
     const { id } = await regions.eu.create({})
-    await request(regions.eu, id, async (session) => {
-      await Object.assign(session, { theme: 'dark' }).save(data as never)
-      await session.reload(data as never)
-      expect({ ...session }).toEqual({ theme: 'dark' })
-      await session.destroy(data as never)
-    })
-    expect(await regions.eu.count()).toBe(0)
+    const error = await request(regions.eu, id, (session) => void session[method]({ user: 'ada' }, () => {})).catch(
+      String,
+    )
+    expect(error).toMatch(method === 'save' ? /INVALID_OPTION.*assign it to the session/ : /INVALID_OPTION.*takes only/)
+    expect(error).not.toContain('ada')
+    expect(await regions.eu.count()).toBe(method === 'save' || method === 'reload' ? 1 : 0)
   },
 )
 
