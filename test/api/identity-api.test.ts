@@ -387,7 +387,7 @@ describe('the sessions of a subject', () => {
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     expect(await eu.endHandle(one.handle, { reason: 'revoked' })).toEqual({ ended: 1, regions: { eu: 'held' } })
-    expect(ended).toEqual([['ended', { handle: one.handle, origin: 'local', reason: 'revoked' }]])
+    expect(ended).toEqual([['ended', { handle: one.handle, origin: 'local', reason: 'revoked', subject: 'ada' }]])
     expect([await eu.get(one.id), (await eu.get(other.id))?.id]).toEqual([undefined, other.id])
     expect(await eu.endHandle(one.handle)).toMatchObject({ ended: 0 })
     expect(await eu.endHandle('0'.repeat(32))).toMatchObject({ ended: 0 })
@@ -437,7 +437,9 @@ describe('the limit of sessions per subject', () => {
       clock.advance(1)
     }
     await until(() => ended.length > 0, 'the oldest to be ended')
-    expect(ended).toEqual([['ended', { handle: sessions[0]!.handle, origin: 'local', reason: 'displaced' }]])
+    expect(ended).toEqual([
+      ['ended', { handle: sessions[0]!.handle, origin: 'local', reason: 'displaced', subject: 'ada' }],
+    ])
     expect(await handlesOf(eu, 'ada')).toEqual([sessions[1]!.handle, sessions[2]!.handle])
     expect(await eu.get(sessions[0]!.id)).toBeUndefined()
   })

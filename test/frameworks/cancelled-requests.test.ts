@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest'
 import { temporary } from '#support/regions/replica.js'
 import { until } from '#support/until.js'
 
-it('[HEALTH-8] in an overloaded app, a cancelled GET or HEAD runs last, and a cancelled write keeps its place', async () => {
+it('[HEALTH-8] in an overloaded app, a cancelled request keeps its place before later writes', async () => {
   const clock = { ...systemClock }
   const options = { region: 'eu', location: await temporary(), expectEmpty: true, ports: { clock } }
   await using sessions = await openRegion(options)
@@ -25,5 +25,5 @@ it('[HEALTH-8] in an overloaded app, a cancelled GET or HEAD runs last, and a ca
   vi.spyOn(blameClockOf(clock), 'msSinceBlock', 'get').mockReturnValue(0)
   const cancelled = ['GET', 'POST', 'HEAD', 'DELETE'].map((method) => send(method, AbortSignal.abort()))
   await Promise.all([...cancelled, send('PUT')])
-  expect(order).toEqual(['POST', 'DELETE', 'PUT', 'GET', 'HEAD'])
+  expect(order).toEqual(['GET', 'POST', 'HEAD', 'DELETE', 'PUT'])
 })

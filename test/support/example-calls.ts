@@ -69,6 +69,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   isVisitor: true,
   awaitsLinks: true,
   skipsPeers: true,
+  isRefresh: true,
   firstHandle: HANDLE,
   reopens: true,
   keptForMs: 60_000,

@@ -127,6 +127,7 @@ export const checkOptions = (options: InputOf<typeof STORE_OPTIONS>) => {
   if (syncWith && settings.adoptFrom)
     refuseOption('adoptFrom', 'is not needed with syncWith, which also adopts sessions. Remove it')
   const opened = SessionsSource.of(sessions)
+  opened.declareSubject(settings.subject !== undefined)
   const sync = syncWith && new StoreSync(opened, syncWith, { ...settings, clock })
   const source: StoreSource = sync ?? opened
   const timeoutMs = () => timeout ?? defaultTimeoutMs(source.store)

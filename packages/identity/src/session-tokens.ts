@@ -15,6 +15,7 @@ import {
   settingsReader,
   systemClock,
   systemRandom,
+  withContext,
 } from '@sojourn/core/internal'
 import { type JWTPayload, jwtVerify, SignJWT } from 'jose'
 import { parseJwtHeader, sanitizeJoseError } from './jwt-faults.js'
@@ -31,6 +32,8 @@ const ACCESS_TOKEN_TYPE = 'at+jwt'
 const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]*$/
 const ALLOWED_HEADERS = ['alg', 'kid', 'typ']
 const JTI_BYTES = 16
+/** The options of the calls that present a refresh token. */
+const AS_REFRESH = withContext({}, { isRefresh: true })
 
 const readOptions = settingsReader(TOKENS_OPTIONS, 'sessionTokens', {
   algorithms: 'Each of the keys has its `alg`, and no other is taken',
@@ -94,7 +97,8 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   /**
    * Verifies a token's signature and claims only. Use it to end a session, which may not have reached this region yet.
    * @example
-   * await sessions.endHandle((await tokens.claims(token)).sid)
+   * const { sid, sub } = await tokens.claims(token)
+   * await sessions.endHandle(sid, { subject: sub })
    * @throws TOKEN_INVALID, with a `reason`
    */
   async claims(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
@@ -123,7 +127,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
 
   /**
    * Rotates the session's id, which serves as the refresh token, and issues an access token. The old id stays valid for
-   * `grace`, so that a client that lost the response can retry. Any later use is refused, and the store emits `reused`.
+   * `grace`, so that a client that lost the response can retry. A later refresh with it ends the session, which may be stolen.
    * @example
    * const { session, token } = await tokens.refresh(id)
    * @throws SESSION_NOT_FOUND; INVALID_OPTION if nobody is logged in to the session
@@ -132,9 +136,9 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     const { grace, ...settings } = readRefreshOptions(options)
     // Check everything before the rotation, because a failure must leave the client with a valid id.
     const key = this.#keyRing.active
-    await this.#getLoggedInSession(id)
+    await this.#getLoggedInSession(id, AS_REFRESH)
     const sessions = this.#settings.sessions as TokenSessions<S>
-    const session = await sessions.rotate(id, grace === 0 ? {} : { grace })
+    const session = await sessions.rotate(id, { ...AS_REFRESH, ...(grace > 0 && { grace }) })
     return { session, token: await this.#sign(session, settings, key) }
   }
 
@@ -172,9 +176,9 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   }
 
   /** Returns the session if it is live, has a logged-in user, and lasts beyond the current second. */
-  async #getLoggedInSession(id: string): Promise<TokenSession> {
+  async #getLoggedInSession(id: string, options?: object): Promise<TokenSession> {
     checkId(id)
-    const session = await this.#settings.sessions.get(id)
+    const session = await this.#settings.sessions.get(id, options)
     if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now())) throw sessionNotFound()
     if (session.subject === undefined)
       refuseOption('id', 'the session has no subject. Log the user in with elevate first')

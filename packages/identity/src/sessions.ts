@@ -23,7 +23,7 @@ interface LoginDetails {
 }
 
 export interface TokenSessions<S extends TokenSession = TokenSession> {
-  get(id: string): Promise<S | undefined>
+  get(id: string, options?: object): Promise<S | undefined>
   rotate(id: string, options: { readonly grace?: Duration }): Promise<S>
   /** Returns true if a session with this handle is live in this region. It does not contact other regions. */
   isLive(handle: string): Promise<boolean>

@@ -73,6 +73,7 @@ export class RegionEvents {
 
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
     checkOption(name, 'event', NAME_RULE)
+    checkOption(listener, 'listener', FUNCTION_RULE)
     const index = this.#listeners.findIndex(([eventName, registered]) => eventName === name && registered === listener)
     if (index >= 0) this.#listeners.splice(index, 1)
     if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)

@@ -185,10 +185,9 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     id: string,
     options?: ReadOptions,
     isAborted?: () => boolean,
-    keepsOrder?: boolean,
   ): MaybePromise<Session<T> | undefined> {
     const call = new Call('get', [id, options], undefined, isAborted)
-    return this.#readPacer.read(call, keepsOrder) as MaybePromise<Session<T> | undefined>
+    return this.#readPacer.read(call) as MaybePromise<Session<T> | undefined>
   }
 
   /** @internal Like `touch`, but may return synchronously. */

@@ -19,6 +19,11 @@ export interface SessionEvent {
   readonly origin: string
 }
 
+interface EndEvent extends SessionEvent {
+  /** The session's user. It is missing for a visitor, and if the end has arrived here before the login. */
+  readonly subject?: string
+}
+
 /** A problem that the replica tolerates without losing acknowledged data. */
 export interface Fault {
   readonly code: ErrorCode
@@ -41,12 +46,12 @@ export interface ReplicaEvents {
    * a key that may be personal data. A conflict between regions is usually emitted in both.
    */
   conflict: [SessionEvent & Conflict]
-  ended: [SessionEvent & { readonly reason: EndReason }]
+  ended: [EndEvent & { readonly reason: EndReason }]
   /**
    * A deadline passed. If a renewal from another region is still in flight, the session can come back, and then emits
    * `updated`.
    */
-  expired: [SessionEvent & { readonly cause: 'idle' | 'absolute' }]
+  expired: [EndEvent & { readonly cause: 'idle' | 'absolute' }]
   /** The keys of sessions that were just committed, including renewals. Caches use it for invalidation. */
   committed: [readonly SessionKey[]]
   /**

@@ -27,10 +27,7 @@ const AS_OF: LenientParameter = {
 export const REPLICA_SIGNATURES: MethodSignatures = {
   isCaughtUp: { parameters: [], advice: 'It answers for all peers, and does not wait' },
   on: synchronous(['event', 'listener']),
-  off: synchronous([
-    'event',
-    { name: 'listener', allowed: 'the function that `on` got', takes: (value) => typeof value === 'function' },
-  ]),
+  off: synchronous(['event', 'listener']),
   isolate: synchronous([], 'It closes the links to all peers. To cut off one region, call isolate() there'),
   rejoin: synchronous([], 'It restores the links to all peers'),
   compareDigests: { parameters: [] },

@@ -19,6 +19,7 @@ import type { ReplicaContext } from './context.js'
 import type { Outbox } from './outbox/outbox.js'
 import { causeOfExpiry } from './outbox/outbox-events.js'
 import type { ReplicationProgress } from './peering/sync/replication-progress.js'
+import type { Logins } from './subjects/logins.js'
 
 /** The longest sleep. It is limited because the wall clock may be changed. */
 const MAX_SLEEP_MS = 10_000
@@ -33,6 +34,7 @@ const RECORDS_PER_TICK = 128
 
 interface ReaperContext extends ReplicaContext {
   readonly outbox: Pick<Outbox, 'recordExpiry' | 'purgeGate'>
+  readonly logins: Pick<Logins, 'subjectOfEvent'>
   readonly progress: Pick<ReplicationProgress, 'regionOf'>
 }
 
@@ -150,7 +152,7 @@ export class Reaper {
   }
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events, totals } = this.#context
+    const { store, outbox, events, totals, logins } = this.#context
     if (this.#isCliCommand) return void this.#unreportedExpiries.push(key)
     if (!this.#mayBeRenewedElsewhere(record)) totals.expired++
     const expiryWrite = outbox.recordExpiry(key, entry)
@@ -158,7 +160,8 @@ export class Reaper {
     // If the journal refuses the event, mark the expiry as unreported again.
     expiryWrite?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
     if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) totals.expiredYoung++
-    events.emit('expired', { handle: key, origin: 'local', cause: causeOfExpiry(record) })
+    const user = logins.subjectOfEvent(record.identity?.authentication)
+    events.emit('expired', { handle: key, origin: 'local', cause: causeOfExpiry(record), ...user })
   }
 
   /** True if a session was last used in a region whose writes do not arrive here, or arrive late. */

@@ -117,7 +117,7 @@ const CALLS: { readonly [call: string]: Options } = {
   rotate: CALL_OPTIONS.RotateOptions,
   end: CALL_OPTIONS.EndOptions,
   endHandle: CALL_OPTIONS.EndHandleOptions,
-  endOthers: CALL_OPTIONS.EndHandleOptions,
+  endOthers: CALL_OPTIONS.EndOptions,
   endSubject: CALL_OPTIONS.EndSubjectOptions,
   endAll: CALL_OPTIONS.EndOptions,
 }

@@ -21,15 +21,10 @@ const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): stri
 const receiptText = (receipt: AdminReceipt, { paint }: Output): string => {
   const held = regionsWith(receipt, 'held')
   const pending = regionsWith(receipt, 'pending')
-  // The region that answers is pending only if it cannot find all sessions of a user.
-  const advice =
-    held === ''
-      ? 'live sessions have another subjectKey. Set the previous key, and repeat this command'
-      : 'they get it as soon as they are linked'
   return [
     `ended    ${receipt.ended}`,
     `held by  ${held || 'none'}`,
-    ...(pending === '' ? [] : [paint('yellow', `pending  ${pending}: ${advice}`)]),
+    ...(pending === '' ? [] : [paint('yellow', `pending  ${pending}: they get it as soon as they are linked`)]),
   ].join('\n')
 }
 

@@ -17,15 +17,11 @@ export type MaybePromise<T> = T | Promise<T>
  * @internal
  */
 export interface SyncSessionCalls {
-  /**
-   * @param isAborted returns true once the caller's request has gone. A read that has waited for long then fails
-   * @param keepsOrder true if later reads must not overtake this one in an overloaded process, even after an abort
-   */
+  /** @param isAborted returns true once the caller's request has gone. A read that has waited for long then fails */
   getNow<T extends object = AnyData>(
     id: string,
     options?: ReadOptions,
     isAborted?: () => boolean,
-    keepsOrder?: boolean,
   ): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
   updateNow?<T extends object = AnyData>(

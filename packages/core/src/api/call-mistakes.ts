@@ -3,15 +3,34 @@
  * show in a call's arguments, and others only in its result.
  */
 import { SojournError } from '../errors/errors.js'
+import { KEY_SUBJECT } from '../logins/login-limits.js'
+import type { CallOptions } from './call.js'
 import { CALLS, type CallDeclaration } from './calls.js'
-import { type MethodSignature, type MethodSignatures, synchronous, withArgumentChecks } from './ignored-arguments.js'
-import type { SessionApi } from './session.js'
+import {
+  type LenientParameter,
+  type MethodSignature,
+  type MethodSignatures,
+  synchronous,
+  withArgumentChecks,
+} from './ignored-arguments.js'
+import type { EndReceipt, SessionApi } from './session.js'
 import { hasHandleForm, isGenerated, sessionKey } from './session-id.js'
+import { trackSubjectUse } from './subject-use.js'
 
 const signatureOf = ({ parameters, options, returns }: CallDeclaration): MethodSignature => {
   const all = options.rules.size > 0 ? [...parameters, 'options'] : parameters
   return returns === 'list' ? synchronous(all) : { parameters: all }
 }
+
+/** `{ subject: session.user }` must not let a visitor end anybody's session. */
+const OWNER_OPTIONS: LenientParameter = {
+  name: 'options',
+  allowed: 'the `subject` of a user who is logged in',
+  takes: (options) => !('subject' in Object(options)) || Object(options).subject !== undefined,
+}
+
+/** False for the subjects under which the key-value adapters keep their keys. */
+const isUser = (subject: unknown): boolean => subject !== undefined && !String(subject).startsWith(KEY_SUBJECT)
 
 /**
  * Adds the checks to the object that an app gets.
@@ -27,6 +46,7 @@ export const withCallChecks = <T extends SessionApi>(sessions: T, others: Method
   const details: MethodSignatures = {
     count: { advice: 'It counts all sessions. For those of one user, call sessionsOf(subject)' },
     sessions: { advice: 'It lists all sessions. For those of one user, call sessionsOf(subject)' },
+    endHandle: { parameters: ['handle', OWNER_OPTIONS] },
     ...reviewsOf(sessions),
   }
   for (const call of Object.values(CALLS)) signatures[call.name] = { ...signatureOf(call), ...details[call.name] }
@@ -42,7 +62,9 @@ const refuseCallback = (closing: Promise<void>, [argument]: readonly unknown[]):
       })
 
 /**
- * Finds a handle in place of an id, and an id in place of a subject. The form of a text proves nothing, because an app
+ * Finds a logout of a user that no session can name (subject-use.ts).
+ *
+ * Also finds a handle in place of an id, and an id in place of a subject. The form of a text proves nothing, because an app
  * chooses its own ids, and users choose their names. So the call runs, and fails only if that session is then live.
  *
  * `get` and `touch` have no such check: their id comes from a visitor, and "no session" is the right answer to a handle.
@@ -64,10 +86,24 @@ const reviewsOf = (sessions: SessionApi): MethodSignatures => {
     )
     return false
   }
-  const reviewEndSubject = async (ending: Promise<unknown>, subject: string) => {
+  const use = trackSubjectUse(sessions)
+  const reviewEndSubject = async (ending: Promise<EndReceipt>, [subject]: readonly unknown[]) => {
     const receipt = await ending
-    await refuseId('endSubject', subject)
-    return receipt
+    if (looksLikeId(subject)) await refuseId('endSubject', subject)
+    if (!isUser(subject)) return receipt
+    use.isUsed ||= receipt.ended > 0
+    if (use.isUsed || !use.isMissing) return receipt
+    throw new SojournError(
+      'INVALID_OPTION',
+      "endSubject has ended nothing, because the middleware or SojournStore does not know a session's user. Give it `subject`, such as (session) => session.user",
+      { option: 'subject', mayHaveApplied: true },
+    )
+  }
+  const login: MethodSignature = {
+    review: (result, [, options]) => {
+      use.isUsed ||= isUser((options as CallOptions | undefined)?.subject)
+      return result
+    },
   }
   async function* reviewList(list: AsyncIterable<unknown>, subject: string) {
     yield* list
@@ -75,7 +111,9 @@ const reviewsOf = (sessions: SessionApi): MethodSignatures => {
   }
   return {
     end: { review: (result, [id]) => (typeof id === 'string' && hasHandleForm(id) ? reviewEnd(result, id) : result) },
-    endSubject: { review: (result, [subject]) => (looksLikeId(subject) ? reviewEndSubject(result, subject) : result) },
+    endSubject: { review: reviewEndSubject },
+    create: login,
+    elevate: login,
     sessionsOf: { review: (result, [subject]) => (looksLikeId(subject) ? reviewList(result, subject) : result) },
   }
 }

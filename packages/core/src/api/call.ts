@@ -34,9 +34,12 @@ export const subjectText = <T>(subject: T | number): T | string =>
   Number.isSafeInteger(subject) ? String(subject) : (subject as T)
 
 /** Returns a call's arguments with the subject as a string, which is the only form that routers and protocols know. */
-const withSubjectText = ({ parameters, returns }: CallDeclaration, args: readonly unknown[]): readonly unknown[] => {
+const withSubjectText = (
+  { name, parameters, returns }: CallDeclaration,
+  args: readonly unknown[],
+): readonly unknown[] => {
   if (parameters[0] === 'subject') return [subjectText(args[0]), ...args.slice(1)]
-  if (returns !== 'new session') return args
+  if (returns !== 'new session' && name !== 'endHandle') return args
   const options = args[parameters.length] as CallOptions | undefined
   if (typeof options?.subject !== 'number') return args
   return args.with(parameters.length, { ...options, subject: subjectText(options.subject) })

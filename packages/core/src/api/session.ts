@@ -264,9 +264,9 @@ export interface SessionApi<D extends object = AnyData> {
    */
   updateHandle?(handle: SessionKey, patch: PatchArgument<D>, options?: UpdateHandleOptions): Promise<boolean>
   /**
-   * Ends a session by its handle, like `end`.
+   * Ends a session by its handle, like `end`. Handles are public, so give `subject` if the handle comes from a user.
    * @example
-   * await sessions.endHandle(handle, { reason: 'revoked' })
+   * await sessions.endHandle(handle, { subject: 'ada', reason: 'revoked' })
    */
   endHandle(handle: SessionKey, options?: EndHandleOptions): Promise<EndReceipt>
   /**
@@ -275,7 +275,7 @@ export interface SessionApi<D extends object = AnyData> {
    * const { ended } = await sessions.endOthers(id, { reason: 'revoked' })
    * @throws SESSION_NOT_FOUND, INVALID_OPTION if nobody is logged in to the session
    */
-  endOthers(id: string, options?: EndHandleOptions): Promise<EndReceipt>
+  endOthers(id: string, options?: EndOptions): Promise<EndReceipt>
   /**
    * Ends all sessions of a subject that were authenticated until now, in every region, including those that have not
    * arrived here. With `sid`, it performs a back-channel logout: see `logoutTokens`.

@@ -83,7 +83,7 @@ describe('[EDGE-10] GET /openapi.json', () => {
       const values = { id, handle, subject: 'ada', data: DATA, patch: DATA, next: DATA, path: '/views', by: 2 }
       const { parameters, options } = CALLS[name]
       const args = Object.fromEntries(parameters.map((parameter) => [parameter, values[parameter]]))
-      const fields = options.rules.has('subject') ? { ...args, options: LOGIN } : args
+      const fields = options.rules.has('device') ? { ...args, options: LOGIN } : args
       expect(await exchange(route, name, fields)).not.toContain('"error"')
     }
   })

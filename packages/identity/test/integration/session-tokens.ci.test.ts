@@ -511,11 +511,10 @@ describe('[JWT-6] refreshing a token', () => {
     const again = await tokens.refresh(old)
     expect(again.session.handle).toBe(handle)
     clock.advance(11_000)
-    expect(reused).toEqual([])
-    expect(await refusalOf(tokens.refresh(old))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
-    expect(reused).toMatchObject([{ handle }])
     expect((await tokens.refresh(again.session.id, { grace: 0 })).session.handle).toBe(handle)
+    expect(reused).toEqual([])
     expect(await refusalOf(tokens.refresh(again.session.id))).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+    expect(reused).toMatchObject([{ handle }])
   })
 
   it('a failed refresh() leaves the session id unchanged', async () => {

@@ -32,13 +32,7 @@ export const getFollowedSession = (
   request: IncomingRequest,
   onOutOfReach?: () => void,
 ): MaybePromise<Session | undefined> => {
-  const usual = getSession(
-    sessions,
-    id,
-    SKIP_PEERS,
-    () => isAborted(request as object),
-    /* keepsOrder */ !isRead(request),
-  )
+  const usual = getSession(sessions, id, SKIP_PEERS, () => isAborted(request as object))
   return andThen(usual, (found) => {
     const includes = (position = '') => includesWrite(found?.written ?? '', position)
     if (found && (includes(after) || includes(includingPositions.get(found.handle + after)))) return found

@@ -47,16 +47,14 @@ export const mayHavePeers = (sessions: ResilientSessions | undefined): boolean =
 /**
  * Reads a session, synchronously if the store can.
  * @param isAborted lets a region stop waiting for another process once the request has gone
- * @param keepsOrder true if later requests must not overtake this one, even after it has gone
  */
 export const getSession = (
   sessions: ResilientSessions,
   id: string,
   options?: ReadOptions,
   isAborted?: () => boolean,
-  keepsOrder?: boolean,
 ): MaybePromise<Session | undefined> =>
-  sessions.getNow ? sessions.getNow<Data>(id, options, isAborted, keepsOrder) : sessions.get<Data>(id, options)
+  sessions.getNow ? sessions.getNow<Data>(id, options, isAborted) : sessions.get<Data>(id, options)
 
 /** Renews a session, synchronously if the store can. */
 export const touchSession = (

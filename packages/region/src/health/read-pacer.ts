@@ -6,19 +6,10 @@
  * then move, more requests wait for them, and the next batch is larger still. A store with a pool of connections is
  * paced by that pool. Here, the answers queue instead, but only in a process whose loop has been blocked.
  *
- * A request whose client has gone must still run, because it may be a logout. If it is a GET or HEAD, it goes last.
- * Otherwise, the app would work for nobody long after a rush, while each new request times out in the queue. Any other
- * request keeps its place, because it would overwrite the user's later writes.
+ * A request whose client has gone keeps its place, even if it is a GET. It may be a logout, and if it ran later, it would
+ * overwrite the user's later writes.
  */
-import {
-  andThen,
-  type BlameClock,
-  blameClockOf,
-  type Call,
-  type Clock,
-  callAsPromise,
-  isThenable,
-} from '@sojourn/core/internal'
+import { andThen, type BlameClock, blameClockOf, type Call, type Clock, isThenable } from '@sojourn/core/internal'
 
 /** How long one turn of the event loop may spend on delivering answers. The rest wait for the next turn. */
 const SLICE_MS = 50
@@ -28,12 +19,10 @@ const MAX_ANSWERS_PER_TURN = 256
  * would be too late to start pacing when the first handler of a batch blocks.
  */
 const CAUTION_MS = 60_000
-/** The maximum length of each queue. If a queue is full, further answers bypass it. */
+/** The maximum length of the queue. If it is full, further answers bypass it. */
 const MAX_WAITING = 10_000
 
 interface WaitingRead {
-  readonly call: Call
-  readonly keepsOrder: boolean
   readonly answer: unknown
   readonly resolve: (answer: unknown) => void
 }
@@ -50,9 +39,6 @@ export class ReadPacer {
   readonly #blameClock: BlameClock
   /** The oldest comes first. */
   readonly #waiting: WaitingRead[] = []
-  /** The reads whose clients have gone. */
-  readonly #abandoned: WaitingRead[] = []
-  #isRereading = false
   /** The number of planned calls of `#deliver`. Each has its own callback, so that its handler runs before the next. */
   #plannedCount = 0
   /** When the first of those began (monotonic). */
@@ -63,22 +49,19 @@ export class ReadPacer {
     this.#blameClock = blameClockOf(options.clock)
   }
 
-  /**
-   * Performs a read now. Returns its answer, or a promise that delivers the answer in its turn.
-   * @param keepsOrder true if the read keeps its place in the queue when its client has gone
-   */
-  read(call: Call, keepsOrder = false): unknown {
+  /** Performs a read now. Returns its answer, or a promise that delivers the answer in its turn. */
+  read(call: Call): unknown {
     const answer = this.#options.perform(call)
     const cautionMs = isThenable(answer) ? CAUTION_MS : 0
     const isCalm = this.#waiting.length === 0 && this.#blameClock.msSinceBlock > cautionMs
     if (isCalm || !this.#options.isNeeded()) return answer
-    return andThen(answer, (found) => this.#enqueue(call, keepsOrder, found))
+    return andThen(answer, (found) => this.#enqueue(found))
   }
 
-  #enqueue(call: Call, keepsOrder: boolean, answer: unknown): unknown {
+  #enqueue(answer: unknown): unknown {
     if (this.#waiting.length >= MAX_WAITING) return answer
     return new Promise((resolve) => {
-      this.#waiting.push({ call, keepsOrder, answer, resolve })
+      this.#waiting.push({ answer, resolve })
       if (this.#sliceStart === undefined) this.#plan()
     })
   }
@@ -86,32 +69,15 @@ export class ReadPacer {
   #plan(): void {
     const count = Math.min(this.#waiting.length, MAX_ANSWERS_PER_TURN)
     for (; this.#plannedCount < count; this.#plannedCount++) this.#options.clock.soon(this.#deliver)
-    if (count === 0 && this.#abandoned.length > 0) this.#options.clock.soon(() => this.#rereadAbandoned())
   }
 
   readonly #deliver = (): void => {
     const now = this.#options.clock.monotonic()
     this.#sliceStart ??= now
     const read = now - this.#sliceStart < SLICE_MS ? this.#waiting.shift() : undefined
-    if (read?.call.isAborted?.() && !read.keepsOrder && this.#abandoned.length < MAX_WAITING)
-      this.#abandoned.push({ ...read, answer: undefined })
-    else read?.resolve(read.answer)
+    read?.resolve(read.answer)
     if (--this.#plannedCount > 0) return
     this.#sliceStart = undefined
     this.#plan()
-  }
-
-  /** Serves one abandoned read. It is performed again, because later requests have overtaken it. */
-  #rereadAbandoned(): void {
-    const read = this.#isRereading || this.#waiting.length > 0 ? undefined : this.#abandoned.shift()
-    if (read === undefined) return
-    this.#isRereading = true
-    const answer = callAsPromise(() => this.#options.perform(read.call))
-    const next = () => {
-      this.#isRereading = false
-      if (this.#plannedCount === 0) this.#plan()
-    }
-    answer.then(next, next)
-    read.resolve(answer)
   }
 }

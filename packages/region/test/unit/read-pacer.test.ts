@@ -11,7 +11,7 @@ const start = (isNeeded = true) => {
   const clock: Clock = { ...systemClock, monotonic: () => state.now, after: () => idleTimer }
   blameClockOf(clock).watch()
   const pacer = new ReadPacer({ clock, perform: () => state.version, isNeeded: () => isNeeded })
-  const read = (isAborted = false) => pacer.read(new Call('get', ['id'], undefined, () => isAborted))
+  const read = () => pacer.read(new Call('get', ['id']))
   return { state, read }
 }
 
@@ -40,16 +40,3 @@ it.each([
     expect([new Set(turns).size, turns]).toEqual([turnCount, turns.toSorted()])
   },
 )
-
-it('[HEALTH-8] requests whose clients have gone run last, and see the writes that have overtaken them', async () => {
-  const { state, read } = start()
-  state.now += 5_000
-  const seen: unknown[] = []
-  const handle = async (name: string) => {
-    seen.push([name, await read(name === 'gone')])
-    state.now += HANDLER_MS
-    state.version++
-  }
-  await Promise.all(['gone', 'gone', 'waiting'].map(handle))
-  expect(seen.join(' ')).toBe('waiting,1 gone,2 gone,3')
-})

@@ -259,6 +259,12 @@ export class Logins {
     }
   }
 
+  /** Returns the member `subject` for an event about a login, or nothing if it has no user that this region can read. */
+  subjectOfEvent(login: Authentication | undefined): { readonly subject: string } | undefined {
+    const subject = login?.subject === undefined ? undefined : this.decodeLogin(login).subject
+    return subject === undefined ? undefined : { subject }
+  }
+
   /** Converts a session to the form that `sessionsOf` returns. */
   toSubjectSession(session: SubjectEntry): SubjectSession {
     const { key: handle, idle, limit, authentication, firstHandle } = session

@@ -113,7 +113,7 @@ const regionClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
 
 /** Resolves the sessions on each call, because the verifier is created before the store is open. */
 const lazySessions = (sessions: () => TokenSessions): TokenSessions => ({
-  get: (id) => sessions().get(id),
+  get: (id, options) => sessions().get(id, options),
   rotate: (id, options) => sessions().rotate(id, options),
   isLive: (handle) => sessions().isLive(handle),
   isLiveNow: (handle) => {

@@ -255,7 +255,7 @@ class LogoutWorld {
         for (const login of state === 'held' ? covers : []) login.endedIn.add(name)
     } catch (error) {
       if (isSojournError(error, 'INVALID_OPTION') && error.option === 'subjectKey') await this.#operator.setSubjectKey()
-      else if (!isSojournError(error, 'QUORUM_UNMET')) throw error
+      else if (!isSojournError(error, 'QUORUM_UNMET') && !lacksSubject(error)) throw error
       return false
     }
     await this.#checkEnded(covers)
@@ -269,3 +269,7 @@ class LogoutWorld {
           this.#reportViolation('CUT-3', `${name} holds the logout of ${sid}, and lets it in`)
   }
 }
+
+/** True if a logout has failed because the region's middleware has so far had no `subject` [CUT-8]. */
+const lacksSubject = (error: unknown): boolean =>
+  isSojournError(error, 'INVALID_OPTION') && error.option === 'subject' && error.mayHaveApplied === true

@@ -2,7 +2,15 @@
  * Turns a *decision* (the pure result of a call on a record) into a *commit*: the next state of the record, its encoded
  * bytes, and its *item*. The item, a delta or the whole record, is journaled and sent to other regions.
  */
-import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
+import type {
+  Authentication,
+  Decision,
+  SessionKey,
+  SessionRecord,
+  Transition,
+  View,
+  WriteId,
+} from '@sojourn/core/internal'
 import {
   BLOCK_BYTES,
   ByteWriter,
@@ -43,6 +51,8 @@ export interface Commit extends JournalCommit {
   readonly itemOrigin: Origin | undefined
   /** The change in the session's lifecycle, if there is one. */
   readonly event: Transition | undefined
+  /** The login of the session that this commit ends. Its tombstone has none. */
+  readonly endedLogin: Authentication | undefined
   /** `'local'`, or the region that sent the change. */
   readonly source: string
   /** Resolves when the journal has the commit. It is set when the commit is passed to the writer. */
@@ -63,6 +73,7 @@ export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   origin: undefined,
   itemOrigin: undefined,
   event: undefined,
+  endedLogin: undefined,
   source: 'local',
   isCatchUp: false,
   isEssential: true,
