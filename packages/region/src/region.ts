@@ -297,7 +297,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
 
   /**
    * Re-encrypts this process's shards, as `Replica.rekey` does, and those that it takes over later. Call it in every
-   * process: when all calls have resolved, the old keys are no longer needed.
+   * process that may run shards: when all calls have resolved, the old keys are no longer needed.
    * @throws the errors of `Replica.rekey`; UNAVAILABLE if a shard has no owner that answers
    */
   async rekey(encryption?: Encryption): Promise<void> {

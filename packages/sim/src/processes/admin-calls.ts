@@ -91,7 +91,9 @@ export class SimulatedAdmin {
   async rekey(): Promise<void> {
     if (this.#rekeyStage !== 'before') return
     this.#rekeyStage = 'during'
-    const rekeyAll = () => Promise.all(this.#site.processes.map((process) => this.#rekeyAt(process)))
+    const mayRunShards = ({ role }: RegionProcess) => role !== 'caller'
+    const rekeyAll = () =>
+      Promise.all(this.#site.processes.filter(mayRunShards).map((process) => this.#rekeyAt(process)))
     while ((await rekeyAll()).includes(false)) await this.#world.time.sleep(RETRY_MS)
     this.#rekeyStage = 'after'
     this.#world.trace.report(this.#site.name, '=== the rekey has resolved, and the old key is destroyed')
