@@ -133,8 +133,7 @@ export class TrackedRequest implements SaverContext {
   /** Returns the id that the session will get, if an unsaved login or lifetime changes its id (`lasting-id.ts`). */
   promiseId(session: object): string | undefined {
     if (this.isAbandoned || this.#hasUnusedId) return undefined
-    if (!this.#hasUnsavedLogin(session) && !(this.needsLongerLife(session) && !this.saver.ids.hasReserved))
-      return undefined
+    if (!this.#hasUnsavedLogin(session) && !this.#hasUnsavedExtension(session)) return undefined
     this.#promisedId ??= generateId(session)
     if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
     return this.#promisedId
@@ -150,6 +149,15 @@ export class TrackedRequest implements SaverContext {
   /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */
   get #hasUnusedId(): boolean {
     return this.saver.state.name === 'guest' && !this.saver.ids.hasReserved
+  }
+
+  /**
+   * Counts only a lifetime that the handler has set. A default one applies before express-session first reads the id, so
+   * it would see no change of id, and send no cookie.
+   */
+  #hasUnsavedExtension(session: { readonly cookie?: unknown }): boolean {
+    if (this.data?.cookie === undefined || this.saver.ids.hasReserved) return false
+    return requestedLifetimeMs(session.cookie, this.settings.clock.now()) !== undefined && this.needsLongerLife(session)
   }
 
   /** A logout does not count, because an app then reads the id to forget it. */

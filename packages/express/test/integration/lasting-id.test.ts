@@ -4,7 +4,7 @@ import { SojournStore } from '@sojourn/express'
 import type { Request, RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { closeOpened, pause, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
+import { closeOpened, login, pause, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
 
 afterEach(closeOpened)
 
@@ -64,6 +64,33 @@ describe('[EXPR-43] the id that is read after the user is set', () => {
     })
     const { after } = await ask('/run')
     expect(await ask('/out')).toBe(after)
+  })
+})
+
+describe('[EXPR-43] a cookie of 60 days, without `subject`', () => {
+  const maxAge = 60 * 86_400_000
+
+  it('changes the id as soon as the app sets it', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const remember: RequestHandler = async (req, res) => {
+      req.session.user = 'ada'
+      await call(req, 'save')
+      req.session.cookie.maxAge = maxAge
+      res.json(req.sessionID)
+    }
+    const { url } = await serve(eu, { '/remember': remember, '/': show })
+    const browser = new Browser()
+    const id = await browser.json('GET', `${url}/remember`)
+    expect(await browser.json('GET', url)).toEqual({ id, user: 'ada' })
+  })
+
+  it('keeps the user of a session that was stored without a cookie', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const browser = new Browser()
+    const { id } = await browser.json('GET', (await serve(eu, { '/': login })).url)
+    await eu.replace(id, { user: 'ada' })
+    const { url } = await serve(eu, { '/': show }, { session: { cookie: { maxAge } } })
+    for (let times = 0; times < 2; times++) expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
   })
 })
 
