@@ -370,8 +370,8 @@ export const createAppSession = (
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]
-    // A key that is already `in` the empty session is the name of a member, and needs special handling.
-    if (key in session) {
+    // The name of a member needs special handling. `key in session` would find it, too, but through the slow proxy.
+    if (Object.hasOwn(Session.prototype, key) || key in Object.prototype) {
       setMemberField(Session, owner, session, key, read ? appCopy(data[key], read.onCopy) : slot)
       read?.uses.read(key)
     } else Object.defineProperty(session, key, read ? unreadField(key) : ordinaryField(slot))

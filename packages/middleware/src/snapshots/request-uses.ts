@@ -78,9 +78,10 @@ export class RequestUses {
 
   /** If the announced serialization has not visited all fields, there was none, and the app has read them. */
   #endShowing(): void {
+    if (this.#toShow.length === 0) return
     if (this.#shownCount < this.#toShow.length)
       for (const key of this.#toShow.slice(0, this.#shownCount)) this.#reads.add(key)
-    this.#toShow.length = 0
+    this.#toShow = []
     this.#shownCount = 0
   }
 

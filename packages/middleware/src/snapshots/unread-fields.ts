@@ -69,7 +69,7 @@ const MAX_FIELDS = 1_024
 /** The getters of all those descriptors, to recognize an unread field. */
 const getters = new WeakSet<object>()
 
-/** Returns a field that becomes an ordinary property at its first use. Its object needs {@link setOrigin}. */
+/** Returns a field that reports its uses, until the app has its object. Its object needs {@link setOrigin}. */
 export const unreadField = (key: string): PropertyDescriptor => {
   const shared = fields.get(key)
   if (shared) return shared
@@ -78,17 +78,21 @@ export const unreadField = (key: string): PropertyDescriptor => {
     return read(this, key, get)
   }
   function set(this: object, value: unknown) {
-    noteAssignment(this, key)
-    Object.defineProperty(this, key, ordinaryField(value))
+    const origin = noteAssignment(this, key)
+    // V8 makes an object a slow dictionary if one of its accessors becomes a value, so a primitive stays behind it.
+    if (origin?.session === this && (typeof value !== 'object' || value === null) && Object.isExtensible(this))
+      origin.copies = (origin.copies ?? new Map()).set(key, value)
+    else Object.defineProperty(this, key, ordinaryField(value))
   }
   getters.add(get)
   return fields.set(key, { configurable: true, enumerable: true, get, set }).get(key)!
 }
 
 /** A clone with the session's accessors has its own values, so only an assignment to the session counts. */
-const noteAssignment = (receiver: object, key: string): void => {
+const noteAssignment = (receiver: object, key: string): Origin | undefined => {
   const origin = isInspecting ? undefined : originOf(receiver)
   if (origin && (receiver === origin.session || types.isProxy(receiver))) origin.uses.assign(key)
+  return origin
 }
 
 /**
