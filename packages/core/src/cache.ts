@@ -195,6 +195,11 @@ export class Cache<V> {
     return this.count > this.#limits.maxEntries || this.bytes > this.#limits.maxBytes
   }
 
+  /** Drops the oldest entries until the rest fit. Call it after the limits have shrunk. */
+  trim(): void {
+    while (this.#isOverLimit) this.#remove((this.#main.oldest ?? this.#new.oldest)!)
+  }
+
   delete(key: string): void {
     const slot = this.#slots.get(key)
     if (slot) this.#remove(slot)

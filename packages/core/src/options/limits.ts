@@ -25,12 +25,12 @@ export const LIMITS = {
   maxPendingCommits: limit(20_000, 'Commits waiting for the disk. Beyond it: `OVERLOADED`'),
   maxPendingBytes: limit(8 * MB, 'Bytes of those commits. Beyond it: `OVERLOADED`'),
   checkpointBytes: budgeted(
-    limit(16 * MB, 'Bytes of new journal entries, or of changed records, that start a checkpoint'),
+    limit(16 * MB, 'Bytes of new journal entries, or of changed records beyond the row cache, that start a checkpoint'),
     MB,
   ),
   checkpointRows: limit(512, 'Records in one batch of a checkpoint; under load, eight times as many'),
   maxUncheckpointedBytes: budgeted(
-    limit(64 * MB, 'Bytes of changed records waiting for a checkpoint. Beyond it: `OVERLOADED`'),
+    limit(64 * MB, 'Bytes of changed records that wait for a checkpoint beyond the row cache. Beyond it: `OVERLOADED`'),
     32 * MB,
   ),
   maxWriteBufferBytes: budgeted(
@@ -77,7 +77,13 @@ export const LIMITS = {
   maxRecentBytes: budgeted(limit(8 * MB, 'Bytes of those commits'), 256 * KB),
   maxCacheEntries: budgeted(limit(25_000, 'Sessions cached in memory'), 1),
   maxCacheBytes: budgeted(limit(12 * MB, 'Encoded bytes of those sessions'), 1),
-  maxRowCacheBytes: budgeted(limit(120 * MB, 'Bytes of further sessions, cached without decoding'), 1),
+  maxRowCacheBytes: budgeted(
+    limit(
+      120 * MB,
+      'Bytes of further sessions, cached without decoding. In a directory, changed ones wait there for a checkpoint',
+    ),
+    1,
+  ),
   maxConflictPointers: limit(64, 'Fields whose lost edits are counted in the status. A new one replaces the rarest'),
   maxVectorFeeds: limit(64, 'Streams of deltas whose progress is remembered. Forgetting one costs a longer catch-up'),
   maxHandshakes: limit(256, 'Unauthenticated connections of peers. A new one closes the one that was silent longest'),

@@ -23,11 +23,12 @@ export class OwnShard {
   readonly syncTracker: Replica['runtime']['links']['syncTracker']
   /** Knows whether the peers agree with this process's clock. It, too, outlasts the replica. */
   readonly clock: Replica['runtime']['clock']
-  readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials' | 'sweeper'>
+  readonly store: Pick<Replica['runtime']['store'], 'isRefusingEssentials' | 'sweeper' | 'prepareToClose'>
   readonly #links: Replica['runtime']['links']
   readonly #states: ShardStates
   readonly #grants: Grants
   readonly #calls = new WorkCounter()
+  #preparation: 'running' | 'done' | undefined
 
   constructor(number: number, replica: Replica, states: ShardStates, grants: Grants) {
     this.number = number
@@ -90,6 +91,20 @@ export class OwnShard {
     } finally {
       this.#calls.leave()
     }
+  }
+
+  /**
+   * True if the shard can be given away now. Otherwise, it writes its changed rows while it still takes calls, and then
+   * calls `onReady`. It does so only once, so that no load can delay a handover for long.
+   */
+  isReadyToLeave(onReady: () => void): boolean {
+    const writing = this.#preparation ? undefined : this.store.prepareToClose()
+    if (writing) this.#preparation = 'running'
+    void writing?.then(() => {
+      this.#preparation = 'done'
+      onReady()
+    })
+    return this.#preparation !== 'running'
   }
 
   /** Refuses calls until {@link resume}, and waits for the open ones. */

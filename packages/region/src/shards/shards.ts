@@ -409,6 +409,7 @@ export class Shards implements ShardStates {
     })
     for (const shard of take) void this.#acquire(shard)
     for (const shard of give) {
+      if (this.own(shard)?.isReadyToLeave(() => this.requestStep()) === false) continue
       if (wants !== 'none') this.#handoverBackoff.recordRelease(shard, now)
       this.#apply(shard, { name: 'give' })
     }

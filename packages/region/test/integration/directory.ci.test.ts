@@ -120,6 +120,25 @@ it('[MEMORY-7] a directory of several shards caches rows in half of limits.maxRo
   expect(await cachedAfter(70)).toBeLessThanOrEqual(maxRowCacheBytes / 2)
 })
 
+it('[MEMORY-7] a shard writes the changed rows of its cache before its handover, and takes calls meanwhile', async () => {
+  const location = await place()
+  const leaving = await enter(location, { limits: { maxCacheBytes: 1, maxUncheckpointedBytes: 200_000 } })
+  const next = await enter(location)
+  const ids: string[] = []
+  for (let n = 0; n < 30; n++) ids.push((await leaving.create({ token: 'x'.repeat(4_400) })).id)
+  const replica = leaving.replicas.get(0)!
+  const close = replica.close.bind(replica)
+  const changedAtClose: number[] = []
+  replica.close = () => {
+    changedAtClose.push(replica.status().store.uncheckpointed.records)
+    return close()
+  }
+  expect(replica.status().store.uncheckpointed.records).toBe(30)
+  await Promise.all([leaving.close(), next.update(ids[0]!, { n: 1 })])
+  expect(changedAtClose[0]).toBeLessThanOrEqual(1)
+  expect((await next.get(ids[0]!))?.data).toMatchObject({ n: 1 })
+})
+
 describe('[PROC-2] the socket of a process that seems dead', () => {
   if (process.platform === 'linux')
     it('a process counts as dead only after it has exited, not while it is too busy to accept connections', async () => {

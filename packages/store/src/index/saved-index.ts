@@ -95,10 +95,10 @@ export class SavedIndex {
   }
 
   /** Begins a checkpoint of this many records. If a rewrite is due, it marks all entries of the index as unsaved. */
-  begin(dirtyRecords: number): void {
+  begin(changedRecords: number): void {
     const { size } = this.#index
     const isTooLong =
-      this.#end.entries - this.#start.entries + dirtyRecords > size * MAX_ENTRIES_PER_RECORD ||
+      this.#end.entries - this.#start.entries + changedRecords > size * MAX_ENTRIES_PER_RECORD ||
       this.#end.part - this.#start.part > size / MIN_RECORDS_PER_PART + SPARE_PARTS
     if (!this.#isRewriteDue && !isTooLong) return
     this.#isRewriteDue = false

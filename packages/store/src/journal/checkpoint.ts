@@ -1,6 +1,6 @@
 /**
  * A write goes to the journal first. In the background, a *checkpoint* makes that part of the journal unnecessary:
- * 1. Write the latest state of each *dirty* record (changed, and so far kept in memory) to its row, in batches.
+ * 1. Write each changed row of the cache (`row-cache.ts`) to the engine, in batches.
  *    The saved index follows with each batch (`saved-index.ts`).
  * 2. Write the state row, which names the last journal entry that the rows cover.
  * 3. Drop the journal through that entry, except for the entries that sinks and peers have yet to read.
@@ -9,19 +9,19 @@ import type { RowWrite, SessionKey } from '@sojourn/core/internal'
 import { invariant, isSojournError, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { encodeState } from '../opening/state.js'
-import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
+import { encodeRecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import type { RowCache } from '../records/row-cache.js'
 import type { FeedLog } from './feed-log.js'
 import type { JournalReaders } from './readers.js'
 import type { Room } from './room.js'
 import type { JournalWriter } from './writer.js'
 
-/** The longest time that a record stays dirty, however few there are. */
+/** The longest time that a row stays changed, however few there are. */
 const MAX_AGE_MS = 300_000
 
 /**
  * After a crash, calls wait while the journal is replayed. So a checkpoint starts early if it is cheap: the journal has
- * grown by `EARLY_BYTES`, and the dirty records take at most `EARLY_SHARE` of that growth.
+ * grown by `EARLY_BYTES`, and the changed rows take at most `EARLY_SHARE` of that growth.
  */
 const EARLY_BYTES = 2 * 1024 * 1024
 const EARLY_SHARE = 0.25
@@ -29,9 +29,6 @@ const EARLY_SHARE = 0.25
 /** The delay after a failed checkpoint; it doubles with each further failure. */
 const MIN_RETRY_MS = 500
 const MAX_RETRY_MS = 10_000
-
-/** The memory that a dirty row needs in addition to its record. */
-const ROW_OVERHEAD_BYTES = 256
 
 /**
  * The bytes of a batch for a local engine that keeps up. LevelDB copies a batch twice, and the allocator keeps the
@@ -47,16 +44,9 @@ export type CheckpointContext = StoreContext & {
   readonly rowCache: RowCache
 }
 
-/** The new row of a key, or `undefined` to delete it. */
-interface DirtyRow {
-  readonly row: RecordRow | undefined
-  readonly bytes: number
-}
-
 export class Checkpoint {
   readonly #context: CheckpointContext
-  readonly #dirty = new Map<SessionKey, DirtyRow>()
-  #dirtyBytes = 0
+  readonly #changes: RowCache['changes']
   #running: Promise<void> | undefined
   /** Schedules the next checkpoint. */
   readonly #task: Task
@@ -73,32 +63,15 @@ export class Checkpoint {
   /** @param through the last entry whose records are all in the rows */
   constructor(context: CheckpointContext, through: number) {
     this.#context = context
+    this.#changes = context.rowCache.changes
     this.#task = new Task(context.clock)
     this.#checkpointedThrough = through
     this.#baselineBytes = context.journal.bytes
   }
 
-  /** The size of the dirty records. */
-  get bytes(): number {
-    return this.#dirtyBytes
-  }
-
-  get count(): number {
-    return this.#dirty.size
-  }
-
   /** Resolves at the end of the running checkpoint, if there is one. */
   get running(): Promise<void> | undefined {
     return this.#running
-  }
-
-  has(key: SessionKey): boolean {
-    return this.#dirty.has(key)
-  }
-
-  /** Returns the row of a dirty record. Undefined if the record is not dirty, or was purged. */
-  row(key: SessionKey): RecordRow | undefined {
-    return this.#dirty.get(key)?.row
   }
 
   /** Checks that another change fits. @throws OVERLOADED, before anything is changed */
@@ -113,7 +86,7 @@ export class Checkpoint {
   }
 
   get #hasCapacity(): boolean {
-    return this.#dirtyBytes < this.#context.limits.maxUncheckpointedBytes
+    return this.#context.rowCache.backlogBytes < this.#context.limits.maxUncheckpointedBytes
   }
 
   /** True while changes are refused because checkpoints fail. */
@@ -131,15 +104,6 @@ export class Checkpoint {
     if (this.#hasCapacity || this.#task.isClosed) for (const resolve of this.#blockedWriters.splice(0)) resolve()
   }
 
-  /** Marks a record as dirty once the journal has its change. Without a row, the checkpoint deletes the record. */
-  put(key: SessionKey, row: RecordRow | undefined): void {
-    this.#context.rowCache.delete(key)
-    this.#dirtyBytes -= this.#dirty.get(key)?.bytes ?? 0
-    const bytes = ROW_OVERHEAD_BYTES + (row?.encoded.length ?? 0)
-    this.#dirty.set(key, { row, bytes })
-    this.#dirtyBytes += bytes
-  }
-
   /** Counts a replayed entry as growth of the journal. Otherwise, each crash would lengthen the next replay. */
   countReplayed(bytes: number): void {
     this.#baselineBytes -= bytes
@@ -147,18 +111,29 @@ export class Checkpoint {
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
-    const { journal, limits, room } = this.#context
+    const { journal, room, rowCache } = this.#context
     if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
-    const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
-    // Start at a quarter of the limit for dirty records, so that writes can continue during the checkpoint.
-    const isDue =
-      isCheap ||
-      journalGrowth >= room.checkpointBytes ||
-      this.#dirtyBytes >= limits.checkpointBytes ||
-      this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
-    if (isDue) this.#start()
+    const isCheap = journalGrowth >= EARLY_BYTES && rowCache.changedBytes <= journalGrowth * EARLY_SHARE
+    if (isCheap || journalGrowth >= room.checkpointBytes || this.#isMuch(rowCache.surplusBytes)) this.#start()
     else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
+  }
+
+  /** True from a quarter of the backlog's limit at the latest, so that writes can continue during the checkpoint. */
+  #isMuch(changedBytes: number): boolean {
+    const { checkpointBytes, maxUncheckpointedBytes } = this.#context.limits
+    return changedBytes >= Math.min(checkpointBytes, maxUncheckpointedBytes / 4)
+  }
+
+  /**
+   * Writes the changed rows if the cache holds many, because calls wait during the last checkpoint of a handover.
+   * Returns undefined if there are few. It never rejects: the last checkpoint tries again.
+   */
+  prepareToClose(): Promise<void> | undefined {
+    const { changedBytes, backlogBytes } = this.#context.rowCache
+    if (this.#task.isClosed || !this.#isMuch(changedBytes - backlogBytes)) return undefined
+    if (!this.#running && !this.#isBackingOff) this.#start()
+    return this.#running
   }
 
   #startIn(delayMs: number): void {
@@ -186,7 +161,7 @@ export class Checkpoint {
       this.#wakeBlockedWriters()
       // The changes made during this checkpoint may already call for the next one. Entries that are kept for a peer
       // need one, too, which drops them once they are acknowledged or too old.
-      if (this.#dirty.size > 0 || this.#context.feedLog.keptBytes > 0) this.poll()
+      if (this.#changes.size > 0 || this.#context.feedLog.keptBytes > 0) this.poll()
     })
   }
 
@@ -223,9 +198,9 @@ export class Checkpoint {
     })
   }
 
-  /** The records stay dirty, because the saved index still lists them. After a crash, the journal purges them again. */
+  /** The rows stay changed, because the saved index still lists them. After a crash, the journal purges them again. */
   async #deletePurgedRows(): Promise<void> {
-    const deletions = [...this.#dirty].flatMap(([key, { row }]): RowWrite[] =>
+    const deletions = [...this.#changes].flatMap(([key, { row }]): RowWrite[] =>
       row ? [] : [{ type: 'del', key: recordRowKey(key) }],
     )
     await this.#syncJournal()
@@ -251,7 +226,7 @@ export class Checkpoint {
   }
 
   /**
-   * Writes all dirty records, and drops the journal up to this point.
+   * Writes all changed rows, and drops the journal up to this point.
    * @throws STORE_FENCED if another owner has taken the store, and replayed the journal; STORE_FAILED, STORE_CORRUPT
    */
   async run(): Promise<void> {
@@ -275,13 +250,13 @@ export class Checkpoint {
     const capturedState = { ...stateAt(through), feedLog: feedLog.toStored(through) }
     const extraWrites = this.#context.extraWrites(through)
     this.#baselineBytes = journal.bytes
-    savedIndex.begin(this.#dirty.size)
-    // The entry of a dirty record is saved only with its row. Some rows join each chunk, because a rewrite takes long.
-    for (const entries of index.packUnsaved((key) => this.#dirty.has(key))) {
-      await this.#writeBatch(this.#firstBatchOf(this.#dirty.keys()), entries)
+    savedIndex.begin(this.#changes.size)
+    // The entry of a changed record is saved only with its row. Some rows join each chunk, because a rewrite takes long.
+    for (const entries of index.packUnsaved((key) => this.#changes.has(key))) {
+      await this.#writeBatch(this.#firstBatchOf(this.#changes.keys()), entries)
       await yieldToLoop(clock)
     }
-    const keys = [...this.#dirty.keys()]
+    const keys = [...this.#changes.keys()]
     for (let start = 0; start < keys.length; ) {
       const batch = this.#firstBatchOf(keys.slice(start, start + this.#rowsPerBatch))
       start += batch.length
@@ -297,10 +272,12 @@ export class Checkpoint {
       ...extraWrites,
       ...readers.checkpointWrites(),
     ])
+    // A replay would include the entries that were appended meanwhile, so they count towards the next checkpoint.
+    const grownBytes = Math.max(0, journal.bytes - this.#baselineBytes)
     await readers.drop(through)
     // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
     this.#checkpointedThrough = through
-    this.#baselineBytes = journal.bytes
+    this.#baselineBytes = journal.bytes - grownBytes
     this.totals.checkpoints++
   }
 
@@ -308,7 +285,7 @@ export class Checkpoint {
   #checkCoverage(head: number): void {
     const { failed } = this.#context
     let isEveryRowWritten = true
-    for (const { row } of this.#dirty.values()) if (row && row.sequence <= head) isEveryRowWritten = false
+    for (const { row } of this.#changes.values()) if (row && row.sequence <= head) isEveryRowWritten = false
     invariant(isEveryRowWritten, 'a checkpoint has written the row of every commit that it covers', failed)
   }
 
@@ -322,30 +299,32 @@ export class Checkpoint {
 
   /** Grows with the backlog, to 8 times `checkpointRows`, because a busy process gets to run a batch less often. */
   get #rowsPerBatch(): number {
-    const { checkpointRows, maxUncheckpointedBytes } = this.#context.limits
-    return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#dirtyBytes) / maxUncheckpointedBytes)))
+    const { limits, rowCache } = this.#context
+    return (
+      limits.checkpointRows * (1 + Math.min(7, Math.floor((8 * rowCache.backlogBytes) / limits.maxUncheckpointedBytes)))
+    )
   }
 
-  /** Returns as many of these dirty keys as fit into one batch. */
-  #firstBatchOf(dirtyKeys: Iterable<SessionKey>): SessionKey[] {
+  /** Returns as many of these changed keys as fit into one batch. */
+  #firstBatchOf(changedKeys: Iterable<SessionKey>): SessionKey[] {
     const { writer, limits, rowCache } = this.#context
-    const isBehind = 2 * this.#dirtyBytes >= limits.maxUncheckpointedBytes
+    const isBehind = 2 * rowCache.backlogBytes >= limits.maxUncheckpointedBytes
     let bytesLeft = writer.isRemote || isBehind || rowCache.bytes === 0 ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES
     const keys: SessionKey[] = []
     const count = this.#rowsPerBatch
-    for (const key of dirtyKeys) {
-      bytesLeft -= this.#dirty.get(key)!.bytes
+    for (const key of changedKeys) {
+      bytesLeft -= this.#changes.get(key)!.bytes
       if (keys.push(key) === count || bytesLeft <= 0) break
     }
     return keys
   }
 
-  /** Writes dirty records with their index entries, and the entries of other records. */
+  /** Writes changed rows with their index entries, and the entries of other records. */
   async #writeBatch(keys: readonly SessionKey[], ...otherEntries: Uint8Array[]): Promise<void> {
     const { index, savedIndex, unverified, rowCache } = this.#context
-    const dirtyRows = keys.map((key) => [key, this.#dirty.get(key)!] as const)
+    const changes = keys.map((key) => [key, this.#changes.get(key)!] as const)
     const entries = Buffer.concat([...otherEntries, index.pack(keys)])
-    const writes = dirtyRows.map(([key, { row }]): RowWrite => {
+    const writes = changes.map(([key, { row }]): RowWrite => {
       const rowKey = recordRowKey(key)
       return row ? { type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) } : { type: 'del', key: rowKey }
     })
@@ -356,13 +335,7 @@ export class Checkpoint {
     if (saving) await saving
     await savedIndex.append(writes, entries)
     this.totals.rows += writes.length
-    for (const [key, dirty] of dirtyRows) {
-      // A record that changed again during the write stays dirty.
-      if (this.#dirty.get(key) !== dirty) continue
-      this.#dirty.delete(key)
-      this.#dirtyBytes -= dirty.bytes
-      if (dirty.row?.isEnded === false) rowCache.keep(key, dirty.row)
-    }
+    for (const [key, change] of changes) rowCache.markWritten(key, change)
     this.#wakeBlockedWriters()
   }
 

@@ -55,7 +55,7 @@ export class Reclaimer {
     const isOversized = journal.bytes > room.historyBytes + room.checkpointBytes
     if (writer.fenceError || !(isFull || isOversized || (hasPurged && room.wasFullLately))) return
     await checkpoint.freeSpace().catch(this.#report)
-    const state = `${journal.head} ${journal.bytes} ${checkpoint.count}`
+    const state = `${journal.head} ${journal.bytes} ${this.#context.rowCache.changes.size}`
     if (!isFull || state === this.#compactedState || this.#task.isClosed) return
     await this.compact()
     this.#compactedState = state

@@ -122,6 +122,11 @@ export class Room {
     )
   }
 
+  /** The changed rows that may wait in the row cache. Their checkpoint must find space for them. */
+  get changedRowBytes(): number {
+    return this.#spareBytes * CHECKPOINT_SHARE
+  }
+
   /** The free space. If that is unknown, the size of the journal that has recently filled the storage stands for it. */
   get #spareBytes(): number {
     return this.#freeBytes ?? (this.wasFullLately ? this.#lastFull.journalBytes : Number.POSITIVE_INFINITY)

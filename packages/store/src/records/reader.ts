@@ -2,8 +2,8 @@
  * The read path of a store. It looks for the latest state of a record in this order:
  * 1. the *pending* commits, which are not in the journal yet;
  * 2. the cache;
- * 3. the records that are in the journal, and wait in memory for a checkpoint;
- * 4. the cached rows, except for a scan, which must find damage;
+ * 3. the row cache's changed rows, which are in the journal and wait for a checkpoint;
+ * 4. its clean rows, except for a scan, which must find damage;
  * 5. the engine's rows, which a remote database returns asynchronously.
  */
 import {
@@ -19,7 +19,7 @@ import {
 } from '@sojourn/core/internal'
 import type { Sweeper } from '../bodies/sweeper.js'
 import type { FeedCursor } from '../index/feed-order.js'
-import type { Checkpoint, CheckpointContext } from '../journal/checkpoint.js'
+import type { CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
 import { Entry, type MissingRecord, type RecordBookmark, type RecordRead } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
@@ -43,7 +43,7 @@ export type ScanSource = readonly SessionKey[] | FeedCursor
 const ABSENT: MissingRecord = { state: 'absent' }
 const CORRUPT: MissingRecord = { state: 'corrupt' }
 
-type ReaderContext = CheckpointContext & { readonly checkpoint: Checkpoint; readonly sweeper: Sweeper | undefined }
+type ReaderContext = CheckpointContext & { readonly sweeper: Sweeper | undefined }
 
 export class RecordReader {
   readonly #context: ReaderContext
@@ -98,8 +98,9 @@ export class RecordReader {
     this.#checkOwner()
     const inMemory = this.#findInMemory(key, bookmark)
     if (purpose === 'call') {
-      if (inMemory || this.#context.rowCache.get(key)) this.#hits++
-      else if (this.#context.index.has(key)) this.#misses++
+      const { rowCache, index } = this.#context
+      if (inMemory || rowCache.changed(key) || rowCache.clean(key)) this.#hits++
+      else if (index.has(key)) this.#misses++
     }
     if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
     return this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
@@ -134,14 +135,14 @@ export class RecordReader {
 
   /** Returns the keys and sequences of those of a scan's next records that only the engine has. */
   #rowsToRead(source: ScanSource, readCount: number, count = ROWS_AHEAD): [SessionKey, number][] {
-    const { index, checkpoint } = this.#context
+    const { index, rowCache } = this.#context
     // Copy a cursor, so that it does not move.
     const keys = 'slot' in source ? index.nextKeys({ ...source }, count) : source.slice(readCount, readCount + count)
     const rows: [SessionKey, number][] = []
     for (const key of keys) {
       const sequence = index.sequenceOf(key)
       if (sequence === undefined || this.#prefetcher.has(key, sequence)) continue
-      if (!index.isCorrupt(key) && !checkpoint.has(key) && !this.#findInMemory(key)) rows.push([key, sequence])
+      if (!index.isCorrupt(key) && !rowCache.changes.has(key) && !this.#findInMemory(key)) rows.push([key, sequence])
     }
     return rows
   }
@@ -185,7 +186,7 @@ export class RecordReader {
    */
   journaled(key: SessionKey): MaybePromise<JournaledRead> {
     const entry = this.#cache.get(key)
-    const row = this.#context.checkpoint.row(key)
+    const row = this.#context.rowCache.changed(key)
     if (entry || (row && !this.#context.index.isCorrupt(key)))
       return new JournaledRecord((entry ?? row!).sequence, entry?.record, row?.encoded)
     return this.#readRow(key, journaledRecordOf)
@@ -247,12 +248,12 @@ export class RecordReader {
 
   /** Reads a record's journaled state, from the rows that await a checkpoint or from the engine. */
   #readRow<Result>(key: SessionKey, fromRow: FromRow<Result>): MaybePromise<Result | MissingRecord> {
-    const { index, checkpoint, rowCache, rows, writer } = this.#context
+    const { index, rowCache, rows, writer } = this.#context
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
     const isCaching = fromRow === this.#buildAndCacheEntry
-    const row = checkpoint.row(key) ?? (isCaching ? rowCache.get(key) : undefined)
+    const row = rowCache.changed(key) ?? (isCaching ? rowCache.clean(key) : undefined)
     if (row) return this.#build(key, row, fromRow)
     try {
       const rowKey = recordRowKey(key)

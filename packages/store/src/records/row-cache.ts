@@ -1,15 +1,23 @@
 /**
- * Keeps rows in memory, so that a read needs neither a query nor a search in LevelDB (ADR 78). They stay encoded: that
- * takes a third of a decoded session's memory, and an owner sends other processes bytes anyway.
+ * A write-back cache of rows (ADR 78). They stay encoded: that takes a third of a decoded session's memory, and an owner
+ * sends other processes bytes anyway.
+ * - A *changed* row is in the journal, and waits for a checkpoint. It is never dropped.
+ * - A *clean* row is also in the engine. It saves a query, or a search in LevelDB.
+ *
+ * In a directory whose rows fit, both kinds share the cache's memory, so a row takes many writes between two checkpoints.
+ * The changed rows that have no place there are the *backlog*, which starts a checkpoint, and has its own limit.
  */
 import { Cache, DEFAULT_LIMITS, type SessionKey } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { MIN_BUFFER_BYTES } from '../engines/write-buffer.js'
+import type { Room } from '../journal/room.js'
 import type { RecordRow } from './row.js'
 
 const MAX_ROW_HEADER_BYTES = 128
 /** The memory of a row's key, slot and buffer object. */
 const OVERHEAD_BYTES = 512
+/** The same for a changed row, which has no slot. */
+const CHANGE_OVERHEAD_BYTES = 256
 /** A directory's rows are cached only if this share of them fits. */
 const MIN_FITTING_SHARE = 0.8
 /** The mean size of a directory's rows is estimated from about this many, the latest that were read or written. */
@@ -30,50 +38,123 @@ export class CachedRow {
   }
 }
 
-type RowCacheContext = Pick<StoreContext, 'limits' | 'clock' | 'index' | 'location' | 'rows'>
+/** The new row of a key, or `undefined` to delete it. */
+export interface RowChange {
+  readonly row: RecordRow | undefined
+  readonly bytes: number
+}
+
+type RowCacheContext = Pick<StoreContext, 'limits' | 'clock' | 'index' | 'location' | 'rows'> & {
+  readonly writer: { readonly isRemote: boolean }
+  readonly room: Pick<Room, 'changedRowBytes'>
+}
 
 export class RowCache {
   readonly #context: RowCacheContext
   readonly #maxBytes: number
-  readonly #rows: Cache<CachedRow>
-  readonly #writer: { readonly isRemote: boolean }
+  readonly #clean: Cache<CachedRow>
+  /** The limits of the clean rows, which get the memory that the changed ones leave. */
+  readonly #cleanLimits: { readonly maxEntries: number; maxBytes: number }
+  readonly #changes = new Map<SessionKey, RowChange>()
+  #changedBytes = 0
+  /** The part of those bytes that has a place in the cache. */
+  #heldBytes = 0
   #isBufferHalved = false
   #isLending = false
   #meanRowBytes = 0
   #sampledRows = 0
 
-  constructor(context: RowCacheContext, writer: { readonly isRemote: boolean }) {
+  constructor(context: RowCacheContext) {
     const { limits, clock } = context
     this.#context = context
     this.#maxBytes = limits.maxRowCacheBytes ?? DEFAULT_LIMITS.maxRowCacheBytes
-    this.#rows = new Cache({ maxEntries: limits.maxCacheEntries, maxBytes: this.#maxBytes }, clock)
-    this.#writer = writer
+    this.#cleanLimits = { maxEntries: limits.maxCacheEntries, maxBytes: this.#maxBytes }
+    this.#clean = new Cache(this.#cleanLimits, clock)
   }
 
+  /** The size of all rows, except for the backlog. */
   get bytes(): number {
-    return this.#rows.bytes
+    return this.#clean.bytes + this.#heldBytes
   }
 
-  get(key: SessionKey): CachedRow | undefined {
-    return this.#rows.get(key)
+  get changes(): ReadonlyMap<SessionKey, RowChange> {
+    return this.#changes
+  }
+
+  get changedBytes(): number {
+    return this.#changedBytes
+  }
+
+  get backlogBytes(): number {
+    return this.#changedBytes - this.#heldBytes
   }
 
   /**
-   * Keeps a record's current row, if that is worth its memory. A directory with too many sessions for the cache
-   * empties it. Returns the row to use.
+   * The changed bytes that should be written. If the store has outgrown the cache, that is more than the backlog: rows
+   * keep their place until a checkpoint, or writes would suddenly be refused.
    */
+  get surplusBytes(): number {
+    return Math.max(0, this.#changedBytes - this.#bytesForChanges)
+  }
+
+  /** A database gets its rows early, because each that is missing there costs the shard's next owner a query. */
+  get #bytesForChanges(): number {
+    const { writer, room } = this.#context
+    return !writer.isRemote && this.#paysOnDisk ? Math.min(this.#maxBytes, room.changedRowBytes) : 0
+  }
+
+  /** Returns a record's row if it is changed. Undefined if it is clean, or if the record was purged. */
+  changed(key: SessionKey): RecordRow | undefined {
+    return this.#changes.get(key)?.row
+  }
+
+  clean(key: SessionKey): CachedRow | undefined {
+    return this.#clean.get(key)
+  }
+
+  /** Changes a row, once the journal has its commit. Without a row, the next checkpoint deletes the record. */
+  put(key: SessionKey, row: RecordRow | undefined): void {
+    const replaced = this.#changes.get(key)
+    const bytes = CHANGE_OVERHEAD_BYTES + (row?.encoded.length ?? 0)
+    if (replaced === undefined) this.#clean.delete(key)
+    if (row?.isEnded === false) this.#sample(row)
+    this.#changes.set(key, { row, bytes })
+    this.#addChangedBytes(bytes - (replaced?.bytes ?? 0))
+  }
+
+  /** Makes a row clean that a checkpoint has written. If it has changed again meanwhile, it stays changed. */
+  markWritten(key: SessionKey, change: RowChange): void {
+    if (this.#changes.get(key) !== change) return
+    this.#changes.delete(key)
+    this.#addChangedBytes(-change.bytes)
+    if (change.row?.isEnded === false) this.#keepClean(key, change.row)
+  }
+
+  #addChangedBytes(bytes: number): void {
+    this.#changedBytes += bytes
+    this.#heldBytes = Math.min(this.#changedBytes, Math.max(this.#heldBytes, this.#bytesForChanges))
+    this.#cleanLimits.maxBytes = this.#maxBytes - this.#heldBytes
+    this.#clean.trim()
+  }
+
+  /** Keeps a row that was read from the engine, if that is worth its memory. Returns the row to use. */
   keep(key: SessionKey, row: CachedRow): CachedRow {
-    if (!this.#writer.isRemote) {
-      this.#sample(row)
+    this.#sample(row)
+    return this.#keepClean(key, row)
+  }
+
+  /** A directory with too many sessions for the cache drops all its clean rows. */
+  #keepClean(key: SessionKey, row: CachedRow): CachedRow {
+    if (!this.#context.writer.isRemote) {
       this.#limitWriteBuffer()
       this.#lendToWriteBuffer()
       if (!this.#paysOnDisk) {
-        if (this.#rows.count > 0 && this.#isOutgrown) this.#rows.clear()
+        if (this.#clean.count > 0 && this.#isOutgrown) this.#clean.clear()
         return row
       }
     }
     const own = new CachedRow(row)
-    this.#rows.set(key, own, own.encoded.length + OVERHEAD_BYTES)
+    this.#clean.set(key, own, own.encoded.length + OVERHEAD_BYTES)
     return own
   }
 
@@ -104,8 +185,7 @@ export class RowCache {
 
   /**
    * A large cache takes half the memory of the write buffer, which matters less while LevelDB is hardly read. It returns
-   * that memory only when it is much smaller again: each change reopens LevelDB, and changed rows leave the cache until
-   * their checkpoint, so its size swings.
+   * that memory only when it is much smaller again, because each change reopens LevelDB.
    */
   #limitWriteBuffer(): void {
     const { maxWriteBufferBytes: maxBytes } = this.#context.limits
@@ -130,9 +210,5 @@ export class RowCache {
 
   #isEnough(rowCount: number): boolean {
     return rowCount >= this.#context.index.counts.sessions * MIN_FITTING_SHARE
-  }
-
-  delete(key: SessionKey): void {
-    this.#rows.delete(key)
   }
 }

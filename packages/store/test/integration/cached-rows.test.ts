@@ -88,11 +88,14 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
   })
 
   it('lend their memory to the write buffer only while they are not kept', async () => {
-    const { seen, create } = await open({ maxWriteBufferBytes: MB, maxCacheEntries: 300 })
+    const { eu, seen, create } = await open({ maxWriteBufferBytes: MB, maxCacheEntries: 300 })
+    const ids = await create(200)
+    expect(seen.loans).toEqual([])
+    ids.push(...(await create(300)))
+    expect(seen.loans).toEqual([1])
+    await Promise.all(ids.map((id) => eu.end(id)))
     await create(200)
     expect(seen.loans).toEqual([1, 0])
-    await create(300)
-    expect(seen.loans).toEqual([1, 0, 1])
     const small = await open({ maxRowCacheBytes: 3 * MB })
     await small.create(1)
     expect(small.seen.loans).toEqual([1])
@@ -137,10 +140,49 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
   })
 })
 
+describe('[MEMORY-7] the changed rows of a directory', () => {
+  /** Without the cache, 8 changed rows would start a checkpoint, and 32 would refuse writes. */
+  const limits = { checkpointBytes: 16 * MB, maxUncheckpointedBytes: 32 * ROW_BYTES }
+  const fill = async () => {
+    const opened = await open({ ...limits, maxRowCacheBytes: SESSIONS * ROW_BYTES })
+    const ids: string[] = []
+    for (let n = 0; n < SESSIONS; n++) {
+      await opened.eu.runtime.store.whenWritable()
+      ids.push((await opened.eu.create({ token })).id)
+    }
+    await opened.eu.runtime.store.checkpoint()
+    return { ...opened, ids }
+  }
+
+  it('take the place of clean ones, and need no checkpoint while they fit', async () => {
+    const { eu, ids, store } = await fill()
+    const { checkpoints } = store()
+    for (const round of [1, 2]) for (const id of ids) await eu.update(id, { round })
+    expect(store()).toMatchObject({ checkpoints, uncheckpointed: { records: SESSIONS, bytes: 0 } })
+    expect(store().rowCacheBytes).toBeLessThanOrEqual(SESSIONS * ROW_BYTES)
+  })
+
+  it('are written when the store outgrows the cache, and refuse no write meanwhile', async () => {
+    const { eu, ids, store } = await fill()
+    for (const id of ids) await eu.update(id, { n: 1 })
+    await Promise.all(Array.from({ length: 20 }, () => eu.create({ token })))
+    await eu.create({ token })
+    await until(() => store().uncheckpointed.records < 8, 'a checkpoint')
+  })
+
+  it('are written before a handover, while the store still takes calls', async () => {
+    const { eu, ids, store } = await fill()
+    expect(eu.runtime.store.prepareToClose()).toBeUndefined()
+    for (const id of ids) await eu.update(id, { n: 1 })
+    await Promise.all([eu.runtime.store.prepareToClose(), eu.update(ids[0]!, { n: 2 })])
+    expect(store().uncheckpointed.records).toBeLessThanOrEqual(1)
+  })
+})
+
 it.each([
   ['keeps up writes batches of 1 MB', {}, 1],
   ['caches no rows writes larger batches', { maxRowCacheBytes: 1 }, 2],
-  ['has fallen behind writes larger batches', { maxUncheckpointedBytes: 4 * MB }, 3],
+  ['has fallen behind writes larger batches', { maxUncheckpointedBytes: 4 * MB, maxRowCacheBytes: MB }, 3],
 ])('[MEMORY-3] a checkpoint that %s', async (_, limits, batchMb) => {
   const { seen, create } = await open(limits)
   await create(1)

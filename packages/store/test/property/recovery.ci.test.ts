@@ -227,8 +227,7 @@ describe('[STORE-4] recovery', () => {
         expect(world.failures.length > 0).toBe(isFull)
         world.disk.fullParts.clear()
         await world.time.advance(15_000)
-        const { count, bytes } = world.store.parts.checkpoint
-        expect({ count, bytes }).toEqual({ count: 0, bytes: 0 })
+        expect(world.store.figures.uncheckpointed).toEqual({ records: 0, bytes: 0 })
         await restart(world, 'kill')
         expect(world.store.recovered.replayed).toBe(0)
       }),

@@ -5,6 +5,7 @@ import { WorldTime } from '../../../sim/src/machine/time.js'
 import { SavedIndex } from '../../src/index/saved-index.js'
 import { SessionIndex } from '../../src/index/session-index.js'
 import { Checkpoint, type CheckpointContext } from '../../src/journal/checkpoint.js'
+import { RowCache } from '../../src/records/row-cache.js'
 
 const MINUTE = 60_000
 const MAX_BYTES = 10_000
@@ -23,61 +24,61 @@ const slow = () => {
     },
   } as unknown as Rows
   const index = new SessionIndex(0)
-  const checkpoint = new Checkpoint(
-    {
-      journal,
-      index,
-      savedIndex: new SavedIndex(rows, index),
-      clock: {
-        now: () => time.wall,
-        monotonic: () => time.now,
-        after: (delayMs: number, callback: () => void) => time.schedule(delayMs, callback),
-        soon: (callback: () => void) => void time.schedule(0, callback),
-        endOfTurn: (callback: () => void) => void time.schedule(0, callback),
-      },
-      limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
-      writer: { head: 1, fenceError: undefined, fence: (error: unknown) => expect.unreachable(String(error)) },
-      unverified: { save: () => undefined },
-      readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
-      feedLog: { keptBytes: 0, dropOld() {}, toStored: () => undefined },
-      rowCache: { delete() {} },
-      room: { checkpointBytes: DEFAULT_LIMITS.checkpointBytes },
-      extraWrites: () => [],
-      stateAt: (through: number) => ({
-        ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
-        checkpoint: through,
-      }),
-      failed: (error: unknown) => expect.unreachable(String(error)),
-    } as unknown as CheckpointContext,
-    0,
-  )
+  const context = {
+    journal,
+    index,
+    savedIndex: new SavedIndex(rows, index),
+    clock: {
+      now: () => time.wall,
+      monotonic: () => time.now,
+      after: (delayMs: number, callback: () => void) => time.schedule(delayMs, callback),
+      soon: (callback: () => void) => void time.schedule(0, callback),
+      endOfTurn: (callback: () => void) => void time.schedule(0, callback),
+    },
+    limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
+    writer: { head: 1, fenceError: undefined, fence: (error: unknown) => expect.unreachable(String(error)) },
+    unverified: { save: () => undefined },
+    readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
+    feedLog: { keptBytes: 0, dropOld() {}, toStored: () => undefined },
+    location: ':memory:',
+    rows,
+    room: { checkpointBytes: DEFAULT_LIMITS.checkpointBytes },
+    extraWrites: () => [],
+    stateAt: (through: number) => ({
+      ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
+      checkpoint: through,
+    }),
+    failed: (error: unknown) => expect.unreachable(String(error)),
+  } as unknown as CheckpointContext
+  const rowCache = new RowCache(context)
+  const checkpoint = new Checkpoint({ ...context, rowCache }, 0)
   const change = (key: number) => {
-    checkpoint.put(key.toString(16).padStart(32, '0'), undefined)
+    rowCache.put(key.toString(16).padStart(32, '0'), undefined)
     checkpoint.poll()
   }
-  return { time, writes, journal, checkpoint, change }
+  return { time, writes, journal, checkpoint, rowCache, change }
 }
 
 it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is running', async () => {
-  const { time, writes, checkpoint, change } = slow()
+  const { time, writes, checkpoint, rowCache, change } = slow()
   change(1)
   await time.advance(4.5 * MINUTE)
   const asked = checkpoint.runNow()
   await time.advance(2 * MINUTE)
   await asked
   expect(writes.most).toBe(1)
-  expect(checkpoint.count).toBe(0)
+  expect(rowCache.changes.size).toBe(0)
 })
 
 it('[BOUND-2] changes made during a requested checkpoint get their own checkpoint, even while writes are blocked', async () => {
-  const { time, checkpoint, change } = slow()
+  const { time, checkpoint, rowCache, change } = slow()
   const asked = checkpoint.runNow()
   for (let key = 0; checkpoint.whenWritable() === undefined; key++) change(key)
   expect(() => checkpoint.admit()).toThrow()
   await time.advance(MINUTE)
   await asked
   await time.advance(10 * MINUTE)
-  expect(checkpoint.count).toBe(0)
+  expect(rowCache.changes.size).toBe(0)
 })
 
 it('[PROC-2] a checkpoint starts early when many commits change few records, to keep the replay short', () => {
@@ -91,9 +92,9 @@ it('[PROC-2] a checkpoint starts early when many commits change few records, to 
 })
 
 it('[PROC-2] a checkpoint syncs the journal once if no commits arrive, however many batches it writes', async () => {
-  const { time, journal, checkpoint } = slow()
+  const { time, journal, checkpoint, rowCache } = slow()
   const sync = vi.spyOn(journal, 'sync')
-  for (let key = 0; key < 10_000; key++) checkpoint.put(key.toString(16).padStart(32, '0'), undefined)
+  for (let key = 0; key < 10_000; key++) rowCache.put(key.toString(16).padStart(32, '0'), undefined)
   const closed = checkpoint.close()
   await time.advance(20 * MINUTE)
   await closed
