@@ -17,6 +17,9 @@ import { ROOT } from '#support/sources.js'
  * CHANGELOG.md. Each of these must fail, so the list cannot hide a sample that works.
  */
 const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {
+  // These keep only a response's first cookie, which is the follow cookie if the session's needs no renewal.
+  'docs/reference/conflicts.md, Read your writes': 'its position is in a second cookie',
+  'three embedded regions link over TLS': 'its position is in a second cookie',
   'sets a Secure cookie in production': 'In production, give an absolute `location`',
 }
 
