@@ -20,6 +20,11 @@ const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {
   // These keep only a response's first cookie, which is the follow cookie if the session's needs no renewal.
   'docs/reference/conflicts.md, Read your writes': 'its position is in a second cookie',
   'three embedded regions link over TLS': 'its position is in a second cookie',
+  // This one sends a user to the other region in the first moment of a partition.
+  "cart with Sojourn's middleware [MATRIX-2] gives the results of its table":
+    'that user gets 503 for about five seconds',
+  // This one takes the warning about an undeclared counter for a failure.
+  'sessions from Redis keep working in the app': 'in `counters` each number that they increment',
   'sets a Secure cookie in production': 'In production, give an absolute `location`',
 }
 
