@@ -113,6 +113,8 @@ describe('the status of a replica', () => {
     const ids: string[] = []
     for (let n = 0; n < 10; n++) ids.push((await eu.create({ n, text: 'x'.repeat(100) })).id)
     await regions.settled()
+    // A row that waits for its checkpoint is a hit, too.
+    await eu.runtime.store.parts.checkpoint.runNow()
     const before = eu.status()
     const heard = regions.us.status().links.eu!.bytes.received
     await eu.get(ids[9]!)
