@@ -67,7 +67,7 @@ describe.each([
       }
       return undefined
     }
-    return { get, dayOfLogout, clock, replica, beforeSave }
+    return { get, dayOfLogout, clock, replica, beforeSave, browser, url }
   }
 
   it.each([
@@ -97,6 +97,14 @@ describe.each([
     expect(await logins()).toEqual(before)
     expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 1 })
     expect(await dayOfLogout(40)).toBeUndefined()
+  })
+
+  it("[WEB-86] a background GET that asks for 60 days does not log the page's other requests out", async () => {
+    const { get, browser, url } = await visitor()
+    await get('/login')
+    const otherRequest = browser.copy()
+    await browser.request('GET', `${url}/remember`, undefined, { 'sec-fetch-dest': 'empty' })
+    expect(await otherRequest.json('GET', url)).toBe('ada')
   })
 
   it('[WEB-86] a logout during the request that asks for 60 days is not undone', async () => {

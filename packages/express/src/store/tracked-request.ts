@@ -54,6 +54,7 @@ export class TrackedRequest implements SaverContext {
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
+  sharedId: string | undefined
   /** True once the request has failed because its changes could not be saved. Another save could send a new id. */
   isAbandoned = false
   /** True once the response has begun to wait for the save. No id is promised after that. */

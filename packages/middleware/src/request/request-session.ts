@@ -26,7 +26,7 @@ import {
 import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { isRenewal, ONLY_PRIVATE } from '../cookies/cookie-purpose.js'
 import { refuseDiscardedCookie } from '../cookies/discarded-cookies.js'
-import type { IncomingRequest } from '../cookies/other-sites.js'
+import { type IncomingRequest, isBackgroundRead } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
 import { writeUnderLock } from '../locks/locked-write.js'
 import { RequestLock } from '../locks/request-lock.js'
@@ -269,6 +269,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     const storedTimeoutMs =
       idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
     return storedTimeoutMs ?? this.lifetimes?.idleTimeoutMs
+  }
+
+  get sharedId(): string | undefined {
+    return isBackgroundRead(this.request) ? this.found?.id : undefined
   }
 
   get endsWithBrowser(): boolean {

@@ -24,6 +24,7 @@ import {
   type Session,
   SojournError,
   sameInOrder,
+  warnOnce,
   withContext,
 } from '@sojourn/core/internal'
 import { refreshFields } from '../snapshots/refresh.js'
@@ -81,6 +82,8 @@ export interface SaverContext {
   readonly deadline?: number | undefined
   /** The idle timeout that the app has asked for until now, if the stored one may differ from it. */
   readonly previousIdleTimeoutMs?: number | undefined
+  /** The id that the request came with, if the browser is likely to have sent other requests beside it. */
+  readonly sharedId?: string | undefined
   /** The store's default timeouts. Undefined while it is being opened. */
   readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
@@ -192,14 +195,23 @@ export class Saver {
   /**
    * True if the app has asked for an idle timeout that the stored session's lifetime would cut short. Other regions may
    * forget a session after that lifetime, so it cannot be extended, and the data must move to a successor.
+   *
+   * A background read keeps its session instead. The page's other requests would find their id ended, and so log the
+   * user out, or each make a successor.
    */
   get needsLongerLife(): boolean {
     const { live, idleTimeout } = this
     if (typeof idleTimeout !== 'number' || !(live instanceof LazySession) || this.#isPinned) return false
     const previousMs = this.#context.previousIdleTimeoutMs ?? live.idleTimeoutMs
     if (previousMs === undefined || idleTimeout <= previousMs) return false
-    const { lifetimes } = this.#context
-    return lifetimes !== undefined && lifetimeMsFor(lifetimes, idleTimeout) > lifetimeMsFor(lifetimes, previousMs)
+    const { lifetimes, sharedId } = this.#context
+    if (!lifetimes || lifetimeMsFor(lifetimes, idleTimeout) <= lifetimeMsFor(lifetimes, previousMs)) return false
+    if (live.id !== sharedId) return true
+    warnOnce(
+      'SOJOURN_COOKIE_CUT',
+      "a page's background request has asked for more than 30 days, but its session keeps that limit, because a new id could log the user out. Ask at the login, or set session.maxLifetime in all regions",
+    )
+    return false
   }
 
   userIn(data: Data): string | undefined {
