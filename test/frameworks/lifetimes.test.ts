@@ -235,6 +235,14 @@ describe('the values of unstorage and Better Auth', () => {
     await secondaryStorage({ sessions, ttl: 60 }).set('api-key:nightly', 'key')
   })
 
+  it('[KV-12] need none for the rate limits of Better Auth 1.2, which only production has', async () => {
+    const storage = secondaryStorage({ sessions: (await regionOfTest()).sessions })
+    const key = '127.0.0.1/sign-in/email'
+    const counter = JSON.stringify({ key, count: 1, lastRequest: 1 })
+    await storage.set(key, counter)
+    expect(await storage.get(key)).toBe(counter)
+  })
+
   it("[EXP-7] last for 90 days, also a key that had less, and a user's list of logins", async () => {
     const { sessions, clock } = await regionOfTest()
     const storage = secondaryStorage({ sessions })

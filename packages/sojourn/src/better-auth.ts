@@ -22,6 +22,9 @@ const TOKEN = /^[a-z\d]{32}$/i
 const DELETED_FOR_MS = 60_000
 /** How many of the tokens that a new list lacks are looked up. Deleting a session usually removes its entry itself. */
 const MAX_CHECKED_TOKENS = 4
+/** Matches the counter of a rate limit, which Better Auth stores without a time to live up to its version 1.2. */
+const RATE_LIMIT = /"lastRequest":\d/
+const RATE_LIMIT_TTL_SECONDS = 86_400
 
 interface ListEntry {
   readonly token: string
@@ -67,7 +70,10 @@ const read = async (store: KeyValues, key: string): Promise<string | null> => {
 
 const write = async (store: KeyValues, key: string, value: string, ttl: number | undefined): Promise<void> => {
   if (key.startsWith(LIST_PREFIX)) return writeList(store, key, JSON.parse(value))
-  if (ttl === undefined) return refuseUntimedValue('secondaryStorage')
+  if (ttl === undefined)
+    return RATE_LIMIT.test(value)
+      ? store.set(key, value, RATE_LIMIT_TTL_SECONDS)
+      : refuseUntimedValue('secondaryStorage')
   if (key.startsWith(VERIFICATION_PREFIX)) return writeVerification(store, key, value, ttl)
   const login = TOKEN.test(key) ? parseLogin(value) : undefined
   // A merge of two rows could keep a role that the later one has taken away.
