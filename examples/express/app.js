@@ -11,8 +11,9 @@ import { renderShop } from './page.js'
 
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
+const location = process.env.SOJOURN_LOCATION ?? './data/eu' // In production, an absolute path.
 
-const sessions = await openRegion({ region: 'eu', location: './data/eu', secret: process.env.SOJOURN_SECRET })
+const sessions = await openRegion({ region: 'eu', location, secret: process.env.SOJOURN_SECRET })
 
 const app = express()
 app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))

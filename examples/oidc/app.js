@@ -28,7 +28,7 @@ const logouts = logoutTokens({ issuer, audience: CLIENT_ID, keys: async () => (a
 
 const sessions = await openRegion({
   region: REGION,
-  location: `./data/${REGION}`,
+  location: process.env.SOJOURN_LOCATION ?? `./data/${REGION}`, // In production, an absolute path.
   secret: SOJOURN_SECRET,
   ...(LINK_PORT && { listen: { port: Number(LINK_PORT) }, peers: JSON.parse(PEERS) }),
 })

@@ -47,6 +47,8 @@ ${page[MIDDLEWARE]}`.replace('export default middleware', `export default ${expo
       await output('npm', ['run', 'build'], { cwd: project! })
       const { url, stop } = await startProject(project!, {
         SOJOURN_SECRET: 'the-secret-of-the-tests-at-its-full-length',
+        NODE_ENV: 'production',
+        SOJOURN_LOCATION: `${project}/sessions`,
       })
       onTestFinished(stop)
       const browser = new Browser()
