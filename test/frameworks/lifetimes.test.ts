@@ -31,6 +31,7 @@ const ROUTES: Record<string, Handler> = {
     session.user = query.user ?? 'ada'
     if (query.days) session.cookie.maxAge = query.days * DAY_MS
   },
+  '/logout': ({ session }) => new Promise((resolve) => session.destroy(() => resolve(null))),
   '/remember': (req) => {
     req.session.cookie.maxAge = 60 * DAY_MS
     return req.sessionID
@@ -50,7 +51,7 @@ describe.each([
     const beforeSave = { run: (): unknown => undefined }
     const answering = (route: Handler) => async (req: AnyData, res: AnyData) => {
       await beforeSave.run()
-      res.json(route(req, res, undefined) ?? null)
+      res.json((await route(req, res, undefined)) ?? null)
     }
     const routes = Object.fromEntries(Object.entries(ROUTES).map(([path, route]) => [path, answering(route)]))
     const { url } =
@@ -59,6 +60,8 @@ describe.each([
         : await sessionApp(routes, { sessions, clock, subject: undefined, ...options })
     const browser = new Browser()
     const get = (path: string) => browser.json('GET', url + path)
+    const navigate = async (path: string): Promise<AnyData> =>
+      (await browser.request('GET', url + path, undefined, { accept: 'text/html' })).json()
     /** Visits every ten days, and returns the day of the first visit without a user. */
     const dayOfLogout = async (limit: number) => {
       for (let day = 10; day <= limit; day += 10) {
@@ -67,7 +70,7 @@ describe.each([
       }
       return undefined
     }
-    return { get, dayOfLogout, clock, replica, beforeSave, browser, url }
+    return { get, navigate, dayOfLogout, clock, replica, beforeSave }
   }
 
   it.each([
@@ -82,7 +85,7 @@ describe.each([
   })
 
   it.each([{ subject }, {}])('[WEB-86] a stored session that asks for 60 days gets one successor', async (options) => {
-    const { get, dayOfLogout, clock, replica } = await visitor({}, options)
+    const { get, navigate, dayOfLogout, clock, replica } = await visitor({}, options)
     const logins = async () => {
       const auths = []
       for await (const { auth } of replica.sessionsOf('ada')) auths.push(auth)
@@ -91,28 +94,44 @@ describe.each([
     await get('/login')
     const before = await logins()
     clock.advance(MINUTE_MS)
-    const id = await get('/remember')
-    expect(await get('/remember')).toBe(id)
+    const id = await navigate('/remember')
+    expect(await navigate('/remember')).toBe(id)
     expect(await replica.get(id)).toBeDefined()
     expect(await logins()).toEqual(before)
     expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 1 })
     expect(await dayOfLogout(40)).toBeUndefined()
   })
 
-  it("[WEB-86] a background GET that asks for 60 days does not log the page's other requests out", async () => {
-    const { get, browser, url } = await visitor()
-    await get('/login')
-    const otherRequest = browser.copy()
-    await browser.request('GET', `${url}/remember`, undefined, { 'sec-fetch-dest': 'empty' })
-    expect(await otherRequest.json('GET', url)).toBe('ada')
-  })
-
   it('[WEB-86] a logout during the request that asks for 60 days is not undone', async () => {
-    const { get, replica, beforeSave } = await visitor({}, {})
+    const { get, navigate, replica, beforeSave } = await visitor({}, {})
     await get('/login')
     beforeSave.run = () => replica.endAll()
-    await get('/remember')
+    await navigate('/remember')
     expect(await replica.count()).toBe(0)
+  })
+
+  it("[WEB-86] a page's parallel reads keep their session, and the next navigation gets the successor", async () => {
+    const { get, navigate, dayOfLogout, replica } = await visitor()
+    await get('/login')
+    const ids = await Promise.all([get('/remember'), get('/remember')])
+    expect([...ids, await get('/remember')]).toEqual(Array(3).fill(ids[0]))
+    expect(await replica.get(ids[0])).toBeDefined()
+    expect(await navigate('/remember')).not.toBe(ids[0])
+    expect(await dayOfLogout(40)).toBeUndefined()
+  })
+
+  it.each([
+    ['/logout', { subject }, 0],
+    ['/remember', {}, 1],
+  ])('[WEB-86] %s leaves no second session if another request gets a successor first', async (path, options, count) => {
+    const { get, navigate, replica, beforeSave } = await visitor({}, options)
+    await get('/login')
+    beforeSave.run = () => {
+      beforeSave.run = () => undefined
+      return navigate('/remember')
+    }
+    await navigate(path)
+    expect([await replica.count(), await get('/')]).toEqual([count, count ? 'ada' : null])
   })
 
   it.each([

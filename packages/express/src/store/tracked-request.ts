@@ -17,7 +17,9 @@ import {
   sameValue,
 } from '@sojourn/core/internal'
 import {
+  type IncomingRequest,
   inspecting,
+  isInBackground,
   isReauthenticated,
   NO_DATA,
   type OpenSessions,
@@ -54,12 +56,13 @@ export class TrackedRequest implements SaverContext {
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
-  sharedId: string | undefined
   /** True once the request has failed because its changes could not be saved. Another save could send a new id. */
   isAbandoned = false
   /** True once the response has begun to wait for the save. No id is promised after that. */
   isSettling = false
   awaitsLinks = false
+  /** It is decided only when the app asks for a longer lifetime. */
+  isInBackground = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -141,10 +144,26 @@ export class TrackedRequest implements SaverContext {
   }
 
   /** Returns true if the app has given a stored session a longer cookie than its lifetime allows, which takes a new id. */
-  needsLongerLife({ cookie }: { readonly cookie?: unknown }): boolean {
+  needsLongerLife(session: { readonly cookie?: unknown }): boolean {
     if (this.data === undefined || this.isAbandoned) return false
-    this.saver.idleTimeout = idleTimeoutFor(this.settings, cookie, undefined, this.data)
-    return this.saver.needsLongerLife
+    const { saver } = this
+    saver.idleTimeout = idleTimeoutFor(this.settings, session.cookie, undefined, this.data)
+    if (!saver.isCutShort) return false
+    const { req } = session as { readonly req?: IncomingRequest }
+    const hasChanges = () => this.latestSaveData !== undefined || hasUnsavedChanges(session, this)
+    this.isInBackground = req?.headers !== undefined && isInBackground(req, hasChanges)
+    return saver.needsLongerLife
+  }
+
+  /**
+   * Shortens a cookie whose lifetime needs a new id, if this request must not change the id. The stored cookie then shows
+   * a later request that the session still needs its successor.
+   */
+  postponeExtension(session: SessionData): void {
+    if (!('req' in session) || this.needsLongerLife(session) || !this.isInBackground || this.saver.ids.hasReserved)
+      return
+    const maxAge = this.#hasUnsavedLogin(session) ? undefined : this.saver.capIdleTimeout()
+    if (maxAge !== undefined) Object.assign(session.cookie, { maxAge })
   }
 
   /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */

@@ -17,10 +17,6 @@ export interface IncomingRequest {
 export const isRead = ({ method, headers }: IncomingRequest): boolean =>
   method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
 
-/** Returns true if a browser reads something for a page that it already shows, as with `fetch` or an image. */
-export const isBackgroundRead = (request: IncomingRequest): boolean =>
-  isRead(request) && (headerOf(request.headers, 'sec-fetch-dest') ?? 'document') !== 'document'
-
 /**
  * Rejects a write that a page of another site has sent.
  * @param appOrigin the app's origin as browsers see it, which a proxy may have removed from `Host`
@@ -82,7 +78,7 @@ export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: 
   const { headers } = request
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) {
-    const isNavigation = isRead(request) && !isBackgroundRead(request)
+    const isNavigation = isRead(request) && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
     return site === 'cross-site' && (cookie.sameSite === 'strict' || !isNavigation)
   }
   // Over plain HTTP, browsers send no Sec-Fetch-Site, and send Origin only with writes.

@@ -26,12 +26,13 @@ import {
 import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { isRenewal, ONLY_PRIVATE } from '../cookies/cookie-purpose.js'
 import { refuseDiscardedCookie } from '../cookies/discarded-cookies.js'
-import { type IncomingRequest, isBackgroundRead } from '../cookies/other-sites.js'
+import type { IncomingRequest } from '../cookies/other-sites.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
 import { writeUnderLock } from '../locks/locked-write.js'
 import { RequestLock } from '../locks/request-lock.js'
 import type { MiddlewareSettings } from '../options.js'
 import { withStatus } from '../responses/error-status.js'
+import { isInBackground } from '../saving/background-requests.js'
 import { reportDrop } from '../saving/drops.js'
 import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
@@ -271,10 +272,6 @@ export class RequestSession implements SessionOwner, SaverContext {
     return storedTimeoutMs ?? this.lifetimes?.idleTimeoutMs
   }
 
-  get sharedId(): string | undefined {
-    return isBackgroundRead(this.request) ? this.found?.id : undefined
-  }
-
   get endsWithBrowser(): boolean {
     return this.#browserCookies.end === 'browser'
   }
@@ -282,6 +279,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   get deadline(): number | undefined {
     const { end } = this.#browserCookies
     return typeof end === 'number' ? end : undefined
+  }
+
+  get isInBackground(): boolean {
+    return isInBackground(this.request, () => this.#saver.hasWritten || this.hasChanges)
   }
 
   endAt(deadline: number): void {

@@ -82,8 +82,8 @@ export interface SaverContext {
   readonly deadline?: number | undefined
   /** The idle timeout that the app has asked for until now, if the stored one may differ from it. */
   readonly previousIdleTimeoutMs?: number | undefined
-  /** The id that the request came with, if the browser is likely to have sent other requests beside it. */
-  readonly sharedId?: string | undefined
+  /** True if the browser has probably sent other requests with this one (`background-requests.ts`). */
+  readonly isInBackground: boolean
   /** The store's default timeouts. Undefined while it is being opened. */
   readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
@@ -193,25 +193,37 @@ export class Saver {
   }
 
   /**
-   * True if the app has asked for an idle timeout that the stored session's lifetime would cut short. Other regions may
-   * forget a session after that lifetime, so it cannot be extended, and the data must move to a successor.
-   *
-   * A background read keeps its session instead. The page's other requests would find their id ended, and so log the
-   * user out, or each make a successor.
+   * True if the data must move to a successor for the idle timeout that the app has asked for. Other regions may forget a
+   * session after its lifetime, so that cannot be extended.
    */
   get needsLongerLife(): boolean {
+    if (!this.isCutShort || this.#isPinned) return false
+    // No other request can have an id that this one has created.
+    return this.live!.id === this.#createdId || !this.#context.isInBackground
+  }
+
+  /** True if the app has asked for an idle timeout that the stored session's lifetime would cut short. */
+  get isCutShort(): boolean {
     const { live, idleTimeout } = this
-    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession) || this.#isPinned) return false
+    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession)) return false
     const previousMs = this.#context.previousIdleTimeoutMs ?? live.idleTimeoutMs
     if (previousMs === undefined || idleTimeout <= previousMs) return false
-    const { lifetimes, sharedId } = this.#context
-    if (!lifetimes || lifetimeMsFor(lifetimes, idleTimeout) <= lifetimeMsFor(lifetimes, previousMs)) return false
-    if (live.id !== sharedId) return true
-    warnOnce(
-      'SOJOURN_COOKIE_CUT',
-      "a page's background request has asked for more than 30 days, but its session keeps that limit, because a new id could log the user out. Ask at the login, or set session.maxLifetime in all regions",
-    )
-    return false
+    const { lifetimes } = this.#context
+    return lifetimes !== undefined && lifetimeMsFor(lifetimes, idleTimeout) > lifetimeMsFor(lifetimes, previousMs)
+  }
+
+  /**
+   * Returns the idle timeout to store instead of one that is cut short, while the session keeps its id. A later request that asks
+   * for the long one then still finds that it needs a successor.
+   */
+  capIdleTimeout(): number | undefined {
+    if (!this.isCutShort) return undefined
+    if (this.#context.isInBackground)
+      warnOnce(
+        'SOJOURN_COOKIE_CUT',
+        "a page's background request has asked for more than 30 days, but its session keeps that limit for now, because a new id could log the user out. Ask at the login, or set session.maxLifetime in all regions",
+      )
+    return this.#context.lifetimes!.maxLifetimeMs
   }
 
   userIn(data: Data): string | undefined {
@@ -228,8 +240,9 @@ export class Saver {
    * @param mustConfirm true to confirm that it is live even if no renewal is due
    */
   renew(mustConfirm: boolean): MaybePromise<void> {
-    const { live: stored, idleTimeout } = this
+    const { live: stored } = this
     if (stored === undefined) return
+    const idleTimeout = this.capIdleTimeout() ?? this.idleTimeout
     const { clock } = this.#context.settings
     // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
     const isRenewed =
@@ -248,7 +261,7 @@ export class Saver {
 
   /** A new idle timeout is an ordinary write, and any other renewal is local. */
   #touch(sessions: ResilientSessions, stored: Session): MaybePromise<Session | undefined> {
-    const idleTimeout = this.#idleTimeoutMs(sessions)
+    const idleTimeout = this.capIdleTimeout() ?? this.#idleTimeoutMs(sessions)
     return idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
       ? renewLocally(sessions, stored.id, idleTimeout)
       : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout }))
@@ -270,7 +283,7 @@ export class Saver {
     const stored = await touchSession(
       sessions,
       live.id,
-      this.#addReadAt({ idleTimeout: this.#idleTimeoutMs(sessions) }),
+      this.#addReadAt({ idleTimeout: this.capIdleTimeout() ?? this.#idleTimeoutMs(sessions) }),
     )
     this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
   }
@@ -360,6 +373,7 @@ export class Saver {
   #change(id: string, next: Snapshot, prevails = this.isLocked): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
+      options.idleTimeout = this.capIdleTimeout() ?? options.idleTimeout
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
       return changeTracked(sessions, this.#tracked, id, next, options, prevails, this.#context.rebuiltPointer)
     })
@@ -483,7 +497,7 @@ export class Saver {
     const { sessions, settings, queue } = this.#context
     const { state: previousState, live: predecessor } = this
     const first = predecessor
-      ? await successorOf(await sessions(), predecessor.id, [this.base, next], settings)
+      ? await successorOf(await sessions(), predecessor.id, [this.base, next], settings, isDependent)
       : ownSuccessor(next)
     if (first === undefined) return this.#onEnded(predecessor!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.

@@ -23,19 +23,21 @@ export const ownSuccessor = (next: Snapshot): FirstState => ({ data: next.data, 
 
 /**
  * Combines the data of a login with the changes that other requests have made to the predecessor.
- * @returns undefined for a step-up whose predecessor has ended, because it must not undo a logout
+ * @param isDependent true for a step-up or an extension
+ * @returns undefined for one of those whose predecessor has ended, because it must not undo a logout
  */
 export const successorOf = async (
   sessions: ResilientSessions,
   predecessorId: string,
   [base, next]: readonly [Snapshot, Snapshot],
   settings: LoginOptions & { readonly atomic?: readonly string[] | undefined },
+  isDependent: boolean,
 ): Promise<FirstState | undefined> => {
   const previousUser = userIn(base.data, settings)
   // Another user gets only the data that this request has seen.
   if (previousUser !== undefined && previousUser !== userIn(next.data, settings)) return ownSuccessor(next)
   const predecessor = await getSession(sessions, predecessorId)
-  if (predecessor === undefined) return previousUser === undefined ? ownSuccessor(next) : undefined
+  if (predecessor === undefined) return isDependent ? undefined : ownSuccessor(next)
   return writesAllFields(sessions, settings.atomic)
     ? ownSuccessor(next)
     : withOtherChanges(base, next, predecessor.data)

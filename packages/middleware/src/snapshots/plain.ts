@@ -147,9 +147,8 @@ const copyObject = (value: object, ancestors: readonly object[], onCopy: OnCopy 
     if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), ancestors, onCopy)
   }
   if (isJson) return copyContainer(value, ancestors, onCopy)
-  if (!isJson && types.isMap(value) && value.size > 0)
-    onLoss('a Map, whose entries would be lost. Store Object.fromEntries(map)')
-  if (!isJson && types.isSet(value) && value.size > 0) onLoss('a Set, whose items would be lost. Store [...set]')
+  if (types.isMap(value) && value.size > 0) onLoss('a Map, whose entries would be lost. Store Object.fromEntries(map)')
+  if (types.isSet(value) && value.size > 0) onLoss('a Set, whose items would be lost. Store [...set]')
   return copyContainer(value, ancestors, onCopy)
 }
 
