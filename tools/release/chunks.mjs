@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { licenseBanner } from './licenses.mjs'
 
-/** The workspaces that are loaded by path: by the commands, or by an import that bundlers must not see. */
-const INNER_ENTRIES = ['automerge/dist/index.js', 'cli/dist/index.js', 'events/dist/index.js']
+/** The workspaces that are loaded by path: by the commands, by an import that bundlers must not see, or as a keeper. */
+const INNER_ENTRIES = ['automerge/dist/index.js', 'cli/dist/index.js', 'events/dist/index.js', 'region/dist/keeper.js']
 
 /** Only edge runtimes call this library. The chunks include its SHA-256, so that Node.js need not load all its files. */
 const INCLUDED = /^@noble\/hashes\//

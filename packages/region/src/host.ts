@@ -2,6 +2,7 @@
 import type { SharedStorage, StorageEngine } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import type { ShardHost, Visit } from '@sojourn/replica'
+import type { RegionOptions } from './options.generated.js'
 import type { AnswerRequest } from './routing/process-requests.js'
 
 export interface RegionHost {
@@ -25,6 +26,10 @@ export interface RegionHost {
   }
   /** True for a command, which runs shards only while no app does. */
   readonly isCommand?: boolean
+  /** Set for an app that may have a keeper run its shards (`keeper/keeping.ts`): the options to give to that. */
+  readonly keeperOptions?: RegionOptions
+  /** Set in a keeper: its id in the roster. */
+  readonly keeperId?: string
   /** Set for a command that runs the shards in place of an app. */
   readonly visit?: Visit
   /** Logs that the region starts empty, and its warnings, with their codes. Default: a line on standard error. */

@@ -13,9 +13,14 @@ import { Region } from './region.js'
 
 /**
  * @internal Like `openRegion`, for a program that hosts the region for others.
+ * @param prepare called before the process joins the region
  * @example const region = await hostRegion({ region: 'eu', location: './data/eu' }, { answer })
  */
-export const hostRegion = async (options: RegionOptions, host: RegionHost): Promise<Region> => {
+export const hostRegion = async (
+  options: RegionOptions,
+  host: RegionHost,
+  prepare?: (region: Region) => void,
+): Promise<Region> => {
   const settings = await resolveRegion(options, host)
   const hasCustomPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
   // Commands need the stored settings only where they can attach: not in memory, and not behind custom ports.
@@ -23,24 +28,28 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
   const emptyStart =
     storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
-  region = await Region.open(settings, {
-    around: (engine) => (hasCustomPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
-    async *answer(request) {
-      if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
-      if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
-      yield* AppProcess.of(region, host.isCommand ? 'command' : 'app').answer(request)
-    },
-    shardHost: (shard, storage, failed) => ({
-      visit: host.visit,
-      opened(isNew) {
-        if (shard === 0 && storesSettings) writeAppMetadata(storage.notes, settings).catch(failed)
-        if (shard === 0 && isNew) emptyStart?.announce(storage).catch(failed)
+  region = await Region.open(
+    settings,
+    {
+      around: (engine) => (hasCustomPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
+      async *answer(request) {
+        if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
+        if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
+        yield* AppProcess.of(region, host.isCommand ? 'command' : 'app').answer(request)
       },
-      missed: (id) => emptyStart?.onMiss(id),
-      imported: () => emptyStart?.expectMisses(),
-    }),
-    ...host,
-  })
+      shardHost: (shard, storage, failed) => ({
+        visit: host.visit,
+        opened(isNew) {
+          if (shard === 0 && storesSettings) writeAppMetadata(storage.notes, settings).catch(failed)
+          if (shard === 0 && isNew) emptyStart?.announce(storage).catch(failed)
+        },
+        missed: (id) => emptyStart?.onMiss(id),
+        imported: () => emptyStart?.expectMisses(),
+      }),
+      ...host,
+    },
+    prepare,
+  )
   if (settings.processes.runsShards) emptyStart?.watch(region)
   return region
 }

@@ -23,7 +23,7 @@ export interface RegionEventMap extends ReplicaEvents {
   move: [MoveStatus]
 }
 
-type Listener = readonly [name: keyof RegionEventMap, listener: (...event: never) => void]
+type Listener = readonly [name: keyof RegionEventMap, listener: (...event: never) => void, hearsKeeper: boolean]
 
 type RegionFault = ReplicaEvents['fault'][0]
 
@@ -34,6 +34,8 @@ const MAX_PRINTED_FAULTS = 32
 const NAME_RULE = choiceRule([...EVENT_NAMES, 'move'])
 
 export class RegionEvents {
+  /** Called when {@link relayedNames} may have changed. */
+  onListenersChanged: (() => void) | undefined
   readonly #listeners: Listener[] = []
   readonly #settings: RegionSettings
   readonly #host: RegionHost
@@ -59,7 +61,11 @@ export class RegionEvents {
     })
   }
 
-  on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
+  on<K extends keyof RegionEventMap>(
+    name: K,
+    listener: (...event: RegionEventMap[K]) => void,
+    hearsKeeper = true,
+  ): void {
     checkOption(name, 'event', NAME_RULE)
     checkOption(listener, 'listener', FUNCTION_RULE)
     if (name !== 'move' && name !== 'fault' && !this.#settings.processes.runsShards && !this.#host.notice)
@@ -68,7 +74,8 @@ export class RegionEvents {
         `the listener for ${quoted(name)} would never be called, because processes.runsShards is false. Listen in the process that runs the shards, or give the servers a sink`,
       )
     if (name !== 'move') for (const replica of this.#replicas()) replica.on(name as never, listener as never)
-    this.#listeners.push([name, listener as Listener[1]])
+    this.#listeners.push([name, listener as Listener[1], hearsKeeper])
+    this.onListenersChanged?.()
   }
 
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
@@ -77,6 +84,19 @@ export class RegionEvents {
     const index = this.#listeners.findIndex(([eventName, registered]) => eventName === name && registered === listener)
     if (index >= 0) this.#listeners.splice(index, 1)
     if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)
+    this.onListenersChanged?.()
+  }
+
+  /** The events that this process needs from its keeper. Faults are printed here if the app has no listener. */
+  get relayedNames(): (keyof ReplicaEvents)[] {
+    const names = this.#listeners.flatMap(([name, , hearsKeeper]) => (hearsKeeper && name !== 'move' ? name : []))
+    return [...new Set(['fault' as const, ...names])]
+  }
+
+  /** Emits an event of this process's keeper, which has counted it in its own metrics. */
+  readonly emitRelayed = (name: keyof ReplicaEvents, event: unknown): void => {
+    if (name === 'fault') this.#printFault((event as RegionFault).message)
+    this.#emit(name, event as never, true)
   }
 
   watch(replica: Replica): void {
@@ -95,9 +115,13 @@ export class RegionEvents {
     this.#emit('fault', fault)
   }
 
-  /** Counts a fault, and prints it if the app has no listener. Faults that differ only in numbers are of one kind. */
   readonly #recordFault = ({ code, message }: RegionFault): void => {
     this.#probes.onFault?.(code)
+    this.#printFault(message)
+  }
+
+  /** Prints a fault if the app has no listener. Faults that differ only in numbers are of one kind. */
+  #printFault(message: string): void {
     if (this.#host.isCommand || this.#listeners.some(([name]) => name === 'fault')) return
     const now = this.#settings.clock.monotonic()
     for (const [kind, at] of this.#printedAt) if (now - at >= FAULT_PERIOD_MS) this.#printedAt.delete(kind)
@@ -126,8 +150,10 @@ export class RegionEvents {
   }
 
   /** Calls the listeners asynchronously, and rethrows their errors outside the region's code, as a replica does. */
-  #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0]): boolean {
-    const listeners = this.#listeners.flatMap(([eventName, listener]) => (eventName === name ? listener : []))
+  #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0], isRelayed = false): boolean {
+    const listeners = this.#listeners.flatMap(([eventName, listener, hearsKeeper]) =>
+      eventName === name && (hearsKeeper || !isRelayed) ? listener : [],
+    )
     const rethrow = (error: unknown) =>
       this.#settings.clock.soon(() => {
         throw error

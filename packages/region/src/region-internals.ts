@@ -21,7 +21,7 @@ import {
   type TouchOptions,
   traceCall,
 } from '@sojourn/core/internal'
-import type { ShardReport } from '@sojourn/replica'
+import type { ReplicaEvents, ShardReport } from '@sojourn/replica'
 import type { Probe } from '@sojourn/wire'
 import { joinStatuses } from './admin/joined-status.js'
 import { DesiredSettings } from './desired.js'
@@ -32,6 +32,7 @@ import { ReadPacer } from './health/read-pacer.js'
 import { waitingReasons } from './health/reasons.js'
 import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
+import { Keeping } from './keeper/keeping.js'
 import type { Membership, RegionContext } from './membership.js'
 import { recordMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
@@ -51,11 +52,14 @@ interface WiredParts {
   readonly desired: DesiredSettings
   readonly phase: RegionPhase
   readonly ownerReports: OwnerReports
+  readonly keeping: Keeping | undefined
 }
 
 export abstract class RegionInternals<D extends object> extends SessionCalls<D> implements SyncSessionCalls {
   /** @internal */
   readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
+  /** @internal */
+  readonly isKeeper: boolean
   /** @internal */
   readonly readiness: HealthCheck
   /** @internal */
@@ -72,7 +76,8 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
   protected constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#observe(call))
     this.#settings = settings
-    const events = new RegionEvents(settings, host, this.probes, () => this.#shards.all.map(({ replica }) => replica))
+    this.isKeeper = host.keeperId !== undefined
+    const events = new RegionEvents(settings, host, this.probes, () => this.ownShards.map(({ replica }) => replica))
     const desired = new DesiredSettings(settings, events.emitFault)
     const phase = new RegionPhase(
       {
@@ -102,19 +107,24 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
     })
     const ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
     const replicaOptions = () => desired.replicaOptions
+    const isDraining = () => this.isDraining
+    const options = settings.location.isDirectory ? host.keeperOptions : undefined
+    const keeping =
+      options && new Keeping({ settings, options, desired, events, isDraining, membership: () => this.membership })
     const context: RegionContext = {
       settings,
       host,
       replicaOptions,
       onShardOpened,
-      isDraining: () => this.isDraining,
+      isDraining,
+      keeping,
       onError: events.emitFault,
       warn: (code, message) => events.warn(code, message),
       onCalled: ownerDelay.onCalled,
       phase,
     }
     const placement = new Placement(context, (status) => events.emitMove(status))
-    this.#parts = { placement, events, desired, phase, ownerReports }
+    this.#parts = { placement, events, desired, phase, ownerReports, keeping }
     this.readiness = this.#createHealthCheck(host)
   }
 
@@ -235,6 +245,21 @@ export abstract class RegionInternals<D extends object> extends SessionCalls<D> 
   /** @internal This process's membership in the region's current location. A move replaces it. */
   get membership(): Membership {
     return this.#parts.placement.current
+  }
+
+  /** @internal The shards that this process runs. It has none before it has joined the region. */
+  protected get ownShards(): readonly OwnShard[] {
+    return (this.membership as Membership | undefined)?.shards.all ?? []
+  }
+
+  /** @internal Undefined unless this process is an app in a directory, and leaves the choice of owners to Sojourn. */
+  get keeping(): Keeping | undefined {
+    return this.#parts.keeping
+  }
+
+  /** @internal Like `on`, but without the events of this process's keeper. */
+  onOwnShards<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
+    this.#parts.events.on(name, listener as never, false)
   }
 
   /** @internal The other regions, with their addresses. */

@@ -26,10 +26,15 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   #hasOpened = false
 
   /** @internal Use `openRegion`. */
-  static async open(settings: RegionSettings, host: RegionHost = {}): Promise<Region> {
+  static async open(
+    settings: RegionSettings,
+    host: RegionHost = {},
+    prepare?: (region: Region) => void,
+  ): Promise<Region> {
     const region = new Region(settings, host)
     const { desired, placement, phase, ownerReports } = region.parts
     try {
+      prepare?.(region)
       if (!host.isCommand) await desired.fetchKeys()
       await placement.open()
       const { encryption } = desired.replicaOptions
@@ -38,6 +43,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
       region.#hasOpened = true
       phase.watch()
       await ownerReports.start()
+      region.keeping?.start()
       return region
     } catch (error) {
       await region.close()
@@ -74,13 +80,17 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   status(): RegionStatus {
     const { region, roster, member, move } = this
     const shards = Array.from({ length: this.#shards.count }, (_, number) => {
-      const replica = this.#shards.own(number)?.replica.status()
-      return replica ? { number, process: member.id, replica } : { number, process: roster.owners[number]?.id }
+      const own = this.#shards.own(number)?.replica.status()
+      const process = own ? member.id : roster.owners[number]?.id
+      const replica = own ?? this.keeping?.statusOf(number, process)
+      return replica ? { number, process, replica } : { number, process }
     })
     const { unauthenticated } = this.parts.placement.linkPort
     const certificateExpiresAt = this.settings.links.certificates?.files.expiresAt
     const replicas = shards.flatMap(({ replica }) => replica ?? [])
-    const memory = memoryStatus(this.settings.memory, replicas, this.membership.processes.nearCacheBytes)
+    const ownReplicas = shards.flatMap(({ process, replica }) => (process === member.id && replica) || [])
+    const memory = memoryStatus(this.settings.memory, ownReplicas, this.membership.processes.nearCacheBytes)
+    const keeper = this.keeping?.status
     return {
       region,
       ...(replicas.length === shards.length && recordTotals(replicas)),
@@ -93,6 +103,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
       memory,
       unauthenticated,
       certificateExpiresAt,
+      ...(keeper && { keeper }),
       ...(move && { move }),
     }
   }
@@ -173,10 +184,11 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   #setIsolated(isIsolated: boolean): void {
     this.checkOpen()
     this.parts.desired.isIsolated = isIsolated
-    for (const ownShard of this.#shards.all) ownShard.setIsolated(isIsolated)
+    for (const ownShard of this.ownShards) ownShard.setIsolated(isIsolated)
+    this.keeping?.sendWishes()
   }
 
-  /** Listens to the events of the shards that this process runs. Each is emitted in one process of the region. */
+  /** Listens to the events of the shards that this process or its keeper runs. Each is emitted in one process of the region. */
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
   /** Listens to the progress of a move or split, in every process. */
   on(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
@@ -206,6 +218,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     if (this.closing) return
     this.isDraining = true
     this.readiness.stop('the process is stopping')
+    this.keeping?.sendWishes()
     this.#shards.requestStep()
   }
 
@@ -215,6 +228,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     this.parts.phase.close()
     this.parts.ownerReports.close()
     this.parts.events.close()
+    this.keeping?.stop()
     this.closing ??= this.#close()
     return this.closing
   }
@@ -229,6 +243,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
       await this.parts.placement.close()
       await this.parts.events.warnOfUnsentLogouts(replicas)
     } finally {
+      await this.keeping?.close()
       keepAlive.cancel()
       for (const onClose of this.probes.onClose) onClose()
     }
@@ -293,6 +308,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
 
   #applyDesired(): void {
     for (const ownShard of this.#shards.all) if (!ownShard.isLeaving) this.parts.desired.apply(ownShard)
+    this.keeping?.sendWishes()
   }
 
   /**
@@ -308,6 +324,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     await this.parts.desired.setKeys(encryption)
     this.#shards.failures.forgetKeyError()
     await this.parts.placement.outgoingMove?.restartCopies()
+    await this.keeping?.rekey(encryption)
     await this.parts.desired.waitForRekey(() => {
       this.checkOpen()
       if (this.parts.placement.movedAwayError) throw this.parts.placement.movedAwayError

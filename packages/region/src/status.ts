@@ -9,13 +9,22 @@ export interface ShardStatus {
   readonly number: number
   /** The id of the process that runs the shard. Undefined while it changes its owner. */
   readonly process: string | undefined
-  /** The status of its replica, if that runs in this process. */
+  /** The status of its replica, if that runs in this process. From this process's keeper, it is up to a second old. */
   readonly replica?: ReplicaStatus
+}
+
+/** The child process that runs shards for an app, so that a blocked handler stops no other process. */
+export interface KeeperStatus {
+  /** Its id among the region's processes. */
+  readonly id?: string
+  readonly pid?: number
+  /** Set instead if this process cannot start one. */
+  readonly whyNone?: string
 }
 
 export interface RegionStatus {
   readonly region: string
-  /** The region's live sessions. This total and the next three are missing unless this process runs every shard. */
+  /** The region's live sessions. This total and the next three are missing unless this process or its keeper runs every shard. */
   readonly sessions?: number
   /** Expired sessions that garbage collection has not deleted yet. */
   readonly expired?: number
@@ -39,6 +48,8 @@ export interface RegionStatus {
   readonly unauthenticated: { readonly connections: number; readonly evicted: number }
   /** When the certificate of the links expires, milliseconds since 1970. Undefined without one. */
   readonly certificateExpiresAt: number | undefined
+  /** This process's keeper. Missing if it needs none: it is alone, or another process has started one. */
+  readonly keeper?: KeeperStatus
   /** The progress of a move or split of the whole region. Missing if this process knows of none. */
   readonly move?: MoveStatus
 }

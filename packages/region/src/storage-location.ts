@@ -25,6 +25,8 @@ export interface StorageLocation {
   /** The location's name for messages and metadata. It never contains a password. */
   readonly placeName: string
   readonly engine: SharedEngine
+  /** Set for a directory that several processes can share. */
+  readonly isDirectory?: true
   /** Returns the database's address for each new connection, so that a rotated password is used. */
   readonly currentLocation?: (() => string) | undefined
   /** Undefined for a region of one process. */
@@ -98,6 +100,7 @@ const directoryLocation = (root: string, location: string, engine: StorageEngine
     pathOrUrl: location,
     placeName: root,
     engine: directoryEngine(engine, sockets.restore),
+    isDirectory: true,
     sockets,
     host: (id) => id,
     secret: '',

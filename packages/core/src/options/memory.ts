@@ -14,6 +14,8 @@ const MIN_BUDGET = 8 * MB
 const CONTAINER_SHARE = 1 / 8
 /** What Node.js, Express and Sojourn's code take under load. */
 const PROCESS_BYTES = 96 * MB
+/** The same for a keeper, which has no framework and no requests. */
+const KEEPER_BYTES = 72 * MB
 
 /** Bytes, or a number with a unit: `'64MB'`, `'1.5 GB'`, `'512Mi'`. A megabyte has 1,024 × 1,024 bytes. */
 export type Size = number | `${number}${'' | ' '}${'M' | 'G'}${'' | 'B' | 'i' | 'iB'}`
@@ -51,6 +53,19 @@ export const memoryShortage = (budget: number, available = availableMemory()): s
   if (need <= has) return undefined
   const remedy = PROCESS_BYTES + 2 * MIN_BUDGET > available ? '' : ', or lower `memory`'
   return `memory is ${Math.round(budget / MB)} MB, so this process can need ${need} MB under load, but it has ${has} MB and may be killed. Give its container more${remedy}`
+}
+
+/**
+ * Returns the budget of each keeper in a container: that of its app, or as much of it as fits. Undefined if too little
+ * does. The apps need hardly any of their own budgets then, because the caches move with the shards.
+ */
+export const keeperBudget = (
+  budget: number,
+  { apps, keepers }: { readonly apps: number; readonly keepers: number },
+  available = availableMemory(),
+): number | undefined => {
+  const room = Math.floor((available - apps * PROCESS_BYTES - keepers * KEEPER_BYTES) / (2 * keepers))
+  return room < MIN_BUDGET ? undefined : Math.min(budget, room)
 }
 
 export const warnOfMemory = (budget: number): void => {

@@ -80,7 +80,7 @@ export class AppProcess {
 
 /**
  * Adds the metrics of a region to a registry of `prom-client` or `@prometheus-io/client`, under the names that a
- * server uses. Call it in every process: each one reports its own calls and shards.
+ * server uses. Call it in every process: each one reports its own calls and shards, and those of its keeper.
  * @example
  * import { register } from 'prom-client'
  * registerMetrics(await openRegion({ region: 'eu', location: './data/eu' }), register)
@@ -91,5 +91,6 @@ export const registerMetrics = (sessions: Region, registry: MetricsRegistry): vo
     refuseOption('sessions', 'give the result of `await openRegion(…)`. For a client, read /metrics of its server')
   checkRegistry(registry)
   const { instruments } = AppProcess.of(sessions).meter
-  sessions.probes.onClose.push(exposeMetrics(registry, sessions.region, instruments.all))
+  const metrics = sessions.keeping?.extendMetrics(instruments.all) ?? instruments.all
+  sessions.probes.onClose.push(exposeMetrics(registry, sessions.region, metrics))
 }

@@ -37,7 +37,7 @@ export class OwnShards {
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
     // A process that never runs a shard warns of listeners for their events.
-    if (name === 'fault' || this.region.settings.processes.runsShards) this.region.on(name, listener)
+    if (name === 'fault' || this.region.settings.processes.runsShards) this.region.onOwnShards(name, listener)
   }
 
   status(): ReplicaStatus {

@@ -14,6 +14,8 @@ export interface ProcessReport {
   /** The reason why the process is given no shards. */
   readonly passedOver?: string | undefined
   readonly isStandby?: true | undefined
+  readonly isKeeper?: true | undefined
+  readonly whyNoKeeper?: string | undefined
   readonly differingOptions?: readonly string[] | undefined
 }
 
@@ -24,12 +26,17 @@ export type ProcessCalls = ArchiveCalls & {
   readonly activity: (after: number) => Promise<Activity>
 }
 
-export const reportOf = ({ replicas, membership, member, settings }: Region, status: AdminStatus): ProcessReport => ({
+export const reportOf = (
+  { replicas, membership, member, settings, isKeeper, keeping }: Region,
+  status: AdminStatus,
+): ProcessReport => ({
   status: { ...status, replica: withRelayedAs('down', status.replica) },
   host: processName(),
   shards: [...replicas.keys()],
   passedOver: membership.candidacy.passedOverReason(member.id),
   isStandby: settings.processes.standby || undefined,
+  isKeeper: isKeeper || undefined,
+  whyNoKeeper: keeping?.status?.whyNone,
   differingOptions: membership.nonOwners.differingOptions,
 })
 
@@ -58,10 +65,12 @@ export const regionStatus = (
     ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),
   )
-  const servers = [...reports].map(([id, { status, host, shards, passedOver, isStandby, differingOptions }]) => {
+  const servers = [...reports].map(([id, { status, shards, ...placement }]) => {
+    const { host, passedOver, isStandby, isKeeper, whyNoKeeper, differingOptions } = placement
+    const roles = { passedOver, isStandby, isKeeper, whyNoKeeper, differingOptions }
     const { role, version, ready, reasons, uptimeSeconds, calls, replica } = status
     const statistics = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
-    return { id, host, role, version, ready, reasons, passedOver, isStandby, differingOptions, ...statistics }
+    return { id, host, role, version, ready, reasons, ...roles, ...statistics }
   })
   // Prefer a process that has the new options, because only it knows the target.
   const moves = [ownStatus, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])

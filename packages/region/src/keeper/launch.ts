@@ -1,0 +1,82 @@
+/** Finds out whether this process can start a keeper, and with which program, flags and environment. */
+import { existsSync, statSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { isBytes, isPlainObject, readSystemFile, tryOrUndefined } from '@sojourn/core/internal'
+
+/** The release rewrites this path, and a constant hides it from the bundlers of apps. */
+const PROGRAM = '../../../region/dist/keeper.js'
+const MANIFEST = 'sojourn/package.json'
+const PROGRAM_IN_PACKAGE = 'lib/region/dist/keeper.js'
+
+export const NO_PROGRAM = 'the files of the package sojourn are missing, as in a bundle or after a deploy'
+
+/** Returns the keeper's program: the one beside this file or, for a bundle, that of the installed package. */
+export const findProgram = (): string | undefined => {
+  const resolve = (name: string) =>
+    process
+      .getBuiltinModule('node:module')
+      .createRequire(import.meta.url)
+      .resolve(name)
+  const path =
+    tryOrUndefined(() => resolve(PROGRAM)) ?? tryOrUndefined(() => join(dirname(resolve(MANIFEST)), PROGRAM_IN_PACKAGE))
+  return path && existsSync(path) ? path : undefined
+}
+
+/** Returns the reason why this runtime cannot start a keeper, if there is one. */
+export const runtimeObstacle = (): string | undefined => {
+  const { versions, permission, getBuiltinModule } = process
+  if (versions.bun || versions.deno || versions.electron) return 'it needs Node.js'
+  // Their executable would start the app again.
+  if ('pkg' in process || getBuiltinModule('node:sea')?.isSea()) return 'the app is a single executable'
+  if (permission) return 'it would not have the limits of --permission'
+  return getBuiltinModule('node:worker_threads').isMainThread ? undefined : 'the region was opened in a worker thread'
+}
+
+/** Returns the reason why options cannot be sent to a keeper, if there is one. A copy would lose an object's methods. */
+export const optionObstacle = (value: unknown, path = ''): string | undefined => {
+  if ((typeof value !== 'object' && typeof value !== 'function') || value === null || isBytes(value)) return undefined
+  if (!isPlainObject(value) && !Array.isArray(value)) return `the option ${path} has code, which stays in this process`
+  return Object.entries(value)
+    .map(([name, part]) => optionObstacle(part, path ? `${path}.${name}` : name))
+    .find(Boolean)
+}
+
+/** The flags that decide whom a process trusts and how it connects. All others are meant for the app's code. */
+const NETWORK_FLAG =
+  /^--(use-\w+-ca|tls-(min|max|cipher)|openssl-|(enable|force)-fips|(no-)?network-family-autoselection|use-env-proxy)/
+/** Those of them whose value may be the next argument. */
+const FLAG_WITH_VALUE = /^--(tls-cipher-list|openssl-config|network-family-autoselection-attempt-timeout)$/
+/** Yarn's Plug'n'Play resolves packages with these preloaded files. */
+const RESOLVER = /\.pnp\.(cjs|loader\.mjs)$/
+
+/** Picks the keeper's flags from those of the app. It gets no inspector, loader, `--env-file` or `--watch`. */
+export const keeperFlags = (execArgv: readonly string[], nodeOptions = ''): string[] => {
+  const words = (nodeOptions.match(/(?:[^\s"]|"[^"]*")+/g) ?? []).map((word) => word.replaceAll('"', ''))
+  return [...words, ...execArgv].flatMap((word, index, all) => {
+    const next = all[index + 1] ?? ''
+    if (FLAG_WITH_VALUE.test(word) || (/^-[^=]+$/.test(word) && !next.startsWith('-') && RESOLVER.test(next)))
+      return [word, next]
+    return NETWORK_FLAG.test(word) || (word.startsWith('--') && RESOLVER.test(word)) ? [word] : []
+  })
+}
+
+/** The variables that Node.js and the system read before any code runs. The others may be secrets, and are sent later. */
+const START_VARIABLE =
+  /^(PATH|HOME|TZ|LANG|LC_\w+|TMPDIR|TE?MP|SYSTEMROOT|(DY)?LD_\w+|MALLOC_\w+|UV_\w+|SSL_CERT_\w+|OPENSSL_\w+|RES_OPTIONS|LOCALDOMAIN|NODE_(ENV|PATH|ICU_DATA|EXTRA_CA_CERTS|USE_SYSTEM_CA|COMPILE_CACHE))$/i
+
+export const startEnvironment = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
+  Object.fromEntries(Object.entries(env).filter(([name]) => START_VARIABLE.test(name)))
+
+/** True if this process accepts connections, and so is no short job. Workers of `node:cluster` leave that to the primary. */
+export const isServer = (): boolean =>
+  tryOrUndefined(
+    () =>
+      Object(process.getBuiltinModule('node:cluster')).isWorker ||
+      process.getActiveResourcesInfo().includes('TCPServerWrap'),
+  ) === true
+
+/** Names the control group of this process. Inside a container, all groups have the same path, but not the same inode. */
+export const containerName = (): string => {
+  const groups = readSystemFile('/proc/self/cgroup')
+  return groups === undefined ? '' : `${tryOrUndefined(() => statSync('/sys/fs/cgroup').ino)} ${groups}`
+}
