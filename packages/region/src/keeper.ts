@@ -131,6 +131,7 @@ const keep = async ({ version, id, options, env, wishes }: Assignment): Promise<
     const shards = [...(region?.replicas ?? [])].map(([number, replica]) => [number, replica.status()] as const)
     if (!outbox.isBehind) outbox.add({ type: 'beat', shards: new Map(shards) })
   }
+  beat()
   new Task(systemClock).every(BEAT_MS, beat)
   // The wishes apply before the first shard opens, so that no event is missed, and an isolated region stays so.
   const opening = hostRegion(options, { keeperId: id, reportsMoves: true }, (created) => prepare(created, wishes))

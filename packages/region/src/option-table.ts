@@ -100,7 +100,7 @@ export const REGION_OPTIONS = {
       standby: option(
         FLAG_RULE,
         false,
-        'If true, this process runs shards only while no process without this option can. Set it in those that serve requests',
+        'If true, this process runs shards only while no process without this option can. Setting this or `runsShards`, to any value, turns the keeper off',
       ),
       maxWaiting: budgeted(
         limit(

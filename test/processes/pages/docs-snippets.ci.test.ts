@@ -47,7 +47,6 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: drafts': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
-  'run: production on standby': ['diff'],
   'run: production in three regions': ['sh', 'diff'],
   'run: secret of the first shop': ['sh'],
   'run: first shop': ['js'],

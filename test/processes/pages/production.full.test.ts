@@ -1,23 +1,22 @@
 /** Follows docs/guide/production.md, with its app and its commands. */
 import { expect, it } from 'vitest'
-import { APPS, Machine, Network, ONE_MACHINE, OWNER, STANDBYS } from '#support/pages/regional-shop.js'
+import { APPS, Machine, Network, ONE_MACHINE } from '#support/pages/regional-shop.js'
 import { commandOf } from '#support/pages/snippets.js'
-import { until } from '#support/until.js'
 
-it('[README-1] on one machine, the app prints no warning, and a cart survives the stop of two instances, and the restore of a second backup', async () => {
+it('[README-1] on one machine, the app prints no warning, and a cart survives the stop of an instance, and the restore of a second backup', async () => {
   const machine = await Machine.create('eu', await Network.create())
   const sojourn = (command: string) => machine.shell(commandOf(ONE_MACHINE, command))
   await machine.install(APPS.oneMachine)
   await machine.start()
-  const showsStandbys = async () => (await sojourn('status')).match(/none: standby/g)?.length === STANDBYS.length
-  await until(showsStandbys, 'two instances on standby')
-  expect((await sojourn('status')).match(/^eu .*ready /gm)).toHaveLength(1 + machine.instances.length)
+  await machine.keeper()
+  const status = await sojourn('status')
+  expect(status.match(/ app +ready +none: standby/g), status).toHaveLength(2)
 
   const [first, second] = machine.instances
   const { cookie } = await first!.send('/cart/tea', { user: '', cookie: '' })
   const shopper = { user: '', cookie }
   await sojourn('backup')
-  await machine.stop([0, OWNER])
+  await machine.stop([0])
   await second!.send('/cart/milk', shopper)
   await sojourn('backup')
   await machine.stop([1])

@@ -29,8 +29,8 @@ it('[README-1] [WEEK-1] three embedded regions link over TLS, and survive a hung
   await week.route([eu, us, ap])
   await week.check('the linking of the regions')
 
-  // This instance has started first, so it has had the link port.
-  await week.hang(0)
+  // This instance has had the shard and the link port.
+  await week.hang("the keeper's parent", 'a hung handler')
   // To save time, all regions are deployed at once.
   await week.deploy([[eu, us, ap]])
   await week.replace(us)

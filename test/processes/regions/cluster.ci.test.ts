@@ -18,8 +18,8 @@ describe('[PROC-1] the app of the manual under node:cluster', () => {
   })
 })
 
-describe('[PROC-2] a killed worker', () => {
-  it('when the worker that runs the store is killed under load, no request to the others fails and nobody is logged out', async () => {
+describe('[PROC-2] a killed owner', () => {
+  it('when the worker or keeper that runs the store is killed under load, no request to the others fails and nobody is logged out', async () => {
     await using workers = await startWorkers(app, { env: KILLABLE })
     const { visitors, answers, stop } = startLoad(workers.url, 6)
     for (let round = 0; round < 3; round++) {
@@ -29,7 +29,7 @@ describe('[PROC-2] a killed worker', () => {
       const killedAt = performance.now()
       process.kill(owner, 'SIGKILL')
       await until(() => answers.some(({ pid, sentAt }) => pid !== owner && sentAt > killedAt), 'the next owner')
-      await until(() => workers.pids.size === 4 && !workers.pids.has(owner), 'a new worker')
+      await until(() => workers.pids.size === 4 && !workers.pids.has(owner), 'four workers')
     }
     await stop()
     expect(answers.filter(({ status }) => status !== 200)).toEqual([])

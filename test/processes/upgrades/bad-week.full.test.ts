@@ -1,13 +1,13 @@
 /**
  * The three regions of docs/guide/regions.md through a whole bad week. `pages/regions.full.test.ts` has a short one.
  *
- * The week begins on the previous release in a private network, with `ws://` and without standby. A deploy that changes
+ * The week begins on the previous release in a private network, with `ws://`. A deploy that changes
  * no setting is rolled back. The next one brings the guide's app, on which everything else happens.
  */
 import { join } from 'node:path'
 import { it } from 'vitest'
-import { BadWeek } from '#support/pages/bad-week.js'
-import { APPS, Network, OWNER, SLOTS, STANDBYS } from '#support/pages/regional-shop.js'
+import { BadWeek, ROLES } from '#support/pages/bad-week.js'
+import { APPS, Network } from '#support/pages/regional-shop.js'
 import { BUILDING_MS, buildPreviousRelease, hasPreviousRelease } from '#support/processes/previous-release.js'
 import { mountSmall, type SmallDisk } from '#support/stores/small-disk.js'
 
@@ -35,14 +35,19 @@ const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
   await week.deploy([[eu], [us, ap]], { app: APPS.plain })
   await week.deploy([[eu, us], [ap]], release)
 
-  // The steps of "Encrypt the links" in docs/reference/operations.md. These releases also bring standby.
+  // The steps of "Encrypt the links" in docs/reference/operations.md.
   await week.deploy([[eu]], dialingSecurely([]))
   await week.deploy([[us]], dialingSecurely(['eu']))
   await week.deploy([[ap], [eu, us]])
 
-  for (const slot of STANDBYS) await week.hang(slot, { waitsForLiveness: true })
-  for (const slot of SLOTS) await week.kill([slot])
-  await week.kill([0, OWNER])
+  for (const role of ROLES) {
+    await week.hang(role, 'a hung handler', { waitsForLiveness: true })
+    await week.hang(role, 'SIGSTOP')
+    await week.kill(role)
+  }
+  await week.signalKeepers('SIGSTOP')
+  await week.signalKeepers('SIGKILL')
+  await week.kill("the keeper's parent", { withKeeper: true })
   if (disk) await week.restartOnFullDisk(ap, disk)
   await week.backUp(eu)
   await week.replace(eu)

@@ -5,7 +5,9 @@ import { openRegion } from '@sojourn/region'
 import express from 'express'
 import session from 'express-session'
 
-const sessions = await openRegion({ region: 'eu', location: process.argv[2], processes: { timeout: '60s' } })
+// The first worker stays the owner, because there is no keeper.
+const processes = { timeout: '60s', standby: false }
+const sessions = await openRegion({ region: 'eu', location: process.argv[2], processes })
 const store = new SojournStore({ sessions })
 const middleware = session({ store, secret: 'a secret', resave: false, saveUninitialized: false })
 const app = express()

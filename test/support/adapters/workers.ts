@@ -92,7 +92,7 @@ export interface Workers extends AsyncDisposable {
   readonly url: string
   /** The running workers that listen. */
   readonly pids: ReadonlySet<number>
-  /** The worker that runs the store. */
+  /** The worker or keeper that runs the store. */
   owner(): number
   /** What the workers wrote. */
   output(): string

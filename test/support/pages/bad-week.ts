@@ -5,8 +5,8 @@
 import { expect, onTestFinished } from 'vitest'
 import type { SmallDisk } from '../stores/small-disk.js'
 import { until } from '../until.js'
-import { APPS, Machine, type Network, ONE_MACHINE, OWNER, SLOTS } from './regional-shop.js'
-import type { ShopInstance, Shopper } from './shop-instance.js'
+import { APPS, Machine, type Network, ONE_MACHINE, SLOTS } from './regional-shop.js'
+import type { Hang, ShopInstance, Shopper } from './shop-instance.js'
 import { missingAt, Traffic, type Visit, type Write } from './shop-traffic.js'
 import { commandOf } from './snippets.js'
 
@@ -17,6 +17,9 @@ const SAMPLE_SIZE = 20
 
 const STATUS = commandOf(ONE_MACHINE, 'status')
 const BACKUP = commandOf(ONE_MACHINE, 'backup')
+
+export const ROLES = ["the keeper's parent", 'the other instance'] as const
+type Role = (typeof ROLES)[number]
 
 interface Installation {
   /** Default: the guide's app for three regions. */
@@ -86,34 +89,54 @@ export class BadWeek {
     }
   }
 
-  /** A handler hangs in one instance of each region. Without `waitsForLiveness`, it is restarted after the checks. */
-  async hang(slot: number, { waitsForLiveness = false } = {}): Promise<void> {
-    const hung = this.machines.map(({ instances }) => instances[slot]!)
-    await Promise.all(hung.map((instance) => instance.hang()))
+  /** One instance of each region hangs. Without `waitsForLiveness`, it is restarted after the checks. */
+  async hang(role: Role, how: Hang, { waitsForLiveness = false } = {}): Promise<void> {
+    const hung = await this.#instancesIn(role)
+    await Promise.all(hung.map((instance) => instance.hang(how)))
     // This also shows that the links work, because each region must get the others' new writes.
-    await this.check(`a hung handler in instance ${slot}`)
+    await this.check(`${how} in ${role}`)
     await Promise.all(this.machines.map((machine) => this.#checkTools(machine)))
     if (waitsForLiveness) await until(() => hung.every(({ silentMs }) => silentMs > LIVENESS_MS), 'the liveness check')
     await Promise.all(hung.map((instance) => instance.kill()))
-    await this.#restartMissing(`the restart of the hung instance ${slot}`)
+    await this.#restartMissing(`the restart of ${role} after ${how}`)
   }
 
-  /** Kills the same instances in each region. */
-  async kill(slots: number[]): Promise<void> {
-    await Promise.all(this.machines.map((machine) => machine.kill(slots)))
-    await this.check(`a kill of instance ${slots}`)
-    await this.#restartMissing(`the restart of instance ${slots}`)
+  /** Kills one instance of each region. */
+  async kill(role: Role, { withKeeper = false } = {}): Promise<void> {
+    await Promise.all((await this.#instancesIn(role)).map((instance) => instance.kill({ withKeeper })))
+    await this.check(`a kill of ${role}`)
+    await this.#restartMissing(`the restart of ${role}`)
   }
 
-  /** Another program fills a machine's disk. First the shard's owner crashes and restarts, and then all instances do. */
+  /** Stops or kills the keeper of each region. It is replaced, and no request may fail. */
+  async signalKeepers(signal: 'SIGSTOP' | 'SIGKILL'): Promise<void> {
+    const replace = async (machine: Machine) => {
+      const { pid } = await machine.keeper()
+      process.kill(pid, signal)
+      await machine.keeper(pid)
+    }
+    await Promise.all(this.machines.map(replace))
+    await this.check(`${signal} for the keepers`)
+  }
+
+  #instancesIn(role: Role): Promise<ShopInstance[]> {
+    const find = async (machine: Machine) => {
+      const { parent } = await machine.keeper()
+      return role === "the keeper's parent" ? parent : machine.instances.find((instance) => instance !== parent)!
+    }
+    return Promise.all(this.machines.map(find))
+  }
+
+  /** Another program fills a machine's disk. First the keeper and its parent crash and restart, and then all do. */
   async restartOnFullDisk(machine: Machine, disk: SmallDisk): Promise<void> {
     const elsewhere = intactOf(this.machines.find((other) => other !== machine)!)[0]!
     const shoppers = await Promise.all([...SLOTS, ...SLOTS].map(() => logIn(elsewhere)))
     await this.check('the logins before a full disk')
+    const parentSlot = machine.instances.indexOf((await machine.keeper()).parent)
     disk.fill(0)
-    await machine.kill([OWNER])
+    await machine.kill([parentSlot])
     this.#evacuate(machine)
-    for (const slots of [[OWNER], SLOTS]) {
+    for (const slots of [[parentSlot], SLOTS]) {
       await machine.kill(slots)
       disk.fill(0)
       await machine.launchAll()
@@ -134,7 +157,7 @@ export class BadWeek {
     await spare.install(APPS.oneMachine)
     await spare.shell(`cp "$(ls ${machine.folder}/eu-*.backup | tail -1)" eu.backup`)
     await spare.shell(commandOf(ONE_MACHINE, 'restore'))
-    const restored = await spare.launch(OWNER)
+    const restored = await spare.launch(0)
     await restored.healthy()
     expect((await missingAt(restored, earlier)).map(textOf), 'the writes that the backup lacks').toEqual([])
     await spare.kill()
@@ -142,27 +165,18 @@ export class BadWeek {
 
   /** The steps of "Replace a machine", while one user keeps logging in and out on the old one until it stops. */
   async replace(old: Machine): Promise<void> {
-    await old.checkLinks()
-    const next = await Machine.create(old.region, this.#network)
-    await next.install(APPS.regional)
-    await next.launchAll()
-    this.#giveNameTo(next)
-    const waits = async () => /previous machine still runs/.test(await next.shell(`${STATUS} 2>&1 || true`))
-    await until(waits, () => `the new machine to wait. It printed:\n${next.printed}`)
-    const expectUnhealthy = async () =>
-      expect(await Promise.all(next.instances.map((instance) => instance.health()))).not.toContain(200)
-    await expectUnhealthy()
-    await this.check('the start of a new machine')
-
     const stopLateUser = this.traffic.addUser(() => old, [])
     this.traffic.routes.delete(old.region)
     await old.checkLinks()
     // The shard changes hands, which closes the old machine's links for a moment.
-    await old.stop([OWNER, 0])
+    const { parent } = await old.keeper()
+    const first = old.instances.indexOf(parent)
+    await old.stop([first])
     await this.traffic.flows([old])
-    await expectUnhealthy()
     await stopLateUser()
-    await old.stop([1])
+    await old.stop(SLOTS.filter((slot) => slot !== first))
+    await this.check('the stop of a machine')
+    await this.addMachine(old.region)
     await this.#restartMissing('a planned replacement')
   }
 
@@ -252,7 +266,8 @@ export class BadWeek {
     const status = await machine.shell(STATUS)
     expect(status.match(/→ \w+ +live/g), status).toHaveLength(2)
     for (const instance of intactOf(machine)) expect(await instance.metrics()).toMatch(/^sojourn_/m)
-    expect(await machine.instances[OWNER]!.metrics()).toMatch(/^sojourn_link_/m)
+    const { parent } = await machine.keeper()
+    if (!parent.isHarmed) expect(await parent.metrics()).toMatch(/^sojourn_link_up.* 1$/m)
     await machine.shell(BACKUP)
   }
 

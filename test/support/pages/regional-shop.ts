@@ -7,29 +7,27 @@ import { expect, onTestFinished } from 'vitest'
 import { freePort } from '../free-port.js'
 import { output } from '../processes/program.js'
 import { ROOT } from '../sources.js'
+import { until } from '../until.js'
 import { ShopInstance } from './shop-instance.js'
-import { applyDiff, emptyDirectory, snippetsOfPage } from './snippets.js'
+import { applyDiff, commandOf, emptyDirectory, snippetsOfPage } from './snippets.js'
 
 export const ONE_MACHINE = 'docs/guide/production.md'
 export const SEVERAL_REGIONS = 'docs/guide/regions.md'
 export const REGIONS = ['eu', 'us', 'ap']
 
-/** A machine's instances. The balancer has those on standby, and the one at `OWNER` usually runs the shard. */
-export const STANDBYS = [0, 1]
-export const OWNER = 2
-export const SLOTS = [...STANDBYS, OWNER]
+/** A machine's instances. */
+export const SLOTS = [0, 1]
 
 const snippetWith = (page: string, text: string): string =>
   snippetsOfPage(page).find(({ code }) => code.includes(text))!.code
 
 const firstApp = snippetWith(ONE_MACHINE, 'app.listen')
 const regionalApp = applyDiff(firstApp, snippetWith(SEVERAL_REGIONS, 'REGION'))
-const onStandby = (app: string) => applyDiff(app, snippetWith(ONE_MACHINE, 'STANDBY'))
 
 export const APPS = {
-  oneMachine: onStandby(firstApp),
-  regional: onStandby(regionalApp),
-  /** For a private network, and without standby. */
+  oneMachine: firstApp,
+  regional: regionalApp,
+  /** For a private network. */
   plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://'),
 }
 
@@ -138,7 +136,6 @@ export class Machine {
       TEST_HOSTS: this.#network.hostsFile,
       REGION: this.region,
       SOJOURN_SECRET: this.#network.secret,
-      ...(slot !== OWNER && { STANDBY: 'true' }),
     })
     this.instances[slot] = instance
     this.#everStarted.push(instance)
@@ -146,7 +143,7 @@ export class Machine {
     return instance
   }
 
-  /** Starts the missing instances in the worst order: one on standby is first, and so gets the shard and the link port. */
+  /** Starts the missing instances. The first one gets the shard and the link port, until it has a keeper. */
   async launchAll(): Promise<void> {
     await this.launch(SLOTS[0]!)
     await Promise.all(SLOTS.map((slot) => this.launch(slot)))
@@ -171,13 +168,24 @@ export class Machine {
     expect(codes, this.printed).toEqual(slots.map(() => 0))
   }
 
-  async kill(slots = SLOTS): Promise<void> {
-    await Promise.all(slots.map((slot) => this.instances[slot]?.kill()))
+  async kill(slots = SLOTS, { withKeeper = true } = {}): Promise<void> {
+    await Promise.all(slots.map((slot) => this.instances[slot]?.kill({ withKeeper })))
+  }
+
+  /** Waits until a keeper runs the shard, and returns its pid and the instance that has started it. */
+  keeper(formerPid?: number): Promise<{ pid: number; parent: ShopInstance }> {
+    const find = async () => {
+      const status = await this.shell(`${commandOf(ONE_MACHINE, 'status')} || true`)
+      const pid = Number(/\((\d+)\) keeper +ready +all /.exec(status)?.[1])
+      const parent = this.instances.find(({ keeperPid }) => keeperPid === pid)
+      return pid !== formerPid && parent !== undefined && { pid, parent }
+    }
+    return until(find, () => `a keeper in ${this.region}. Its instances printed:\n${this.printed}`)
   }
 
   /** The load balancer's choice for the next request, which it never repeats. If it has none, any request fails. */
   balance(): ShopInstance | undefined {
-    const healthy = STANDBYS.map((slot) => this.instances[slot]).filter((instance) => instance?.isInBalancer)
+    const healthy = this.instances.filter((instance) => instance.isInBalancer)
     return healthy[this.#sentCount++ % healthy.length]
   }
 

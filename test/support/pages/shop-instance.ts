@@ -2,6 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { withCookies } from '../../nemesis/src/app/instance.js'
 import { pause } from '../../nemesis/src/pause.js'
 import { BARE_ENV } from '../processes/bare-env.js'
@@ -24,6 +25,8 @@ export interface Shown {
   readonly cart: string[]
   readonly cookie: string
 }
+
+export type Hang = 'a hung handler' | 'SIGSTOP'
 
 export class ShopInstance {
   readonly name: string
@@ -57,6 +60,12 @@ export class ShopInstance {
 
   get isRunning(): boolean {
     return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** The pid of its only child process, if it has one. */
+  get keeperPid(): number | undefined {
+    const { pid } = this.#child
+    return (this.isRunning && Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1'))) || undefined
   }
 
   get isInBalancer(): boolean {
@@ -107,10 +116,14 @@ export class ShopInstance {
     return { ...shown, cookie: withCookies(cookie, response.headers.getSetCookie()) }
   }
 
-  /** Calls the handler that never returns. Resolves once the load balancer has noticed, and its users have given up. */
-  async hang(): Promise<void> {
+  /**
+   * Calls the handler that never returns, or stops the process. Resolves once the load balancer has noticed, and its users
+   * have given up.
+   */
+  async hang(how: Hang): Promise<void> {
     this.isHarmed = true
-    this.send('/hang', { user: '', cookie: '' }).catch(() => {})
+    if (how === 'SIGSTOP') this.#child.kill(how)
+    else this.send('/hang', { user: '', cookie: '' }).catch(() => {})
     await until(() => !this.isInBalancer, `the load balancer to remove ${this.name}`)
     this.#abandon.abort()
   }
@@ -121,8 +134,11 @@ export class ShopInstance {
     return this.#exit
   }
 
-  async kill(): Promise<void> {
+  /** Resolves when its keeper has ended, too, because that has the same standard error. */
+  async kill({ withKeeper = false } = {}): Promise<void> {
+    const { keeperPid } = this
     this.isHarmed = true
+    if (withKeeper && keeperPid) process.kill(keeperPid, 'SIGKILL')
     this.#child.kill('SIGKILL')
     await this.#exit
   }

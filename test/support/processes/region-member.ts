@@ -72,10 +72,11 @@ const memberOn = async (
 }
 
 /**
+ * Starts a process with exactly these options. If it lasts, it may start a keeper.
  * @param command a program that runs Node.js, such as `unshare` with its options
  * @param module the URL of another build of `@sojourn/region`
  */
-export const startMember = (
+export const startApp = (
   options: Omit<RegionOptions, 'ports'>,
   command: readonly string[] = [],
   module?: string,
@@ -93,6 +94,10 @@ export const startMember = (
   }
   return memberOn(channel, child, options)
 }
+
+/** Like {@link startApp}, but without a keeper, so that a test knows which process runs a shard. */
+export const startMember: typeof startApp = (options, command, module) =>
+  startApp(module ? options : { ...options, processes: { standby: false, ...options.processes } }, command, module)
 
 /** A thread of this process. Any signal terminates it. */
 export const startThread = (options: Omit<RegionOptions, 'ports'>): Promise<MemberProcess> => {

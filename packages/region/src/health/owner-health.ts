@@ -19,7 +19,7 @@ interface RegionParts {
 }
 
 const BLOCKED_REMEDY =
-  'Calls for its sessions wait until you restart it. If its requests block it, set processes.standby in all instances that serve requests, and start one without it that serves none. Or set processes.runsShards to false in all workers, and let the primary of node:cluster or `sojourn serve` run the shards'
+  'Calls for its sessions wait until you restart it. If its requests block it, let a keeper run the shards: remove processes.standby and processes.runsShards, or see `sojourn status` for the reason why there is none'
 
 export class OwnerHealth {
   readonly #membership: RegionParts

@@ -14,6 +14,11 @@ import type { ReplicaEvents, ReplicaStatus } from '@sojourn/replica'
 import { keeperFlags, startEnvironment } from './launch.js'
 import { type Assignment, CLOSE_MS, type FromKeeper, type KeeperRequest, type ToKeeper } from './messages.js'
 
+/** A keeper may be silent this many times as long while it opens or closes a large store. */
+const HANDOVER_FACTOR = 3
+/** How long it may take to load its code. It has no lock until then, and the next one would be no faster. */
+const LOAD_MS = 60_000
+
 export interface KeeperChildOptions {
   readonly program: string
   readonly cwd: string | undefined
@@ -68,7 +73,7 @@ export class KeeperChild {
       })
     this.#holdParent()
     this.send(assignment)
-    this.#expectBeat()
+    this.#expectBeat(LOAD_MS)
   }
 
   get pid(): number | undefined {
@@ -111,8 +116,7 @@ export class KeeperChild {
     this.#process.channel?.[method]()
   }
 
-  #expectBeat(): void {
-    const { maxSilenceMs } = this.#options
+  #expectBeat(maxSilenceMs: number): void {
     this.#watchdog.after(maxSilenceMs, () => {
       this.#wasSilent = true
       this.#failure = `it was silent for ${maxSilenceMs} ms, and was killed`
@@ -121,7 +125,6 @@ export class KeeperChild {
   }
 
   #receive(batch: readonly FromKeeper[]): void {
-    this.#expectBeat()
     for (const message of batch)
       if (message.type === 'event') this.#options.onEvent(message.name, message.event)
       else if (message.type === 'beat') this.shards = message.shards
@@ -135,6 +138,7 @@ export class KeeperChild {
         if (error) answer?.reject(new SojournError(error.code, error.message))
         else answer?.resolve(result)
       }
+    this.#expectBeat(this.#options.maxSilenceMs * (this.shards.size > 0 && !this.isClosing ? 1 : HANDOVER_FACTOR))
   }
 
   #onExit(code: number | null, signal: string | null): void {

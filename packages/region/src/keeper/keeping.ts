@@ -40,8 +40,11 @@ const JOB_MS = 5_000
 const CHECK_MS = 100
 /** A keeper ends after it was not needed for this long. That outlasts the restart of an instance. */
 const SPARE_MS = 60_000
-/** A silent keeper is killed after this time. It doubles if the next one is silent, too: a large store may open slowly. */
-const MIN_SILENCE_MS = 10_000
+/**
+ * A silent keeper is killed after this time, which is when the apps turn unhealthy: their load balancer has not removed
+ * them yet. The time doubles if the next keeper is silent, too, as on a slow disk.
+ */
+const MIN_SILENCE_MS = 5_000
 const MAX_SILENCE_MS = 160_000
 /** The bounds of the pause after keepers have failed in a row. One that has run for `STABLE_MS` begins a new row. */
 const MIN_RETRY_MS = 1_000

@@ -1,0 +1,273 @@
+/** Apps in processes of their own that share a directory, and the keepers that they start. */
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Health, RegionOptions, RegionStatus } from '@sojourn/region'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '#support/free-port.js'
+import { emptyDirectory } from '#support/pages/snippets.js'
+import { type MemberProcess, startApp } from '#support/processes/region-member.js'
+import { sojourn } from '#support/processes/sojourn-process.js'
+import { until } from '#support/until.js'
+
+const secret = 'the secret of all regions of the keepers test'
+const KEYS = { old: Buffer.alloc(32, 1), new: Buffer.alloc(32, 2) }
+
+const statusOf = (app: MemberProcess) => app.call<RegionStatus>('status')
+const eventsOf = (app: MemberProcess) => app.call<{ name: string; message?: string }[]>('events')
+
+/** A process that nobody has reaped counts as ended. */
+const isRunning = (pid: number): boolean => {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'latin1'))
+  } catch {
+    return false
+  }
+}
+
+const newRegion = async (more: Partial<RegionOptions> = {}) => {
+  const folder = await emptyDirectory()
+  const options = { region: 'eu', secret, expectEmpty: true, ...more, location: join(folder, 'store') }
+  const apps: MemberProcess[] = []
+  onTestFinished(async () => {
+    await Promise.all(apps.map((app) => app.close()))
+    const sockets = join(options.location, 'processes')
+    await until(
+      () => !readdirSync(sockets).some((name) => name.startsWith('owner-of') && isKept(sockets, name)),
+      'keepers',
+    )
+    rmSync(folder, { recursive: true, maxRetries: 10 })
+  })
+  const open = async (changes: Partial<RegionOptions> = {}, command: string[] = []) => {
+    apps.push(await startApp({ ...options, ...changes }, command))
+    return apps.at(-1)!
+  }
+  const serve = async (...args: Parameters<typeof open>) => {
+    const app = await open(...args)
+    await app.call('serve')
+    return app
+  }
+  return { folder, options, open, serve }
+}
+
+/** True if the process that an owner's file names still runs. */
+const isKept = (folder: string, ownerFile: string): boolean => {
+  try {
+    const address = readFileSync(join(folder, `${readFileSync(join(folder, ownerFile))}.address`), 'utf8')
+    return isRunning(Number(address.split('/?')[4]))
+  } catch {
+    return false
+  }
+}
+
+/** Waits until a keeper of one of the apps runs all shards. */
+const keeperOf = (apps: MemberProcess[], formerPid?: number) =>
+  until(async () => {
+    for (const parent of apps) {
+      const { keeper, shards } = await statusOf(parent)
+      if (keeper?.pid && keeper.pid !== formerPid && shards.every(({ process }) => process === keeper.id))
+        return { parent, pid: keeper.pid, other: apps.find((app) => app !== parent)! }
+    }
+    return undefined
+  }, 'a keeper to run the shards')
+
+const twoApps = async (more?: Partial<RegionOptions>) => {
+  const region = await newRegion(more)
+  const apps = [await region.serve(), await region.serve()]
+  return { ...region, apps, ...(await keeperOf(apps)) }
+}
+
+if (process.platform === 'linux') {
+  describe('[KEEP-1] who has a keeper', () => {
+    it('an app with a short job and a command has none, but two lasting processes without servers have one', async () => {
+      const region = await newRegion()
+      const app = await region.serve()
+      const job = await region.open()
+      await job.call('create', { n: 0 })
+      await pause(1_500)
+      await job.call('close')
+      await sojourn(['status', '--location', region.options.location])
+      expect((await statusOf(app)).keeper).toBeUndefined()
+      await keeperOf([app, await region.open()])
+      const { stdout } = await sojourn(['status', '--location', region.options.location])
+      expect(stdout).toMatch(/ keeper +ready +all /)
+      expect(stdout.match(/none: standby/g)).toHaveLength(2)
+    })
+
+    it('with several shards, each app has one, and every shard answers while one app hangs', async () => {
+      const region = await newRegion({ shards: 4 })
+      const apps = [await region.serve(), await region.serve()] as const
+      await until(async () => {
+        const [first, second] = await Promise.all(apps.map(statusOf))
+        const owners = new Set(second!.shards.map(({ process }) => process))
+        return owners.size === 2 && [first!, second!].every(({ keeper }) => keeper?.id && owners.has(keeper.id))
+      }, 'two keepers to share the shards')
+      await apps[0].call('hang')
+      for (let n = 0; n < 20; n++) await apps[1].call('create', { n })
+      expect(await apps[1].call('count')).toBe(20)
+    })
+  })
+
+  it('[KEEP-2] the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
+    const region = await newRegion()
+    // A keeper gets the preloaded file of Yarn's Plug'n'Play.
+    const slow = join(region.folder, '.pnp.cjs')
+    const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000)'
+    writeFileSync(slow, `if (process.argv[1].endsWith('keeper.js')) ${sleep}`)
+    const first = await region.serve({}, ['env', `NODE_OPTIONS=--require ${slow}`])
+    const { id } = await first.call('create', { n: 0 })
+    const second = await region.serve()
+    await pause(2_000)
+    await first.call('hang')
+    expect((await second.call('add', id)).data).toEqual({ n: 1 })
+  })
+
+  describe('[KEEP-3] the parent stands for its keeper', () => {
+    it('it has the events and metrics, whether it asks for them before or after the start', async () => {
+      const region = await newRegion()
+      const first = await region.serve()
+      await first.call('listen', 'created')
+      await first.call('metrics')
+      await first.call('create', { n: 0 })
+      const second = await region.serve()
+      const { id } = await keeperOf([first]).then(() => second.call('create', { n: 1 }))
+      await first.call('listen', 'ended')
+      await second.call('end', id)
+      await until(async () => (await eventsOf(first)).length >= 3, 'the events')
+      expect((await eventsOf(first)).map(({ name }) => name)).toEqual(['created', 'created', 'ended'])
+      const metrics = await first.call<string>('metrics')
+      expect(metrics).toMatch(/^sojourn_sessions_created_total{origin="local",region="eu"} 2$/m)
+      expect(metrics).toMatch(/^sojourn_sessions{state="live",region="eu"} 1$/m)
+      expect(metrics).toMatch(/^sojourn_shards{region="eu"} 1$/m)
+      await until(async () => (await statusOf(first)).sessions === 1, 'the totals')
+      expect([await first.call('warnings'), await second.call('warnings')]).toEqual([[], []])
+    })
+
+    it('it adds peers and isolates, prints the warnings, and may hang without stopping the links', async () => {
+      const listen = { host: '127.0.0.1', port: await freePort() }
+      const { apps, parent, other } = await twoApps({ listen })
+      const { id } = await other.call('create', { n: 0 })
+      // Only the peer dials, so the link needs the port.
+      for (const app of apps) await app.call('addPeer', 'us', null)
+      const us = await (await newRegion({ region: 'us', peers: { eu: `ws://127.0.0.1:${listen.port}` } })).open()
+      const reaches = (n: number) =>
+        until(async () => (await us.call('get', id).catch(() => undefined))?.data.n === n, `${n} at the peer`)
+      await reaches(0)
+      for (const app of apps) await app.call('isolate')
+      await other.call('add', id)
+      await expect(other.call('replicated', { timeout: '1s' })).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+      for (const app of apps) await app.call('rejoin')
+      await reaches(1)
+      await parent.call('hang')
+      await other.call('add', id)
+      await reaches(2)
+      expect(await other.call<Health>('health')).toEqual({ isHealthy: true })
+    })
+
+    it('it replaces the keys, which its next keeper has, too, and a function for keys ends the keeper', async () => {
+      const { apps, parent, other, pid, serve } = await twoApps({ encryption: { keys: KEYS, active: 'old' } })
+      const { id } = await other.call('create', { n: 0 })
+      const encryption = { keys: KEYS, active: 'new' }
+      for (const app of [other, parent]) await app.call('rekey', encryption)
+      process.kill(pid, 'SIGKILL')
+      const next = await keeperOf(apps, pid)
+      for (const app of apps) await app.call('rekeyByFunction', encryption)
+      expect(isRunning(next.pid)).toBe(false)
+      expect((await statusOf(parent)).keeper?.whyNone).toContain('the option encryption.key has code')
+      for (const app of apps) await app.call('close')
+      const later = await serve({ encryption: { keys: { new: KEYS.new }, active: 'new' } })
+      expect((await later.call('get', id)).data).toEqual({ n: 0 })
+    })
+
+    it('the keeper fills the archive, and its faults reach the log', async () => {
+      const folder = await emptyDirectory()
+      onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 10 }))
+      const { parent, other, options } = await twoApps({ archive: { to: `file:${folder}` } })
+      await other.call('end', (await other.call('create', { n: 0 })).id)
+      const isArchived = (name: string) =>
+        /\.\w+$/.test(name) && readFileSync(join(folder, name), 'utf8').includes('ended')
+      await until(() => readdirSync(folder, { recursive: true, encoding: 'utf8' }).some(isArchived), 'the archive')
+      // The keeper and its parent each report this.
+      await parent.call('listen', 'fault')
+      const shards = readdirSync(options.location).find((name) => /^shards$/i.test(name))!
+      rmSync(join(options.location, shards))
+      await until(async () => (await eventsOf(parent)).length >= 2, 'two faults')
+      await until(async () => (await parent.call<string[]>('warnings')).length >= 2, 'two warnings')
+    })
+  })
+
+  describe('[KEEP-4] the end of a keeper', () => {
+    it.each(['SIGKILL', 'SIGSTOP'] as const)('after %s, no call fails, and it is replaced', async (signal) => {
+      const { apps, parent, other, pid } = await twoApps()
+      const { id } = await other.call('create', { n: 0 })
+      process.kill(pid, signal)
+      expect((await other.call('add', id)).data).toEqual({ n: 1 })
+      await keeperOf(apps, pid)
+      expect(isRunning(pid)).toBe(false)
+      expect(await parent.call('warnings')).toContainEqual(expect.stringContaining('the keeper has ended'))
+    })
+
+    it('another app replaces it while its parent hangs', async () => {
+      const { parent, other, pid } = await twoApps()
+      await parent.call('hang')
+      process.kill(pid, 'SIGKILL')
+      await keeperOf([other])
+    })
+
+    it.each(['kill', 'close'])('it ends at a %s of its parent, and the next one has other options', async (end) => {
+      const { parent, other, pid, serve } = await twoApps()
+      const { id } = await other.call('create', { n: 0 })
+      if (end === 'kill') await parent.close()
+      else await parent.call('close')
+      await until(() => !isRunning(pid), 'the end of the keeper')
+      const session = { merge: ['/cart'] }
+      const next = await serve({ session })
+      const second = await keeperOf([other])
+      await other.call('drain')
+      const last = await serve({ session })
+      await keeperOf([next, last])
+      await other.call('close')
+      expect(isRunning(second.pid)).toBe(false)
+      expect((await last.call('add', id)).data).toEqual({ n: 1 })
+    })
+
+    it('it outlasts a SIGTERM to all processes until its parent has closed, and leaves no file', async () => {
+      const { apps, parent, other, pid, options, serve } = await twoApps({ fsync: 'never' })
+      process.kill(pid, 'SIGTERM')
+      const { id } = await other.call('create', { n: 0 })
+      expect((await statusOf(parent)).keeper?.pid).toBe(pid)
+      for (const app of apps) await app.call('closeAtSigterm')
+      const pids = [pid, ...apps.map((app) => app.pid)]
+      for (const each of pids) process.kill(each, 'SIGTERM')
+      await until(() => !pids.some(isRunning), 'all processes to end')
+      expect(readdirSync(join(options.location, 'processes'))).toEqual([])
+      expect((await (await serve()).call('get', id)).data).toEqual({ n: 0 })
+    })
+  })
+
+  it("[KEEP-5] a keeper has no secret in its arguments or environment, no preloaded code, and none of its parent's files", async () => {
+    const region = await newRegion()
+    const [preload, trace] = ['preload.cjs', 'trace'].map((name) => join(region.folder, name))
+    writeFileSync(preload!, `if (process.argv[1].endsWith('keeper.js')) require('fs').writeFileSync('${trace}', '')`)
+    const command = ['env', `SOJOURN_SECRET=${secret}`, `NODE_OPTIONS=--require ${preload}`]
+    const { pid } = await keeperOf([await region.serve({}, command), await region.serve({}, command)])
+    for (const file of ['cmdline', 'environ'])
+      expect(readFileSync(`/proc/${pid}/${file}`, 'utf8')).not.toContain(secret)
+    expect(existsSync(trace!)).toBe(false)
+    const files = readdirSync(`/proc/${pid}/fd`)
+      .map((fd) => `/proc/${pid}/fd/${fd}`)
+      .flatMap((link) => (existsSync(link) ? readlinkSync(link) : []))
+    const locks = files.filter((path) => path.endsWith('/LOCK'))
+    expect(locks).toEqual([...new Set(locks)])
+    expect(files.filter((path) => path.endsWith('(deleted)'))).toEqual([])
+  })
+
+  it('[KEEP-6] without room for a keeper, the apps serve, and the status says why', async () => {
+    const region = await newRegion({ memory: '100000GB' })
+    const apps = [await region.serve(), await region.serve()] as const
+    const why = 'its container has too little memory'
+    await until(async () => (await statusOf(apps[1])).keeper?.whyNone === why, 'the reason')
+    await apps[1].call('create', { n: 0 })
+    expect((await sojourn(['status', '--location', region.options.location])).stdout).toContain(why)
+  })
+}
