@@ -10,7 +10,7 @@ import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
 import type { Store } from 'express-session'
 import { answerCalls } from './child.js'
-import { skipFirstErasure } from './first-erasure.js'
+import { skipFirstErasure, skipFirstErasureInKeepers } from './first-erasure.js'
 import { renewOnlyOnRequest, TOUCH_GRANULARITY_MS } from './renewals.js'
 import { cartLine, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
 import { until } from './until.js'
@@ -85,6 +85,7 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
   }
   const { openRegion } = await importPackage<typeof import('@sojourn/region')>('@sojourn/region')
   await skipFirstErasure(CHECKOUT)
+  skipFirstErasureInKeepers(CHECKOUT)
   const sessions = await openRegion({
     ...store.options,
     ...(hasRenewals && { session: { touchGranularity: TOUCH_GRANULARITY_MS } }),
@@ -165,6 +166,11 @@ const methods = {
   },
   block,
   healthy: (): Promise<void> => until('the region to be healthy', () => region?.health().isHealthy !== false),
+  /** Returns the pid of the keeper that runs the store, if this worker has started it. */
+  keeperPid(): number | undefined {
+    const { keeper, shards } = region?.status() ?? {}
+    return shards?.some(({ process }) => process === keeper?.id) ? keeper?.pid : undefined
+  },
   /** Does what the production app does at SIGTERM. */
   async stop(drainMs: number): Promise<void> {
     region?.drain()

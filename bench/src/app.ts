@@ -4,21 +4,14 @@ import type { AppMethods, AppStore } from './app-process.js'
 import { Browser, browse, checkRenewals, flawless, type Load } from './browser.js'
 import { Child } from './child.js'
 import { inContainer } from './container.js'
-import { residentBytes } from './footprint.js'
+import { processCpuMs, residentBytes } from './footprint.js'
 import { ROOT } from './machine.js'
 import { CALLERS, MIX, type Run } from './plan.js'
 import { CONTROL, type Row } from './results.js'
 import { RedisServer } from './servers.js'
 import type { Size } from './session-data.js'
-import {
-  type ByColumn,
-  type Contender,
-  type Measurable,
-  type Measured,
-  mapColumns,
-  present,
-  takeTurns,
-} from './turns.js'
+import { type ByColumn, type Contender, type Measured, mapColumns, present, type Timed, takeTurns } from './turns.js'
+import { until } from './until.js'
 
 export interface Worker {
   readonly child: Child<AppMethods>
@@ -73,17 +66,18 @@ const LOADS = {
 export type LoadName = keyof typeof LOADS
 
 export class App {
-  /** In the order of their start. So the first one runs the store, if any does. */
+  /** In the order of their start. */
   readonly workers: Worker[] = []
   readonly #run: Run
   readonly #store: AppStore
   /** The highest memory so far of all workers together, and of the store's server. */
   readonly peakBytes = { workers: 0, servers: 0 }
-  readonly #servers: readonly Measurable[]
+  /** The processes of the store, including the keeper of several workers on a directory. */
+  readonly #servers: Timed[]
   #browsers: Browser[] = []
 
   /** @param servers the processes of the store, if it is not in the app */
-  constructor(run: Run, store: AppStore, ...servers: Measurable[]) {
+  constructor(run: Run, store: AppStore, ...servers: Timed[]) {
     this.#run = run
     this.#store = store
     this.#servers = servers
@@ -97,7 +91,7 @@ export class App {
     run.defer(() => clearInterval(sampling))
   }
 
-  #sampleMemory(of: 'workers' | 'servers', all: readonly Measurable[]): void {
+  #sampleMemory(of: 'workers' | 'servers', all: readonly Timed[]): void {
     const bytes = all.reduce((sum, { process }) => sum + residentBytes(process), 0)
     this.peakBytes[of] = Math.max(this.peakBytes[of], bytes)
   }
@@ -109,6 +103,7 @@ export class App {
     const hasRenewals = users > CALLERS
     const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store, { hasRenewals }))
+    if (workers > 1 && this.#servers.length === 0 && this.#run.checkout === undefined) await this.#addKeeper()
     yield
     const isNew = this.#browsers.length === 0
     if (isNew) await this.logIn('cart of 10', users)
@@ -126,6 +121,17 @@ export class App {
     // The other stores renew a session at every read.
     const isSojourn = this.#store.kind !== 'redis' && this.#store.kind !== 'connect-pg-simple'
     if (hasRenewals && isSojourn) await checkRenewals(this.load('mixed requests'))
+  }
+
+  /** Waits until a keeper runs the store, if that is in a directory, and counts it as the store's server. */
+  async #addKeeper(): Promise<void> {
+    if (!('options' in this.#store) || String(this.#store.options.location).includes('://')) return
+    let pid: number | undefined
+    await until('a keeper to run the store', async () => {
+      pid = (await Promise.all(this.workers.map(({ child }) => child.call('keeperPid')))).find(Boolean)
+      return pid !== undefined
+    })
+    this.#servers.push({ process: { pid }, cpuMs: async () => processCpuMs({ pid }) })
   }
 
   /** Replaces the users by new ones, whose sessions have this size. */

@@ -13,9 +13,14 @@ export interface Round {
 }
 
 /** A process whose CPU time can be read. */
-export interface Measurable {
-  readonly process: ChildProcess
+export interface Timed {
+  readonly process: Pick<ChildProcess, 'pid'>
   cpuMs(): Promise<number>
+}
+
+/** Such a process that the benchmark has started itself. */
+export interface Measurable extends Timed {
+  readonly process: ChildProcess
 }
 
 /** A store under one kind of load. */
@@ -29,7 +34,7 @@ export interface Contender {
    */
   readonly store?: object
   /** The processes that do the work, the store's server included. */
-  readonly processes: readonly Measurable[]
+  readonly processes: readonly Timed[]
 }
 
 /** Values by the title of their column; undefined for a store that does not take part. */

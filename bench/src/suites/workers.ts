@@ -1,13 +1,12 @@
 /** Several workers of one app, which share a directory or a Redis. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { App, compareApps, type LoadName, memoryRows, redisApps, startWorker, type Worker } from '../app.js'
+import { App, compareApps, type LoadName, memoryRows, redisApps, type Worker } from '../app.js'
 import { browse, flawless } from '../browser.js'
 import { besideRun, type Run } from '../plan.js'
 import { besideOf, CONTROL, type Row, type Table } from '../results.js'
 import { eachColumn } from '../turns.js'
 
-const STANDBY = '`session()` on standby'
 const HOT_LOADS = ['writes of 64 users', 'cart edits of 64 users'] as const
 const STEPS: Record<string, { readonly workers: number; readonly loads: readonly LoadName[] }> = {
   'two workers': {
@@ -32,13 +31,6 @@ const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number
   return Math.max(...flawless(traffic).latencies)
 }
 
-/** The set-up of docs/guide/production.md: an instance without requests runs the store, and counts as its server. */
-const appOnStandby = async (run: Run): Promise<App> => {
-  const options = { region: 'eu', location: join(run.directory, 'standby') }
-  const owner = await startWorker(run, { kind: 'session()', options }, { hasRenewals: true })
-  return new App(run, { kind: 'session()', options: { ...options, processes: { standby: true } } }, owner.child)
-}
-
 export const workers = async (run: Run): Promise<Table> => {
   const other = besideRun(run)
   const appOf = (its: Run, kind: 'session()' | 'SojournStore') =>
@@ -52,7 +44,6 @@ export const workers = async (run: Run): Promise<Table> => {
     [besideOf('`session()`')]: other && appOf(other, 'session()'),
     '`SojournStore`': appOf(run, 'SojournStore'),
     [besideOf('`SojournStore`')]: other && appOf(other, 'SojournStore'),
-    [STANDBY]: await appOnStandby(run),
   }
   const rows: Row[] = []
   for (const [title, step] of Object.entries(STEPS)) {
@@ -61,14 +52,13 @@ export const workers = async (run: Run): Promise<Table> => {
   }
   const stops = {
     'slowest write while a worker without the store is stopped': -1,
-    'slowest write while the worker with the store is stopped': 0,
+    'slowest write while the first worker is stopped': 0,
   }
   for (const [name, index] of Object.entries(stops)) {
     run.say(name)
-    // On standby, no worker has the store.
-    const stopped = { ...apps, [CONTROL]: undefined, ...(index === 0 && { [STANDBY]: undefined }) }
+    const stopped = { ...apps, [CONTROL]: undefined }
     const values = await eachColumn(stopped, (app) => slowestWrite(run, app, app.workers.at(index)!))
     rows.push({ name, unit: 'ms', values })
   }
-  return { columns: ['connect-redis', '`session()`', '`SojournStore`', STANDBY], rows }
+  return { columns: ['connect-redis', '`session()`', '`SojournStore`'], rows }
 }

@@ -1,8 +1,9 @@
 /** Apps in processes of their own that share a directory, and the keepers that they start. */
+import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Health, RegionOptions, RegionStatus } from '@sojourn/region'
+import type { Health, RegionOptions, RegionStatus, ShardStatus } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
 import { emptyDirectory } from '#support/pages/snippets.js'
@@ -11,6 +12,7 @@ import { sojourn } from '#support/processes/sojourn-process.js'
 import { until } from '#support/until.js'
 
 const secret = 'the secret of all regions of the keepers test'
+const CONTAINER = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
 const KEYS = { old: Buffer.alloc(32, 1), new: Buffer.alloc(32, 2) }
 
 const statusOf = (app: MemberProcess) => app.call<RegionStatus>('status')
@@ -25,17 +27,17 @@ const isRunning = (pid: number): boolean => {
   }
 }
 
+const childrenOf = (pid: number): number[] =>
+  isRunning(pid) ? (readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? []).map(Number) : []
+
 const newRegion = async (more: Partial<RegionOptions> = {}) => {
   const folder = await emptyDirectory()
   const options = { region: 'eu', secret, expectEmpty: true, ...more, location: join(folder, 'store') }
   const apps: MemberProcess[] = []
   onTestFinished(async () => {
+    const keepers = apps.flatMap(({ pid }) => childrenOf(pid))
     await Promise.all(apps.map((app) => app.close()))
-    const sockets = join(options.location, 'processes')
-    await until(
-      () => !readdirSync(sockets).some((name) => name.startsWith('owner-of') && isKept(sockets, name)),
-      'keepers',
-    )
+    await until(() => !keepers.some(isRunning), 'the keepers to end with their parents')
     rmSync(folder, { recursive: true, maxRetries: 10 })
   })
   const open = async (changes: Partial<RegionOptions> = {}, command: string[] = []) => {
@@ -48,16 +50,6 @@ const newRegion = async (more: Partial<RegionOptions> = {}) => {
     return app
   }
   return { folder, options, open, serve }
-}
-
-/** True if the process that an owner's file names still runs. */
-const isKept = (folder: string, ownerFile: string): boolean => {
-  try {
-    const address = readFileSync(join(folder, `${readFileSync(join(folder, ownerFile))}.address`), 'utf8')
-    return isRunning(Number(address.split('/?')[4]))
-  } catch {
-    return false
-  }
 }
 
 /** Waits until a keeper of one of the apps runs all shards. */
@@ -107,6 +99,39 @@ if (process.platform === 'linux') {
       expect(await apps[1].call('count')).toBe(20)
     })
   })
+
+  it.each(['split', 'move'])('[KEEP-1] the region has keepers again after a %s by a rolling restart', async (kind) => {
+    const { folder, options, apps, other, serve } = await twoApps()
+    const { id } = await other.call('create', { n: 0 })
+    const changes = kind === 'split' ? { shards: 2 } : { location: join(folder, 'next'), movedFrom: options.location }
+    const next: MemberProcess[] = []
+    for (const app of apps) {
+      await app.call('close')
+      next.push(await serve(changes))
+      await next.at(-1)!.call('add', id)
+    }
+    await until(async () => {
+      const statuses = await Promise.all(next.map(statusOf))
+      const isKept = ({ process }: ShardStatus) => process && statuses.some(({ keeper }) => keeper?.id === process)
+      return statuses.every(({ move, shards }) => move?.state === 'done' && shards.every(isKept))
+    }, 'keepers in the new location')
+    await next[0]!.call('hang')
+    expect((await next[1]!.call('add', id)).data).toEqual({ n: 3 })
+  })
+
+  it.skipIf(spawnSync(CONTAINER[0]!, [...CONTAINER.slice(1), 'true']).status !== 0)(
+    '[KEEP-1] containers whose apps all have the pid 1 get a keeper, and the next one when its container is killed',
+    async () => {
+      const { serve } = await newRegion()
+      const apps = [await serve({}, CONTAINER), await serve({}, CONTAINER), await serve({}, CONTAINER)]
+      const { parent, other } = await keeperOf(apps)
+      const { id } = await other.call('create', { n: 0 })
+      await parent.close()
+      const next = await keeperOf(apps.filter((app) => app !== parent))
+      await next.parent.call('hang')
+      expect((await next.other.call('add', id)).data).toEqual({ n: 1 })
+    },
+  )
 
   it('[KEEP-2] the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
     const region = await newRegion()

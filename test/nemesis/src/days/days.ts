@@ -141,7 +141,7 @@ export const DAYS: { readonly [name: string]: Day } = {
     play: inEachApp(({ backends: [first] }) => first!.instance.freeze(FAULT_MS)),
   },
   blocked: {
-    what: 'The worker that runs a shared directory is blocked for 12 s',
+    what: 'The first worker on a shared directory is blocked for 12 s',
     setup: 'embedded',
     usesDirectory: true,
     play: inEachApp(({ backends: [first] }) => first!.instance.freeze(BLOCKED_MS)),

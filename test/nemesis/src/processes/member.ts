@@ -19,9 +19,11 @@ export class Member extends Child {
 
   /** @param worker the file that the process runs, if it is that of another checkout */
   constructor(options: RegionOptions, listener?: Listener, worker = WORKER) {
+    // The faults and the seeded bugs must hit the owners of shards, so there is no keeper.
+    const region = JSON.stringify({ ...options, processes: { standby: false, ...options.processes } })
     // Contenders overwrite each other's values on purpose.
     super(['--expose-gc', listener ? '--no-warnings' : '--disable-warning=SojournConflictWarning', worker], {
-      env: { ...process.env, NEMESIS_REGION: JSON.stringify(options), ...(listener && { NEMESIS_TELLS: '1' }) },
+      env: { ...process.env, NEMESIS_REGION: region, ...(listener && { NEMESIS_TELLS: '1' }) },
       print: console.error,
       onMessage: async (message: Told | 'ready') => {
         if (message === 'ready') this.#isReady = true
