@@ -121,28 +121,38 @@ const handle = (region: Region, message: ToKeeper): void => {
 }
 
 const ending = deferred()
+let isEnding = false
+
+/** Called when the parent closes its region or has ended. */
+const end = (): void => {
+  isEnding = true
+  ending.resolve()
+  systemClock.after(CLOSE_MS, () => process.exit(1))
+}
 
 const keep = async ({ version, id, options, env, wishes }: Assignment): Promise<void> => {
   if (version !== VERSION) process.exit(OTHER_VERSION_EXIT)
   Object.assign(process.env, env)
   let region: Region | undefined
-  let isEnding = false
+  const opened = deferred<Region>()
+  process.on('message', (message: ToKeeper) => {
+    if (message.type === 'close') end()
+    else opened.promise.then((open) => isEnding || handle(open, message)).catch(fail)
+  })
   const beat = () => {
     const shards = [...(region?.replicas ?? [])].map(([number, replica]) => [number, replica.status()] as const)
     if (!outbox.isBehind) outbox.add({ type: 'beat', shards: new Map(shards) })
   }
   beat()
   new Task(systemClock).every(BEAT_MS, beat)
+  // The parent may have ended while this process was loading.
+  await yieldToLoop(systemClock)
+  if (isEnding) return
   // The wishes apply before the first shard opens, so that no event is missed, and an isolated region stays so.
-  const opening = hostRegion(options, { keeperId: id, reportsMoves: true }, (created) => prepare(created, wishes))
-  process.on('message', (message: ToKeeper) => {
-    if (message.type === 'close') ending.resolve()
-    else opening.then((opened) => isEnding || handle(opened, message)).catch(fail)
-  })
-  region = await opening
+  region = await hostRegion(options, { keeperId: id, reportsMoves: true }, (created) => prepare(created, wishes))
+  opened.resolve(region)
   beat()
   await ending.promise
-  isEnding = true
   await region.close()
 }
 
@@ -155,7 +165,7 @@ const exit = async (code: number): Promise<void> => {
 
 const fail = (error: unknown): void => {
   outbox.add({ type: 'failure', message: sentError(error).message })
-  ending.resolve()
+  end()
   void exit(1)
 }
 
@@ -165,6 +175,5 @@ for (const signal of IGNORED_SIGNALS) process.on(signal, () => {})
 process.on('warning', ({ code = '', name, message }: NodeJS.ErrnoException) =>
   outbox.add({ type: 'warning', code, name, message }),
 )
-process.once('disconnect', ending.resolve)
+process.once('disconnect', end)
 process.once('message', (assignment: Assignment) => keep(assignment).then(() => exit(0), fail))
-void ending.promise.then(() => systemClock.after(CLOSE_MS, () => process.exit(1)))

@@ -86,6 +86,18 @@ if (process.platform === 'linux') {
       expect(stdout.match(/none: standby/g)).toHaveLength(2)
     })
 
+    it('two apps start none while a process with a role runs the shard, and just one afterwards', async () => {
+      const region = await newRegion()
+      const owner = await region.serve({ processes: { standby: false } })
+      const apps = [await region.serve(), await region.serve()]
+      const keeperCount = () => apps.flatMap(({ pid }) => childrenOf(pid)).length
+      await pause(4_000)
+      expect(keeperCount()).toBe(0)
+      await owner.call('close')
+      await keeperOf(apps)
+      expect(keeperCount()).toBe(1)
+    })
+
     it('with several shards, each app has one, and every shard answers while one app hangs', async () => {
       const region = await newRegion({ shards: 4 })
       const apps = [await region.serve(), await region.serve()] as const

@@ -28,7 +28,15 @@ import type { RegionSettings } from '../options.js'
 import type { RegionEvents } from '../region-events.js'
 import type { KeeperStatus } from '../status.js'
 import { KeeperChild, type KeeperExit } from './child.js'
-import { containerName, findProgram, isServer, NO_PROGRAM, optionObstacle, runtimeObstacle } from './launch.js'
+import {
+  containerName,
+  findProgram,
+  isServer,
+  isUsableDirectory,
+  NO_PROGRAM,
+  optionObstacle,
+  runtimeObstacle,
+} from './launch.js'
 import { type KeeperSamples, OTHER_VERSION_EXIT, sentError, type Wishes } from './messages.js'
 import { KeeperMetrics } from './metrics.js'
 import { type PostingApp, planKeeper } from './plan.js'
@@ -139,7 +147,7 @@ export class Keeping {
 
   #followPlan(): void {
     const { shards } = this.#context.membership()
-    const plan = planKeeper(shards.member.id, this.#apps, shards.count)
+    const plan = planKeeper(shards.member.id, this.#apps, this.#appShardCount)
     if (plan.action !== this.#planned.action) this.#planned = { action: plan.action, since: this.#now }
     const plannedMs = this.#now - this.#planned.since
     const child = this.#keeper?.child
@@ -151,14 +159,23 @@ export class Keeping {
   get #apps(): PostingApp[] {
     const { posts, shards, candidacy } = this.#context.membership()
     const runsShards = (id: string) => shards.roster.owners.some((owner) => owner?.id === id)
+    const hasOtherOptions = (id: string) =>
+      shards.roster.members.some((member) => member.id === id) && candidacy.passedOverReason(id) === 'other-options'
     return [...new Map(posts!.all).set(shards.member.id, this.#post!)].flatMap(([id, post]) => {
       if (post === undefined) return []
       const { process, canStart, keeper } = post
       // A keeper with the options of an earlier deploy may run no shards.
-      const counts = keeper && posts!.isAlive(keeper) && candidacy.passedOverReason(keeper.id) !== 'other-options'
+      const counts = keeper && posts!.isAlive(keeper) && !hasOtherOptions(keeper.id)
       const kept = counts ? { runsShards: runsShards(keeper.id) } : undefined
       return { id, process, canStart, runsShards: runsShards(id), keeper: kept }
     })
+  }
+
+  /** The shards that apps or their keepers run, or may take. A server, for example, would not hand its own to a keeper. */
+  get #appShardCount(): number {
+    const { posts, shards } = this.#context.membership()
+    const ids = [shards.member.id, ...[...posts!.all].flatMap(([id, { keeper }]) => [id, keeper?.id])]
+    return shards.roster.owners.filter((owner) => owner === undefined || ids.includes(owner.id)).length
   }
 
   get #canStart(): boolean {
@@ -205,7 +222,8 @@ export class Keeping {
     const { peers, encryption } = desired.replicaOptions
     const { count, silentCount } = this.#failures
     const program = findProgram()
-    if (program === undefined) {
+    // The options may have relative paths, so the keeper needs the same working directory.
+    if (program === undefined || !isUsableDirectory(this.#cwd)) {
       this.#obstacle = NO_PROGRAM
       return
     }

@@ -8,7 +8,7 @@ const PROGRAM = '../../../region/dist/keeper.js'
 const MANIFEST = 'sojourn/package.json'
 const PROGRAM_IN_PACKAGE = 'lib/region/dist/keeper.js'
 
-export const NO_PROGRAM = 'the files of the package sojourn are missing, as in a bundle or after a deploy'
+export const NO_PROGRAM = 'the package sojourn or the working directory is missing, as in a bundle or after a deploy'
 
 /** Returns the keeper's program: the one beside this file or, for a bundle, that of the installed package. */
 export const findProgram = (): string | undefined => {
@@ -21,6 +21,8 @@ export const findProgram = (): string | undefined => {
     tryOrUndefined(() => resolve(PROGRAM)) ?? tryOrUndefined(() => join(dirname(resolve(MANIFEST)), PROGRAM_IN_PACKAGE))
   return path && existsSync(path) ? path : undefined
 }
+
+export const isUsableDirectory = (path: string | undefined): boolean => path !== undefined && existsSync(path)
 
 /** Returns the reason why this runtime cannot start a keeper, if there is one. */
 export const runtimeObstacle = (): string | undefined => {
