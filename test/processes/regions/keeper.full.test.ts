@@ -70,7 +70,7 @@ const twoApps = async (more?: Partial<RegionOptions>) => {
 }
 
 if (process.platform === 'linux') {
-  describe('[KEEP-1] who has a keeper', () => {
+  describe('[KEEPER-1] who has a keeper', () => {
     it('an app with a short job and a command has none, but two lasting processes without servers have one', async () => {
       const region = await newRegion()
       const app = await region.serve()
@@ -112,7 +112,7 @@ if (process.platform === 'linux') {
     })
   })
 
-  it.each(['split', 'move'])('[KEEP-1] the region has keepers again after a %s by a rolling restart', async (kind) => {
+  it.each(['split', 'move'])('[KEEPER-1] the region has keepers again after a %s by a rolling restart', async (kind) => {
     const { folder, options, apps, other, serve } = await twoApps()
     const { id } = await other.call('create', { n: 0 })
     const changes = kind === 'split' ? { shards: 2 } : { location: join(folder, 'next'), movedFrom: options.location }
@@ -132,7 +132,7 @@ if (process.platform === 'linux') {
   })
 
   it.skipIf(spawnSync(CONTAINER[0]!, [...CONTAINER.slice(1), 'true']).status !== 0)(
-    '[KEEP-1] containers whose apps all have the pid 1 get a keeper, and the next one when its container is killed',
+    '[KEEPER-1] containers whose apps all have the pid 1 get a keeper, and the next one when its container is killed',
     async () => {
       const { serve } = await newRegion()
       const apps = [await serve({}, CONTAINER), await serve({}, CONTAINER), await serve({}, CONTAINER)]
@@ -145,7 +145,7 @@ if (process.platform === 'linux') {
     },
   )
 
-  it('[KEEP-2] the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
+  it('[KEEPER-2] the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
     const region = await newRegion()
     // A keeper gets the preloaded file of Yarn's Plug'n'Play.
     const slow = join(region.folder, '.pnp.cjs')
@@ -159,7 +159,7 @@ if (process.platform === 'linux') {
     expect((await second.call('add', id)).data).toEqual({ n: 1 })
   })
 
-  describe('[KEEP-3] the parent stands for its keeper', () => {
+  describe('[KEEPER-3] the parent stands for its keeper', () => {
     it('it has the events and metrics, whether it asks for them before or after the start', async () => {
       const region = await newRegion()
       const first = await region.serve()
@@ -233,7 +233,7 @@ if (process.platform === 'linux') {
     })
   })
 
-  describe('[KEEP-4] the end of a keeper', () => {
+  describe('[KEEPER-4] the end of a keeper', () => {
     it.each(['SIGKILL', 'SIGSTOP'] as const)('after %s, no call fails, and it is replaced', async (signal) => {
       const { apps, parent, other, pid } = await twoApps()
       const { id } = await other.call('create', { n: 0 })
@@ -282,7 +282,7 @@ if (process.platform === 'linux') {
     })
   })
 
-  it("[KEEP-5] a keeper has no secret in its arguments or environment, no preloaded code, and none of its parent's files", async () => {
+  it("[KEEPER-5] a keeper has no secret in its arguments or environment, no preloaded code, and none of its parent's files", async () => {
     const region = await newRegion()
     const [preload, trace] = ['preload.cjs', 'trace'].map((name) => join(region.folder, name))
     writeFileSync(preload!, `if (process.argv[1].endsWith('keeper.js')) require('fs').writeFileSync('${trace}', '')`)
@@ -299,7 +299,7 @@ if (process.platform === 'linux') {
     expect(files.filter((path) => path.endsWith('(deleted)'))).toEqual([])
   })
 
-  it('[KEEP-6] without room for a keeper, the apps serve, and the status says why', async () => {
+  it('[KEEPER-6] without room for a keeper, the apps serve, and the status says why', async () => {
     const region = await newRegion({ memory: '100000GB' })
     const apps = [await region.serve(), await region.serve()] as const
     const why = 'its container has too little memory'
