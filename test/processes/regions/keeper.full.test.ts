@@ -125,7 +125,8 @@ if (process.platform === 'linux') {
     await until(async () => {
       const statuses = await Promise.all(next.map(statusOf))
       const isKept = ({ process }: ShardStatus) => process && statuses.some(({ keeper }) => keeper?.id === process)
-      return statuses.every(({ move, shards }) => move?.state === 'done' && shards.every(isKept))
+      // The last app may have started after the move.
+      return statuses[0]!.move?.state === 'done' && statuses.every(({ shards }) => shards.every(isKept))
     }, 'keepers in the new location')
     await next[0]!.call('hang')
     expect((await next[1]!.call('add', id)).data).toEqual({ n: 3 })

@@ -27,8 +27,8 @@ const regionalApp = applyDiff(firstApp, snippetWith(SEVERAL_REGIONS, 'REGION'))
 export const APPS = {
   oneMachine: firstApp,
   regional: regionalApp,
-  /** For a private network. */
-  plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://'),
+  /** For a private network. It also runs on 0.10.0, which signs cookies only on request. */
+  plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://').replace('session({ sessions,', '$& signed: true,'),
 }
 
 /** A handler that never returns. It uses no processor time, unlike an endless loop. */

@@ -146,7 +146,9 @@ export class Keeping {
   }
 
   #followPlan(): void {
-    const { shards } = this.#context.membership()
+    const { posts, shards } = this.#context.membership()
+    // Another app may have started a keeper since the last roster.
+    if (this.#planned.action === 'start') posts!.read(shards.roster.members)
     const plan = planKeeper(shards.member.id, this.#apps, this.#appShardCount)
     if (plan.action !== this.#planned.action) this.#planned = { action: plan.action, since: this.#now }
     const plannedMs = this.#now - this.#planned.since
@@ -210,8 +212,11 @@ export class Keeping {
 
   /** Writes the post if it has changed, and has all processes read it. If the disk is full, the next check tries again. */
   #publish(): void {
-    const { posts, shards, candidacy } = this.#context.membership()
-    if (!this.#identity || !tryOrUndefined(() => posts?.publish(this.#post))) return
+    if (this.#identity && tryOrUndefined(() => this.#context.membership().posts?.publish(this.#post))) this.#prompt()
+  }
+
+  #prompt(): void {
+    const { shards, candidacy } = this.#context.membership()
     shards.requestStep()
     for (const contact of candidacy.contacts.all) contact.sendHandshake({ hasFreeShard: true })
   }
@@ -232,7 +237,11 @@ export class Keeping {
     const current = copyOf({ location: location.placeName, memory: this.#budget, peers, encryption }) as object
     const options = { ...this.#options!, ...current }
     const startedAt = this.#now
+    const posted = { id, startedAt: clock.now(), isAwaited: count <= 1 }
     try {
+      // The post comes first, because a spawn takes long enough for another app to start a keeper, too.
+      this.#context.membership().posts!.publish({ ...this.#identity!, canStart: false, keeper: posted })
+      this.#prompt()
       const child = new KeeperChild({
         program,
         cwd: this.#cwd,
@@ -241,7 +250,7 @@ export class Keeping {
         maxSilenceMs: backoffMs(silentCount + 1, MIN_SILENCE_MS, MAX_SILENCE_MS),
         onEvent: events.emitRelayed,
       })
-      this.#keeper = { child, posted: { id, startedAt: clock.now(), isAwaited: count <= 1 } }
+      this.#keeper = { child, posted }
       void child.exited.then((exit) => this.#onExit(child, exit, this.#now - startedAt))
     } catch (error) {
       this.#onFailure({ why: sentError(error).message, wasSilent: false }, 0)
