@@ -112,25 +112,28 @@ if (process.platform === 'linux') {
     })
   })
 
-  it.each(['split', 'move'])('[KEEPER-1] the region has keepers again after a %s by a rolling restart', async (kind) => {
-    const { folder, options, apps, other, serve } = await twoApps()
-    const { id } = await other.call('create', { n: 0 })
-    const changes = kind === 'split' ? { shards: 2 } : { location: join(folder, 'next'), movedFrom: options.location }
-    const next: MemberProcess[] = []
-    for (const app of apps) {
-      await app.call('close')
-      next.push(await serve(changes))
-      await next.at(-1)!.call('add', id)
-    }
-    await until(async () => {
-      const statuses = await Promise.all(next.map(statusOf))
-      const isKept = ({ process }: ShardStatus) => process && statuses.some(({ keeper }) => keeper?.id === process)
-      // The last app may have started after the move.
-      return statuses[0]!.move?.state === 'done' && statuses.every(({ shards }) => shards.every(isKept))
-    }, 'keepers in the new location')
-    await next[0]!.call('hang')
-    expect((await next[1]!.call('add', id)).data).toEqual({ n: 3 })
-  })
+  it.each(['split', 'move'])(
+    '[KEEPER-1] the region has keepers again after a %s by a rolling restart',
+    async (kind) => {
+      const { folder, options, apps, other, serve } = await twoApps()
+      const { id } = await other.call('create', { n: 0 })
+      const changes = kind === 'split' ? { shards: 2 } : { location: join(folder, 'next'), movedFrom: options.location }
+      const next: MemberProcess[] = []
+      for (const app of apps) {
+        await app.call('close')
+        next.push(await serve(changes))
+        await next.at(-1)!.call('add', id)
+      }
+      await until(async () => {
+        const statuses = await Promise.all(next.map(statusOf))
+        const isKept = ({ process }: ShardStatus) => process && statuses.some(({ keeper }) => keeper?.id === process)
+        // The last app may have started after the move.
+        return statuses[0]!.move?.state === 'done' && statuses.every(({ shards }) => shards.every(isKept))
+      }, 'keepers in the new location')
+      await next[0]!.call('hang')
+      expect((await next[1]!.call('add', id)).data).toEqual({ n: 3 })
+    },
+  )
 
   it.skipIf(spawnSync(CONTAINER[0]!, [...CONTAINER.slice(1), 'true']).status !== 0)(
     '[KEEPER-1] containers whose apps all have the pid 1 get a keeper, and the next one when its container is killed',

@@ -28,7 +28,10 @@ export const APPS = {
   oneMachine: firstApp,
   regional: regionalApp,
   /** For a private network. It also runs on 0.10.0, which signs cookies only on request. */
-  plain: regionalApp.replace(/^ *tls: .*\n/m, '').replace('wss://', 'ws://').replace('session({ sessions,', '$& signed: true,'),
+  plain: regionalApp
+    .replace(/^ *tls: .*\n/m, '')
+    .replace('wss://', 'ws://')
+    .replace('session({ sessions,', '$& signed: true,'),
 }
 
 /** A handler that never returns. It uses no processor time, unlike an endless loop. */
