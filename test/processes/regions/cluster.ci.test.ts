@@ -7,12 +7,13 @@ import { until } from '#support/until.js'
 const app = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!.code
 
 describe('[PROC-1] the app of the manual under node:cluster', () => {
-  it("the manual's app counts every view under node:cluster, whichever worker answers", async () => {
+  it("[KEEPER-1] the manual's app counts every view, whichever worker answers, and a keeper gets the store", async () => {
     await using workers = await startWorkers(app)
     const visitor = new Visitor()
     expect((await visitor.ask(workers.url)).body).toEqual({ views: 1 })
     const answers = await Promise.all(Array.from({ length: 40 }, () => visitor.ask(workers.url)))
     expect(new Set(answers.map(({ pid }) => pid))).toEqual(new Set(workers.pids))
+    await until(() => ![undefined, ...workers.pids].includes(workers.owner()), 'a keeper to run the store')
     expect((await visitor.ask(workers.url)).body).toEqual({ views: 42 })
     expect([visitor.sessions, workers.output()]).toEqual([1, ''])
   })
@@ -23,9 +24,9 @@ describe('[PROC-2] a killed owner', () => {
     await using workers = await startWorkers(app, { env: KILLABLE })
     const { visitors, answers, stop } = startLoad(workers.url, 6)
     for (let round = 0; round < 3; round++) {
-      const owner = workers.owner()
       const before = answers.length
       await until(() => answers.length > before + 50, 'the load')
+      const owner = await until(workers.owner, 'an owner')
       const killedAt = performance.now()
       process.kill(owner, 'SIGKILL')
       await until(() => answers.some(({ pid, sentAt }) => pid !== owner && sentAt > killedAt), 'the next owner')

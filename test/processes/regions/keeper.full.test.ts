@@ -1,6 +1,6 @@
 /** Apps in processes of their own that share a directory, and the keepers that they start. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Health, RegionOptions, RegionStatus, ShardStatus } from '@sojourn/region'
@@ -226,7 +226,7 @@ if (process.platform === 'linux') {
       const { parent, other, options } = await twoApps({ archive: { to: `file:${folder}` } })
       await other.call('end', (await other.call('create', { n: 0 })).id)
       const isArchived = (name: string) =>
-        /\.\w+$/.test(name) && readFileSync(join(folder, name), 'utf8').includes('ended')
+        statSync(join(folder, name)).isFile() && readFileSync(join(folder, name), 'utf8').includes('ended')
       await until(() => readdirSync(folder, { recursive: true, encoding: 'utf8' }).some(isArchived), 'the archive')
       // The keeper and its parent each report this.
       await parent.call('listen', 'fault')

@@ -7,6 +7,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { type Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { tryOrUndefined } from '@sojourn/core/internal'
 import { emptyDirectory } from '../pages/snippets.js'
 import { BARE_ENV } from '../processes/bare-env.js'
 import { withoutNotice } from '../processes/child-output.js'
@@ -92,8 +93,8 @@ export interface Workers extends AsyncDisposable {
   readonly url: string
   /** The running workers that listen. */
   readonly pids: ReadonlySet<number>
-  /** The worker or keeper that runs the store. */
-  owner(): number
+  /** The worker or keeper that runs the store. Undefined while that changes hands. */
+  owner(): number | undefined
   /** What the workers wrote. */
   output(): string
 }
@@ -143,7 +144,7 @@ export const startWorkers = async (
   return {
     url: `http://localhost:${port}`,
     pids,
-    owner: () => ownerOf(join(directory, 'data/eu')),
+    owner: () => tryOrUndefined(() => ownerOf(join(directory, 'data/eu'))),
     output: () => withoutNotice(output),
     async [Symbol.asyncDispose]() {
       primary.kill('SIGKILL')

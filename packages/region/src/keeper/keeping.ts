@@ -293,7 +293,7 @@ export class Keeping {
 
   /** Gives the keeper new keys, and resolves when its shards have them. A key provider ends it instead. */
   async rekey(encryption: Encryption | undefined): Promise<void> {
-    const obstacle = optionObstacle(encryption, 'encryption')
+    const obstacle = optionObstacle(encryption, ['encryption'])
     this.#obstacle ??= obstacle
     const child = this.#keeper?.child
     await (obstacle ? child?.close() : child?.request({ name: 'rekey', encryption }))

@@ -34,13 +34,19 @@ export const runtimeObstacle = (): string | undefined => {
   return getBuiltinModule('node:worker_threads').isMainThread ? undefined : 'the region was opened in a worker thread'
 }
 
+/** No option is nested this deeply, but the state of an app's sink may refer to itself. */
+const MAX_OPTION_DEPTH = 8
+
 /** Returns the reason why options cannot be sent to a keeper, if there is one. A copy would lose an object's methods. */
-export const optionObstacle = (value: unknown, path = ''): string | undefined => {
+export const optionObstacle = (value: unknown, path: readonly string[] = []): string | undefined => {
   if ((typeof value !== 'object' && typeof value !== 'function') || value === null || isBytes(value)) return undefined
-  if (!isPlainObject(value) && !Array.isArray(value)) return `the option ${path} has code, which stays in this process`
-  return Object.entries(value)
-    .map(([name, part]) => optionObstacle(part, path ? `${path}.${name}` : name))
-    .find(Boolean)
+  if ((!isPlainObject(value) && !Array.isArray(value)) || path.length > MAX_OPTION_DEPTH)
+    return `the option ${path.slice(0, 2).join('.')} has code, which stays in this process`
+  for (const [name, part] of Object.entries(value)) {
+    const obstacle = optionObstacle(part, [...path, name])
+    if (obstacle) return obstacle
+  }
+  return undefined
 }
 
 /** The flags that decide whom a process trusts and how it connects. All others are meant for the app's code. */

@@ -117,7 +117,10 @@ describe('[KEEPER-6] the room for a keeper', () => {
     }
     expect(optionObstacle({ peers: { us: null }, encryption: { keys: { a: Buffer.alloc(32) } } })).toBeUndefined()
     expect(optionObstacle({ encryption: { key() {} } })).toContain('the option encryption.key ')
-    expect(optionObstacle({ events: { sinks: [new Sink()] } })).toContain('the option events.sinks.0 ')
+    expect(optionObstacle({ events: { sinks: [new Sink()] } })).toContain('the option events.sinks ')
+    const sink = { state: {}, send() {} }
+    sink.state = { sink }
+    expect(optionObstacle({ events: { sinks: [sink] } })).toContain('the option events.sinks ')
   })
 
   it.each([
