@@ -184,7 +184,7 @@ if (process.platform === 'linux') {
       expect([await first.call('warnings'), await second.call('warnings')]).toEqual([[], []])
     })
 
-    it('it adds peers and isolates, prints the warnings, and may hang without stopping the links', async () => {
+    it('it adds peers and isolates, and may hang without stopping the links', async () => {
       const listen = { host: '127.0.0.1', port: await freePort() }
       const { apps, parent, other } = await twoApps({ listen })
       const { id } = await other.call('create', { n: 0 })
