@@ -120,7 +120,11 @@ describe('[SRV-4] the log of links', () => {
     const us = { state: 'live' }
     const events = new EventEmitter()
     const settings = { processes: { runsShards: true } }
-    const ownShards = new OwnShards({ settings, replicas: { size: shards }, on: events.on.bind(events) } as never)
+    const ownShards = new OwnShards({
+      settings,
+      replicas: { size: shards },
+      onOwnShards: events.on.bind(events),
+    } as never)
     const log = logReplica(
       Object.assign(ownShards, { status: () => ({ links: { us } }) as unknown as ReplicaStatus }),
       openLog('info', 'eu', { write: (line) => void lines.push(JSON.parse(line).msg) }),
