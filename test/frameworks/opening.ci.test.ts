@@ -24,6 +24,8 @@ const regionsInDirectory = async () => {
     await rm(directory, { recursive: true })
   })
   return async (folder: string) => {
+    // In production, a relative location must exist.
+    await mkdir(join(directory, folder), { recursive: true, mode: 0o700 })
     const region = await openRegion({ region: 'eu', location: relative('.', join(directory, folder)) })
     opened.push(region)
     return region

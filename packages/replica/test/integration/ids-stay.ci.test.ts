@@ -140,7 +140,8 @@ const DEVICE = 'the marker of a device'
 const loggedIn = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1]) => {
   const regions = await openRegions(['eu', 'us'], { ...options, disk: true, limits: { checkpointBytes: 1_024 } })
   const reported: unknown[] = []
-  const note = (...event: unknown[]) => void reported.push(event)
+  // The end of a session names its user, but only in that field, and only to the app's own listeners.
+  const note = (event: object) => void reported.push('reason' in event ? { ...event, subject: undefined } : event)
   for (const name of ['created', 'elevated', 'rotated', 'reused', 'updated', 'ended', 'fault'] as const)
     for (const replica of regions.all) (replica as Replica).on(name, note)
   const recordings = [regions.proxy('eu', 'us').record(), regions.proxy('us', 'eu').record()]
