@@ -2,6 +2,7 @@
 
 export { SessionCalls, subjectText } from './api/call.js'
 export { addContext, contextOf, withContext } from './api/call-context.js'
+export { addLineage, assignedFor } from './api/call-lineage.js'
 export { withCallChecks } from './api/call-mistakes.js'
 export { SUBJECT_RULE } from './api/call-options.js'
 export { CALLS, checkCall, isLogout } from './api/calls.js'
@@ -17,7 +18,6 @@ export { applyEdit, checkData, editBetween, partRead } from './document/data-edi
 export { hashData } from './document/data-hash.js'
 export { runDraft } from './document/draft-function.js'
 export { checkIncrement } from './document/increment.js'
-export { addLineage, assignedFor } from './document/lineage.js'
 export { orderedFields, withOrderedFields } from './document/ordered-fields.js'
 export { checkPointer, childOf, pointerFault, pointerSet } from './document/pointer.js'
 export { arrayTokensOf, identifyAll, identifyArrays, identifyAt, tokensIn } from './document/token-lists.js'

@@ -2,23 +2,11 @@
  * The top-level fields that a request has read and assigned. Its save carries them to the shard's owner, which
  * needs them to put overlapping requests in an order (`document/save-order.ts`, ADR 143).
  */
+import type { FieldUses } from '../document/save-order.js'
 import type { OptionRule } from '../options/options.js'
 import { isPositionToken } from './write-position.js'
 
-export interface FieldUses {
-  /** The write position at which the request has read the session. Undefined if that was another session. */
-  readonly readAt?: string | undefined
-  /** The fields that it has read before assigning them, including missing ones. Undefined if it may have read any. */
-  readonly reads?: readonly string[] | undefined
-  /** The fields that it has assigned without reading them, even with the value that they had. */
-  readonly assigns: readonly string[]
-  /** A random number, by which the owner recognizes the earlier saves of the same request. */
-  readonly request: number
-  /** True if the save's base may differ from the stored data in any field. A client then sends all of the base. */
-  readonly isStale: boolean
-  /** True for a login, and for a save under a lock. No overlap drops such a save, and no later save undoes it. */
-  readonly prevails: boolean
-}
+export type { FieldUses }
 
 /** The most names in `reads`, and in `assigns`. */
 export const MAX_USED_FIELDS = 128

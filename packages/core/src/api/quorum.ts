@@ -2,8 +2,10 @@
  * The arithmetic of consistency levels: how many regions a read or write needs, and whether enough have answered. The
  * functions are pure; the replica sends the requests and waits.
  */
+
 import { invalidOption, SojournError } from '../errors/errors.js'
 import { formatValue, quotedList } from '../errors/wording.js'
+import type { OptionRule } from '../options/options.js'
 
 /** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number
@@ -113,4 +115,19 @@ export const writeNotArrived = (tally: QuorumTally, writer: string | undefined, 
     `the last write that the caller has seen (\`follow\` or \`after\`) has not arrived here, and ${source} did not answer. ${CHECK_LINKS}`,
     { ...detailsOf(tally), need: tally.members, mayHaveApplied: false, ...(hasSilentPeer && { limit: timeoutMs }) },
   )
+}
+
+const LEVELS: readonly Level[] = ['local', 'majority', 'all']
+
+/** Checks only the form. `regionsNeeded` checks that enough regions exist. */
+const isLevel = (value: unknown): value is Level =>
+  LEVELS.includes(value as Level) || (Number.isSafeInteger(value) && (value as number) >= 1)
+
+export const LEVEL_RULE: OptionRule<Level, Level> = {
+  allowed: "'local', 'majority', 'all', or a number of regions, 1 or more",
+  allowedText: 'local, majority, all, or a number of regions',
+  type: 'Level',
+  kind: 'level',
+  takes: isLevel,
+  words: LEVELS.map(String),
 }

@@ -3,7 +3,6 @@
  * edited object (`cart.tea = 1`) from an assigned one (`cart = { tea: 1 }`), and a moved element from a new one.
  * Matching is by reference where possible, and otherwise by value or by an id field.
  */
-import { addContext, contextOf } from '../api/call-context.js'
 import { isDate } from '../ports/platform.js'
 import type { Pointer } from './pointer.js'
 import { isPlainObject, sameValue } from './value.js'
@@ -57,15 +56,8 @@ const originsBy = (
 
 export const selfAsSource: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
-/** Builds the {@link IsAssigned} for `replace`, from its `assigned` option and the elements shared with the base. */
-export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
-  const clientOrigins = contextOf(options).origins
-  return clientOrigins || options.assigned?.length
-    ? assignedAt(new Set(options.assigned), clientOrigins)
-    : NOTHING_ASSIGNED
-}
-
-const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
+/** Builds an {@link IsAssigned} from the pointers of the assigned values, and a client's origins of elements. */
+export const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
   const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
   const originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
     clientOrigins
@@ -77,19 +69,10 @@ const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Poi
   return isAssigned
 }
 
-const NOTHING_ASSIGNED = assignedAt(new Set())
-
 /** The results of an {@link IsAssigned}, by pointer. */
 export interface Lineage {
   readonly assigned: readonly Pointer[]
   readonly origins: ReadonlyMap<Pointer, Origins>
-}
-
-/** Adds these results to new options of `replace`, in place, so that {@link assignedFor} gives them again. */
-export const addLineage = <O extends object>(options: O, { assigned, origins }: Lineage): O => {
-  const lineageOptions: { assigned?: readonly Pointer[] } = options
-  lineageOptions.assigned = assigned
-  return addContext(options, { origins })
 }
 
 /**

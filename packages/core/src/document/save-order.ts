@@ -4,7 +4,7 @@
  *
  * Writing only the changed fields is not enough. If one request charges for the cart and sets `isPaid`, while another
  * adds a product, their fields together say that the product was paid. So a save says which fields its request has read
- * and assigned (`api/field-uses.ts`), the owner remembers that for recent saves, and each new save takes one of three
+ * and assigned, the owner remembers that for recent saves, and each new save takes one of three
  * places:
  *
  *   after the others    Nothing that it has read has changed. It writes all that it has changed or assigned.
@@ -14,7 +14,6 @@
  *
  * All this concerns only the *ordered* fields (ordered-fields.ts). The others always merge.
  */
-import type { FieldUses } from '../api/field-uses.js'
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { tokenFor } from './identity.js'
@@ -22,6 +21,22 @@ import type { IsAssigned } from './lineage.js'
 import { type IsOrdered, isBookkeeping } from './ordered-fields.js'
 import { childOf } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
+
+/** The top-level fields that a request has read and assigned. */
+export interface FieldUses {
+  /** The write position at which the request has read the session. Undefined if that was another session. */
+  readonly readAt?: string | undefined
+  /** The fields that it has read before assigning them, including missing ones. Undefined if it may have read any. */
+  readonly reads?: readonly string[] | undefined
+  /** The fields that it has assigned without reading them, even with the value that they had. */
+  readonly assigns: readonly string[]
+  /** A random number, by which the owner recognizes the earlier saves of the same request. */
+  readonly request: number
+  /** True if the save's base may differ from the stored data in any field. A client then sends all of the base. */
+  readonly isStale: boolean
+  /** True for a login, and for a save under a lock. No overlap drops such a save, and no later save undoes it. */
+  readonly prevails: boolean
+}
 
 /** A save as the owner remembers it. */
 export interface OrderedSave {

@@ -3,9 +3,7 @@
  * to a session that asks for more, so a region's {@link Lifetimes} say which of the two it has.
  */
 import type { Lifetimes } from '../api/session.js'
-
-/** 400 days, after which browsers drop any cookie. */
-export const LONG_LIFETIME_MS = 34_560_000_000
+import { LONG_LIFETIME_MS } from '../record/lifetime.js'
 
 /** The time for which connect-redis and connect-pg-simple keep a session whose cookie has no lifetime. */
 const ONE_DAY_MS = 86_400_000

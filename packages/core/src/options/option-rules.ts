@@ -3,9 +3,6 @@
  * and describes the allowed values for error messages.
  */
 
-import type { Level } from '../api/quorum.js'
-import { pointerFault } from '../document/pointer.js'
-import { SojournError } from '../errors/errors.js'
 import { DURATION_ALLOWED, type Duration, durationMs } from './duration.js'
 import { checkOption, checkOptions, type OptionRule, type OptionTable, refuseOption } from './options.js'
 
@@ -66,21 +63,6 @@ export const DURATION_OR_ZERO_RULE: OptionRule<Duration, number> = {
   allowed: `0, ${DURATION_ALLOWED}`,
   takes: (value) => value === 0 || durationMs(value) !== undefined,
   read: (given) => durationMs(given) ?? 0,
-}
-
-const LEVELS: readonly Level[] = ['local', 'majority', 'all']
-
-/** Checks only the form. `regionsNeeded` checks that enough regions exist. */
-const isLevel = (value: unknown): value is Level =>
-  LEVELS.includes(value as Level) || (Number.isSafeInteger(value) && (value as number) >= 1)
-
-export const LEVEL_RULE: OptionRule<Level, Level> = {
-  allowed: "'local', 'majority', 'all', or a number of regions, 1 or more",
-  allowedText: 'local, majority, all, or a number of regions',
-  type: 'Level',
-  kind: 'level',
-  takes: isLevel,
-  words: LEVELS.map(String),
 }
 
 export const FLAG_RULE: OptionRule<boolean, boolean> = {
@@ -148,30 +130,5 @@ export const listRule = <Given>(
       checkOption(element, `${option}.${index}`, item, owner)
     })
     return true
-  },
-})
-
-/**
- * Accepts an array of JSON pointers.
- * @throws INVALID_DATA for an invalid one, like all calls that take a pointer
- * @param acceptsRoot true if `''`, the whole session, is allowed
- */
-export const pointersRule = (
-  example: string,
-  acceptsRoot = false,
-): OptionRule<readonly string[], readonly string[]> => ({
-  allowed: `an array of JSON pointers, such as ['${example}']`,
-  allowedText: `JSON pointers, such as ${example}, separated by commas`,
-  type: 'readonly string[]',
-  kind: 'list',
-  takes: (value, option) => {
-    if (!Array.isArray(value)) return false
-    const at = value.findIndex((pointer) => pointerFault(pointer) !== undefined && !(acceptsRoot && pointer === ''))
-    if (at < 0) return true
-    const pointer: unknown = value[at]
-    throw new SojournError('INVALID_DATA', `${option}[${at}]: ${pointerFault(pointer)}`, {
-      path: String(pointer),
-      option,
-    })
   },
 })

@@ -2,12 +2,12 @@
  * Declares the options that all event sinks share, and those of the archive. They are in core because replicas validate
  * them, and `@sojourn/events` uses them.
  */
+import { pointersRule } from '../api/pointers-rule.js'
 import { EVENT_KINDS, type EventKind, type EventSink } from '../ports/event-sink.js'
 import {
   choiceRule,
   listRule,
   longDurationRule,
-  pointersRule,
   portRule,
   secretOption,
   textRule,

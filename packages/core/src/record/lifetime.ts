@@ -176,3 +176,6 @@ export const joinEnds = (a: End, b: End): End => {
   const { reason, timestamp } = compareTimestamps(a.timestamp, b.timestamp) <= 0 ? a : b
   return { reason, timestamp, retainUntil: Math.max(a.retainUntil, b.retainUntil) }
 }
+
+/** 400 days, after which browsers drop any cookie. */
+export const LONG_LIFETIME_MS = 34_560_000_000
