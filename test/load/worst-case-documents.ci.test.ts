@@ -13,7 +13,7 @@ import {
 import { describe, expect, test } from 'vitest'
 import { cpuMs } from '#support/cpu-time.js'
 import { MAX_DEPTH } from '#support/documents/worlds.js'
-import { applyChange, changeFault, joinFolds } from '../../packages/core/src/document/fold.js'
+import { applyChange, changeFault, joinFolds } from '../../packages/core/src/crdt/document/fold.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
 const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }

@@ -1,7 +1,7 @@
 /** Plugins of fast-check that make a failing property print its case. vitest loads this file before every test file. */
 import { performance } from 'node:perf_hooks'
 import fc from 'fast-check'
-import { watchInvariants } from '../../packages/core/src/errors/invariant.js'
+import { watchInvariants } from '../../packages/core/src/base/errors/invariant.js'
 
 type Outcome = fc.PreconditionFailure | fc.PropertyFailure | null
 

@@ -1,7 +1,7 @@
 /** Fails each test during which the product breaks one of its own invariants. vitest loads it before every test file. */
 import { afterAll, afterEach, beforeAll, expect } from 'vitest'
 // Not the package's entry point, which would load all of `core` before `patient-timers.ts` has replaced the timers.
-import { watchInvariants } from '../../packages/core/src/errors/invariant.js'
+import { watchInvariants } from '../../packages/core/src/base/errors/invariant.js'
 
 let firstViolation: Error | undefined
 

@@ -31,7 +31,7 @@ const writeTypes = async () => {
 
 // Declarations of options compile to JavaScript, with errors, even without the types that are generated from them.
 // A fresh clone has none of those types, so checking would only take time.
-const isFresh = !existsSync(join(ROOT, 'packages/core/src/options/options.generated.ts'))
+const isFresh = !existsSync(join(ROOT, 'packages/core/src/api/options.generated.ts'))
 let compiled = isFresh ? compile('--noCheck') : compile()
 const isStale = await writeTypes().catch((error) => {
   if (compiled.status === 0) throw error

@@ -1,8 +1,8 @@
 /** Generates interfaces with docstrings from the declared options of the compiled packages (ADR 17). */
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
 import { CALL_OPTIONS } from '../../packages/core/dist/api/calls.js'
-import { LIMITS } from '../../packages/core/dist/options/limits.js'
-import { optionsOfGroup } from '../../packages/core/dist/options/option-table.js'
+import { LIMITS } from '../../packages/core/dist/api/limits.js'
+import { optionsOfGroup } from '../../packages/core/dist/base/options/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
@@ -88,12 +88,12 @@ const interfaceOf = (name, options, isComplete = false) =>
 
 const PACKAGES = [
   {
-    path: 'packages/core/src/options',
+    path: 'packages/core/src/api',
     about: 'The limits of a replica, and the options of the calls of the session API',
     imports: [
-      "import type { Duration } from './duration.js'",
-      "import type { EndReason } from '../record/lifetime.js'",
-      "import type { Level } from '../api/quorum.js'",
+      "import type { Duration } from '../base/options/duration.js'",
+      "import type { EndReason } from '../crdt/record/lifetime.js'",
+      "import type { Level } from './quorum.js'",
     ],
     tables: CALL_OPTIONS,
     complete: { Limits: LIMITS },

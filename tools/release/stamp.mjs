@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = realpathSync(fileURLToPath(new URL('../..', import.meta.url)))
-const BUILT = join(ROOT, 'packages/core/dist/build.js')
+const BUILT = join(ROOT, 'packages/core/dist/base/build.js')
 
 const git = (...args) => {
   try {

@@ -1,26 +1,7 @@
 /** The public API of `@sojourn/core`: session types, errors, limits and ports. */
 
-export type { Level } from './api/quorum.js'
-export type {
-  AnyData,
-  Authenticated,
-  EndReceipt,
-  Lifetimes,
-  MergePatch,
-  Session,
-  SessionApi,
-  StoredSession,
-  SubjectSession,
-  Update,
-} from './api/session.js'
-export { type SessionKey, sessionKey } from './api/session-id.js'
-export type { Data, Value } from './document/value.js'
-export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './errors/errors.js'
-export { PROFILES, type Profile } from './logins/profiles.js'
-export type { RequestHeaders } from './logins/request-headers.js'
-export type { Duration } from './options/duration.js'
-export { DEFAULT_LIMITS, type Limits } from './options/limits.js'
-export type { Size } from './options/memory.js'
+export type { CloudEvent, EventData, EventKind, EventSink, RejectedEvent, SinkContext } from './api/event-sink.js'
+export { DEFAULT_LIMITS, type Limits } from './api/limits.js'
 export type {
   CreateOptions,
   DataOptions,
@@ -35,8 +16,25 @@ export type {
   UpdateHandleOptions,
   UpdateOptions,
   WriteOptions,
-} from './options/options.generated.js'
-export type { CloudEvent, EventData, EventKind, EventSink, RejectedEvent, SinkContext } from './ports/event-sink.js'
+} from './api/options.generated.js'
+export { PROFILES, type Profile } from './api/profiles.js'
+export type { Level } from './api/quorum.js'
+export type { RequestHeaders } from './api/request-headers.js'
+export type {
+  AnyData,
+  Authenticated,
+  EndReceipt,
+  Lifetimes,
+  MergePatch,
+  Session,
+  SessionApi,
+  StoredSession,
+  SubjectSession,
+  Update,
+} from './api/session.js'
+export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './base/errors/errors.js'
+export type { Duration } from './base/options/duration.js'
+export type { Size } from './base/options/memory.js'
 export type {
   Clock,
   Connection,
@@ -54,7 +52,7 @@ export type {
   Timer,
   Transport,
   TransportOptions,
-} from './ports/ports.js'
+} from './base/ports/ports.js'
 export type {
   Member,
   OpenedStorage,
@@ -62,6 +60,8 @@ export type {
   SharedEngine,
   SharedStorage,
   SharedStorageOptions,
-} from './ports/shared-storage.js'
-export { systemClock, systemRandom } from './ports/system.js'
-export type { EndReason } from './record/lifetime.js'
+} from './base/ports/shared-storage.js'
+export { systemClock, systemRandom } from './base/ports/system.js'
+export type { Data, Value } from './crdt/document/value.js'
+export type { EndReason } from './crdt/record/lifetime.js'
+export { type SessionKey, sessionKey } from './crdt/record/session-id.js'

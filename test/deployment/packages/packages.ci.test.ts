@@ -93,7 +93,7 @@ describe('the tarball', () => {
     // Each bundled module begins with a comment that names it. A second instance would have its own classes and state.
     const bundled = codeFiles().flatMap((path) => packed(path).match(/(?<=^\/\/ )\w+\/dist\/.*(?=\.js$)/gm) ?? [])
     const unseen = new Set(sources)
-    expect(bundled).toContain('core/dist/errors/errors')
+    expect(bundled).toContain('core/dist/base/errors/errors')
     expect(bundled.filter((name) => !unseen.delete(`packages/${name.replace('/dist/', '/src/')}.ts`))).toEqual([])
   })
 

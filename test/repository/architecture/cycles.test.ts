@@ -24,6 +24,17 @@ describe('[ARCH-6] import cycles', () => {
     expect(circlesIn(new Map([...packages].map(([name, siblings]) => [name, [...siblings]])))).toEqual([])
   })
 
+  it("core's layers import only downward: api, crdt/record, crdt/document, base", () => {
+    const layers = ['base/', 'crdt/document/', 'crdt/record/', 'api/'].map((name) => `packages/core/src/${name}`)
+    const layerOf = (path: string) => layers.findIndex((layer) => path.startsWith(layer))
+    const layered = [...graph].filter(([path]) => layerOf(path) >= 0)
+    const upward = layered.flatMap(([path, { imports }]) =>
+      imports.filter((target) => layerOf(target) > layerOf(path)).map((target) => `${path}: ${target}`),
+    )
+    expect(new Set(layered.map(([path]) => layerOf(path))).size).toBe(layers.length)
+    expect(upward).toEqual([])
+  })
+
   it('every import resolves to an existing file', () => {
     for (const [path, { imports }] of graph)
       for (const target of imports) expect(graph.has(target), `${path}: ${target}`).toBe(true)

@@ -95,15 +95,15 @@ const sources = ROOMS.flatMap((room) => filesBelow(`packages/${room}/src`, '.ts'
 /** Files that declare options call a function of `option-table.ts` for it. */
 const DECLARES = /\b(?:option|optional|required|limit)\((?:[A-Z\w.]+\(|[A-Z]\w*|\d|\n)/
 const isDeclaration = ({ code, path }: { code: string; path: string }): boolean =>
-  DECLARES.test(code) && !path.endsWith('core/src/options/option-table.ts')
+  DECLARES.test(code) && !path.endsWith('core/src/base/options/option-table.ts')
 
 /** A listener that has no settings: only tests open it. */
 const UNSET = ["packages/gateway/src/listener.ts: .host ?? '1"]
 /** The parser of durations, and the durations that NIST names. */
-const DURATIONS = ['packages/core/src/options/duration.ts', 'packages/core/src/logins/profiles.ts']
+const DURATIONS = ['packages/core/src/base/options/duration.ts', 'packages/core/src/api/profiles.ts']
 /** Names of classes and methods. (A cookie's `name` is an option.) */
 const OTHER_NAMES = [
-  "packages/core/src/document/value.ts: .name ?? 'a",
+  "packages/core/src/crdt/document/value.ts: .name ?? 'a",
   "packages/replica/src/peering/connecting/websocket.ts: , name = 'listen'",
   'packages/client/src/fetch/fetch-transport.ts: , to = 0; from < calls.length; from = to) {',
 ]
@@ -134,8 +134,8 @@ describe('[ARCH-5] option declarations', () => {
     expect(declaring).toEqual([
       'packages/core/src/api/call-options.ts',
       'packages/core/src/api/calls.ts',
-      'packages/core/src/options/limits.ts',
-      'packages/core/src/options/sink-options.ts',
+      'packages/core/src/api/limits.ts',
+      'packages/core/src/api/sink-options.ts',
       'packages/engines/src/postgres/options.ts',
       'packages/engines/src/shared/options.ts',
       'packages/replica/src/option-table.ts',

@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto'
 import type { ActorId, Change, ChangeDelta, FoldedDocument, LiveOp, Op, OpId, Scalar } from '@sojourn/core/internal'
 import { compareOpIds, decodeChange, MapNode } from '@sojourn/core/internal'
-import type { ChangeHash } from '../../../packages/core/src/document/automerge/op.js'
-import { isInteger } from '../../../packages/core/src/document/automerge/op.js'
-import type { Head } from '../../../packages/core/src/document/fold.js'
+import type { ChangeHash } from '../../../packages/core/src/crdt/document/automerge/op.js'
+import { isInteger } from '../../../packages/core/src/crdt/document/automerge/op.js'
+import type { Head } from '../../../packages/core/src/crdt/document/fold.js'
 import { CHANGE_LIMITS } from './worlds.js'
 
 export type History = ReadonlyMap<ChangeHash, ChangeDelta>

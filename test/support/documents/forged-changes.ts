@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import * as A from '@automerge/automerge'
 import { expect } from 'vitest'
-import { decodeChange, encodeChange } from '../../../packages/core/src/document/automerge/change.js'
-import type { ChangeLimits } from '../../../packages/core/src/document/automerge/op.js'
-import { ByteWriter } from '../../../packages/core/src/encoding/bytes.js'
-import { isSojournError } from '../../../packages/core/src/errors/errors.js'
+import { ByteWriter } from '../../../packages/core/src/base/encoding/bytes.js'
+import { isSojournError } from '../../../packages/core/src/base/errors/errors.js'
+import { decodeChange, encodeChange } from '../../../packages/core/src/crdt/document/automerge/change.js'
+import type { ChangeLimits } from '../../../packages/core/src/crdt/document/automerge/op.js'
 import { ACTORS, LIMITS, ME, shownByAutomerge } from './changes.js'
 
 /** Adds the correct length and checksum to any content. */

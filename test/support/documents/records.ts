@@ -13,9 +13,9 @@ import type {
 } from '@sojourn/core/internal'
 import { END_REASONS, encodeDetails, isMap, newIdleDeadline } from '@sojourn/core/internal'
 import fc from 'fast-check'
-import type { SparedSession } from '../../../packages/core/src/logins/cutoff.js'
-import { withCutoff } from '../../../packages/core/src/logins/cutoff.js'
-import type { Identity } from '../../../packages/core/src/logins/identity.js'
+import type { SparedSession } from '../../../packages/core/src/crdt/record/cutoff.js'
+import { withCutoff } from '../../../packages/core/src/crdt/record/cutoff.js'
+import type { Identity } from '../../../packages/core/src/crdt/record/identity.js'
 import { mapWorlds } from './map-worlds.js'
 import { type World, worlds } from './worlds.js'
 

@@ -1,7 +1,7 @@
 /** Encoded documents with edited arrays, for tests of the views that are read from their bytes. */
 import { diff, encodeRecord, type FoldedDocument, materialize, mutate, runDraft } from '@sojourn/core/internal'
-import { joinFolds } from '../../../packages/core/src/document/fold.js'
-import { sliceEncodedParts } from '../../../packages/core/src/record/codec.js'
+import { joinFolds } from '../../../packages/core/src/crdt/document/fold.js'
+import { sliceEncodedParts } from '../../../packages/core/src/crdt/record/codec.js'
 import { seeded } from '../seeded.js'
 import { anyHandler, anySession } from './handlers.js'
 import type { Draft } from './list-world.js'

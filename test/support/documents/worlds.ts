@@ -15,9 +15,9 @@ import {
   mutate,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
-import type { ChangeHash, ChangeLimits } from '../../../packages/core/src/document/automerge/op.js'
-import { applyChange, changeFault, joinFolds, readinessOf } from '../../../packages/core/src/document/fold.js'
-import type { Mutation } from '../../../packages/core/src/document/mutate.js'
+import type { ChangeHash, ChangeLimits } from '../../../packages/core/src/crdt/document/automerge/op.js'
+import { applyChange, changeFault, joinFolds, readinessOf } from '../../../packages/core/src/crdt/document/fold.js'
+import type { Mutation } from '../../../packages/core/src/crdt/document/mutate.js'
 
 export const CHANGE_LIMITS: ChangeLimits = {
   maxOps: 10_000,

@@ -80,7 +80,7 @@ export const buildImages = async (): Promise<void> => {
 /** Builds the same server with another version, for testing upgrades. Returns the name of the image. */
 export const buildNewer = async (version: string): Promise<string> => {
   const tag = `${SERVER_IMAGE}:${version}`
-  const build = '/app/packages/core/dist/build.js'
+  const build = '/app/packages/core/dist/base/build.js'
   const dockerfile = [
     `FROM ${SERVER_IMAGE}`,
     'USER root',

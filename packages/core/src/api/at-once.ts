@@ -3,9 +3,9 @@
  * of promises on every request.
  */
 
-import type { IsAssigned } from '../document/lineage.js'
-import type { ReadOptions, ReplaceOptions, TouchOptions, UpdateOptions } from '../options/options.generated.js'
-import { isThenable, rejection } from '../promises.js'
+import { isThenable, rejection } from '../base/promises.js'
+import type { IsAssigned } from '../crdt/document/lineage.js'
+import type { ReadOptions, ReplaceOptions, TouchOptions, UpdateOptions } from './options.generated.js'
 import type { AnyData, Session, Update } from './session.js'
 
 /** A value, or a promise of it. */

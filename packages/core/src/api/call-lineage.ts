@@ -1,6 +1,6 @@
 /** Carries in the options of `replace` which objects the caller has assigned, and where its elements came from. */
-import { assignedAt, type IsAssigned, type Lineage } from '../document/lineage.js'
-import type { Pointer } from '../document/pointer.js'
+import { assignedAt, type IsAssigned, type Lineage } from '../crdt/document/lineage.js'
+import type { Pointer } from '../crdt/document/pointer.js'
 import { addContext, contextOf } from './call-context.js'
 
 const NOTHING_ASSIGNED = assignedAt(new Set())

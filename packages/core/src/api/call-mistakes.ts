@@ -2,8 +2,9 @@
  * Fails the calls of a region, replica or client that would succeed without doing what the app meant. Some mistakes
  * show in a call's arguments, and others only in its result.
  */
-import { SojournError } from '../errors/errors.js'
-import { KEY_SUBJECT } from '../logins/login-limits.js'
+import { SojournError } from '../base/errors/errors.js'
+import { KEY_SUBJECT } from '../crdt/record/login-limits.js'
+import { hasHandleForm, isGenerated, sessionKey } from '../crdt/record/session-id.js'
 import type { CallOptions } from './call.js'
 import { CALLS, type CallDeclaration } from './calls.js'
 import {
@@ -14,7 +15,6 @@ import {
   withArgumentChecks,
 } from './ignored-arguments.js'
 import type { EndReceipt, SessionApi } from './session.js'
-import { hasHandleForm, isGenerated, sessionKey } from './session-id.js'
 import { trackSubjectUse } from './subject-use.js'
 
 const signatureOf = ({ parameters, options, returns }: CallDeclaration): MethodSignature => {

@@ -3,23 +3,23 @@
  * wrappers handle all calls with one function instead of implementing every method.
  */
 
-import type { IsAssigned } from '../document/lineage.js'
+import { rejection } from '../base/promises.js'
+import type { IsAssigned } from '../crdt/document/lineage.js'
+import type { MergeLogCall } from '../crdt/record/merge-log.js'
+import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
+import type { SyncSessionCalls } from './at-once.js'
+import { addContext, type CallContext, contextOf } from './call-context.js'
+import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type {
   CreateOptions,
   ElevateOptions,
   EndSubjectOptions,
   ReadOptions,
   ReplaceOptions,
-} from '../options/options.generated.js'
-import { rejection } from '../promises.js'
-import type { SyncSessionCalls } from './at-once.js'
-import { addContext, type CallContext, contextOf } from './call-context.js'
-import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
-import type { MergeLogCall } from './merge-log.js'
+} from './options.generated.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { AnyData, SessionApi, Update } from './session.js'
-import { hasHandleForm, type SessionKey, sessionKey } from './session-id.js'
 import type { LockCalls } from './session-lock.js'
 
 /** The options of all calls. They are not validated until a replica or a client executes the call. */

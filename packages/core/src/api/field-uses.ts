@@ -2,8 +2,9 @@
  * The top-level fields that a request has read and assigned. Its save carries them to the shard's owner, which
  * needs them to put overlapping requests in an order (`document/save-order.ts`, ADR 143).
  */
-import type { FieldUses } from '../document/save-order.js'
-import type { OptionRule } from '../options/options.js'
+
+import type { OptionRule } from '../base/options/options.js'
+import type { FieldUses } from '../crdt/document/save-order.js'
 import { isPositionToken } from './write-position.js'
 
 export type { FieldUses }

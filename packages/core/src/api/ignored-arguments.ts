@@ -4,10 +4,11 @@
  * A region, replica or client is wrapped, and not its class, because regions use the same classes for internal
  * calls. The middleware's `getNow` and `replaceNow` are not wrapped, and a correct call pays for a comparison.
  */
-import { isPlainObject } from '../document/value.js'
-import { SojournError } from '../errors/errors.js'
-import { maskedValue } from '../errors/wording.js'
-import { rejection } from '../promises.js'
+
+import { SojournError } from '../base/errors/errors.js'
+import { maskedValue } from '../base/errors/wording.js'
+import { rejection } from '../base/promises.js'
+import { isPlainObject } from '../crdt/document/value.js'
 
 /** A parameter that the method itself does not validate. Other parameters need only their name. */
 export interface LenientParameter {

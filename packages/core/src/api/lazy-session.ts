@@ -1,8 +1,8 @@
 /** The session object that callers receive from a replica or a client. It decodes data and login on first access. */
 
-import { recognizeAcrossReloads } from '../ports/hot-reload.js'
+import { recognizeAcrossReloads } from '../base/ports/hot-reload.js'
+import { type SessionKey, sessionKey } from '../crdt/record/session-id.js'
 import type { Authenticated, Session } from './session.js'
-import { type SessionKey, sessionKey } from './session-id.js'
 
 /** The method that `util.inspect` of Node.js calls, by its global symbol. */
 const INSPECT = Symbol.for('nodejs.util.inspect.custom')

@@ -5,9 +5,9 @@
  * id any more, and the user has lost the session. A caller that chose the id can instead repeat the call at any server:
  * a session that already has the chosen secret shows that the call was applied, and is returned unchanged.
  */
-import type { Random } from '../ports/ports.js'
+import type { Random } from '../base/ports/ports.js'
+import { isGenerated, withNewSecret } from '../crdt/record/session-id.js'
 import type { Call } from './call.js'
-import { isGenerated, withNewSecret } from './session-id.js'
 
 /**
  * Chooses the next id for a call that changes the secret of its session. It leaves other calls unchanged, and those whose

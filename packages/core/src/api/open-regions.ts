@@ -3,15 +3,15 @@
  * the app's `sessions` function several times, and all of these calls get the same member of the region.
  */
 
-import { isPlainObject } from '../document/value.js'
-import { SojournError } from '../errors/errors.js'
-import { isProduction } from '../errors/unsafe-settings.js'
-import { warnOnce } from '../errors/warning.js'
-import { refuseOption } from '../options/options.js'
-import { asyncHooks, detached, isLongLived } from '../ports/async-context.js'
-import { keptAcrossReloads } from '../ports/hot-reload.js'
-import { isBytes, node } from '../ports/platform.js'
-import { allSettled } from '../promises.js'
+import { SojournError } from '../base/errors/errors.js'
+import { isProduction } from '../base/errors/unsafe-settings.js'
+import { warnOnce } from '../base/errors/warning.js'
+import { refuseOption } from '../base/options/options.js'
+import { asyncHooks, detached, isLongLived } from '../base/ports/async-context.js'
+import { keptAcrossReloads } from '../base/ports/hot-reload.js'
+import { isBytes, node } from '../base/ports/platform.js'
+import { allSettled } from '../base/promises.js'
+import { isPlainObject } from '../crdt/document/value.js'
 
 interface Closable {
   /** A replica has no shards to give away. */

@@ -1,7 +1,8 @@
 /** The rule of the options that name fields, such as `merge`. */
-import { pointerFault } from '../document/pointer.js'
-import { SojournError } from '../errors/errors.js'
-import type { OptionRule } from '../options/options.js'
+
+import { SojournError } from '../base/errors/errors.js'
+import type { OptionRule } from '../base/options/options.js'
+import { pointerFault } from '../crdt/document/pointer.js'
 
 /**
  * Accepts an array of JSON pointers.

@@ -1,6 +1,6 @@
 /** The options of reads whose id this region may not know yet. By default, `get` then asks the peers (ADR 83). */
 
-import { isSojournError, SojournError } from '../errors/errors.js'
+import { isSojournError, SojournError } from '../base/errors/errors.js'
 import { addContext } from './call-context.js'
 import { UNKNOWN_WRITE } from './write-position.js'
 

@@ -3,9 +3,9 @@
  * functions are pure; the replica sends the requests and waits.
  */
 
-import { invalidOption, SojournError } from '../errors/errors.js'
-import { formatValue, quotedList } from '../errors/wording.js'
-import type { OptionRule } from '../options/options.js'
+import { invalidOption, SojournError } from '../base/errors/errors.js'
+import { formatValue, quotedList } from '../base/errors/wording.js'
+import type { OptionRule } from '../base/options/options.js'
 
 /** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number

@@ -3,8 +3,8 @@
  * the sockets of those sessions (ADR 66).
  */
 
-import type { RecentEndsOptions } from '../options/options.generated.js'
-import type { SessionKey } from './session-id.js'
+import type { SessionKey } from '../crdt/record/session-id.js'
+import type { RecentEndsOptions } from './options.generated.js'
 
 /** The maximum number of handles that a shard remembers, and that one answer contains. */
 export const MAX_RECENT_ENDS = 8_192

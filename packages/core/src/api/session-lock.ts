@@ -7,8 +7,8 @@
  * 3. `leave` releases the lock, or leaves the queue.
  */
 
-import type { TurnOptions } from '../options/options.generated.js'
-import type { SessionKey } from './session-id.js'
+import type { SessionKey } from '../crdt/record/session-id.js'
+import type { TurnOptions } from './options.generated.js'
 
 export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
 

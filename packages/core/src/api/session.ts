@@ -2,7 +2,8 @@
  * The session API that applications call, and the types of its results. Embedded regions and network clients both
  * implement it, so adapters work with either.
  */
-import type { Data } from '../document/value.js'
+import type { Data } from '../crdt/document/value.js'
+import type { SessionKey } from '../crdt/record/session-id.js'
 import type {
   CreateOptions,
   ElevateOptions,
@@ -15,8 +16,7 @@ import type {
   TouchOptions,
   UpdateHandleOptions,
   UpdateOptions,
-} from '../options/options.generated.js'
-import type { SessionKey } from './session-id.js'
+} from './options.generated.js'
 
 /** Data without a declared type. */
 // biome-ignore lint/suspicious/noExplicitAny: only the caller knows what it put in; `unknown` would make every read a cast.

@@ -5,9 +5,9 @@
  * same events itself, with only the name of the call, its consistency level, and the code of its error.
  */
 
-import { isSojournError } from '../errors/errors.js'
-import { node } from '../ports/platform.js'
-import { isThenable } from '../promises.js'
+import { isSojournError } from '../base/errors/errors.js'
+import { node } from '../base/ports/platform.js'
+import { isThenable } from '../base/promises.js'
 import { Call } from './call.js'
 import { type DefaultLevels, LOCK_WAIT_LABELS, levelLabel } from './call-labels.js'
 import { CALL_NAMES, CALLS, type CallName } from './calls.js'

@@ -3,9 +3,9 @@
  * carry it as a token, so that a read in another region can wait for that write. The public API calls this token
  * `written`.
  */
-import { invalidOption } from '../errors/errors.js'
-import { secretOption, textRule } from '../options/option-rules.js'
-import type { FeedId } from '../record/vector.js'
+import { invalidOption } from '../base/errors/errors.js'
+import { secretOption, textRule } from '../base/options/option-rules.js'
+import type { FeedId } from '../crdt/record/vector.js'
 
 const TOKEN_PATTERN = /^([0-9a-f]{32})\.([0-9a-z]{1,11})$/
 

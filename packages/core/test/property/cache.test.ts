@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
-import { type Bookmark, Cache } from '../../src/cache.js'
+import { type Bookmark, Cache } from '../../src/base/cache.js'
 
 const key = fc.nat(12).map((n) => `k${n}`)
 const step = fc.oneof(

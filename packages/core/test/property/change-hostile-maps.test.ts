@@ -3,8 +3,8 @@ import { deflateRawSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { ACTORS, LIMITS, ME } from '#support/documents/changes.js'
 import { accepts, assemble, bytesOf, HUGE, inMaps, OTHER, run, unsigned } from '#support/documents/forged-changes.js'
-import { decodeChange } from '../../src/document/automerge/change.js'
-import type { OpId } from '../../src/document/automerge/op.js'
+import { decodeChange } from '../../src/crdt/document/automerge/change.js'
+import type { OpId } from '../../src/crdt/document/automerge/op.js'
 
 // The object has two columns: 1 (the actor of its operation) and 2 (the operation's number).
 const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Array])[] = [

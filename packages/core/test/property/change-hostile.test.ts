@@ -20,9 +20,9 @@ import {
   valued,
 } from '#support/documents/forged-changes.js'
 import { runs } from '#support/runs.js'
-import { decodeChange, encodeChange } from '../../src/document/automerge/change.js'
-import type { ChangeLimits } from '../../src/document/automerge/op.js'
-import { ByteWriter } from '../../src/encoding/bytes.js'
+import { ByteWriter } from '../../src/base/encoding/bytes.js'
+import { decodeChange, encodeChange } from '../../src/crdt/document/automerge/change.js'
+import type { ChangeLimits } from '../../src/crdt/document/automerge/op.js'
 
 const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Array])[] = [
   // Decompression bombs. A decoder that expanded a trillion values before it counted them would never finish.

@@ -16,9 +16,9 @@ import {
   toAutomerge,
 } from '#support/documents/changes.js'
 import { runs } from '#support/runs.js'
-import { decodeChange, encodeChange } from '../../src/document/automerge/change.js'
-import type { Change, Op, OpId, Scalar } from '../../src/document/automerge/op.js'
-import { isInteger } from '../../src/document/automerge/op.js'
+import { decodeChange, encodeChange } from '../../src/crdt/document/automerge/change.js'
+import type { Change, Op, OpId, Scalar } from '../../src/crdt/document/automerge/op.js'
+import { isInteger } from '../../src/crdt/document/automerge/op.js'
 
 /** Converts to a plain Uint8Array, because our encoder may return a Buffer. */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes)

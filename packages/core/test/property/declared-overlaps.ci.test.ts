@@ -15,7 +15,7 @@ import { isAmong } from '#support/documents/handlers.js'
 import { type Declared, type Draft, type ListRegion, listRegions, meet } from '#support/documents/list-world.js'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
-import { isAtOrBelow, pointerSet } from '../../src/document/pointer.js'
+import { isAtOrBelow, pointerSet } from '../../src/crdt/document/pointer.js'
 
 interface History {
   readonly layout: CartLayout

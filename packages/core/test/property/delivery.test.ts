@@ -40,7 +40,7 @@ import {
   withoutField,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { applyChange, changeFault, readinessOf } from '../../src/document/fold.js'
+import { applyChange, changeFault, readinessOf } from '../../src/crdt/document/fold.js'
 
 // The replicas send each write once over unreliable links, and then compare their records.
 

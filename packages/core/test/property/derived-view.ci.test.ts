@@ -13,7 +13,7 @@ import { describe, expect, test } from 'vitest'
 import { mapWorlds } from '#support/documents/map-worlds.js'
 import { createdFold, type World, worlds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { tokensOf } from '../../src/document/token-lists.js'
+import { tokensOf } from '../../src/crdt/document/token-lists.js'
 
 /** Keeps the order of keys, because equal data must print the same in every region. */
 const entriesOf = (data: Data): unknown =>

@@ -6,8 +6,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import type { ChangeHash } from '../../src/document/automerge/op.js'
-import { liveValue } from '../../src/document/live.js'
+import type { ChangeHash } from '../../src/crdt/document/automerge/op.js'
+import { liveValue } from '../../src/crdt/document/live.js'
 
 type Doc = A.Doc<Record<string, unknown>>
 

@@ -25,7 +25,7 @@ import {
   withField,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinFolds } from '../../src/document/fold.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
 
 const ACTOR = '0a'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

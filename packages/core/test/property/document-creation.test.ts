@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { sliceEncodedParts } from '../../src/record/codec.js'
+import { sliceEncodedParts } from '../../src/crdt/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 

@@ -17,7 +17,7 @@ import {
   worlds,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinFolds } from '../../src/document/fold.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
 
 const OPTIONS = { maxDepth: MAX_DEPTH }
 const tree = dataTrees(awkwardKey)

@@ -7,7 +7,7 @@ import { foldByDefinition } from '#support/documents/fold-definition.js'
 import { mapWorlds } from '#support/documents/map-worlds.js'
 import { worlds as anyWorlds, CHANGE_LIMITS, receive, type World } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinFolds, readinessOf } from '../../src/document/fold.js'
+import { joinFolds, readinessOf } from '../../src/crdt/document/fold.js'
 
 /** Some with any data in many fields, others with writers that use the same few maps. */
 const worlds = (maxSteps: number): fc.Arbitrary<World> => fc.oneof(anyWorlds(maxSteps), mapWorlds(maxSteps / 5))

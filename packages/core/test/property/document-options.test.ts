@@ -25,9 +25,9 @@ import {
   withoutField,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import type { ChangeHash } from '../../src/document/automerge/op.js'
-import { joinFolds } from '../../src/document/fold.js'
-import type { Mutation } from '../../src/document/mutate.js'
+import type { ChangeHash } from '../../src/crdt/document/automerge/op.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
+import type { Mutation } from '../../src/crdt/document/mutate.js'
 
 const KEYS = ['a', 'b'] as const
 const key = fc.constantFrom(...KEYS)

@@ -31,13 +31,13 @@ import {
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
-import { decodeDocument } from '../../src/document/encoded/codec.js'
-import { spliceList } from '../../src/document/encoded/list-splice.js'
-import { spliceChange, spliceEdits } from '../../src/document/encoded/splice.js'
-import { joinFolds } from '../../src/document/fold.js'
-import { pointerSet } from '../../src/document/pointer.js'
-import { tokensOf } from '../../src/document/token-lists.js'
-import { sliceEncodedParts } from '../../src/record/codec.js'
+import { decodeDocument } from '../../src/crdt/document/encoded/codec.js'
+import { spliceList } from '../../src/crdt/document/encoded/list-splice.js'
+import { spliceChange, spliceEdits } from '../../src/crdt/document/encoded/splice.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
+import { pointerSet } from '../../src/crdt/document/pointer.js'
+import { tokensOf } from '../../src/crdt/document/token-lists.js'
+import { sliceEncodedParts } from '../../src/crdt/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 

@@ -21,8 +21,8 @@ import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinCredentials, newCredentials, supersede } from '../../src/logins/credentials.js'
-import { joinCutoffs, withCutoff } from '../../src/logins/cutoff.js'
+import { joinCredentials, newCredentials, supersede } from '../../src/crdt/record/credentials.js'
+import { joinCutoffs, withCutoff } from '../../src/crdt/record/cutoff.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)

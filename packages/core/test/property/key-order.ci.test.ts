@@ -17,7 +17,7 @@ import { anyObject, moveAnything } from '#support/documents/key-moves.js'
 import { type Declared, type ListRegion, listRegions, meet } from '#support/documents/list-world.js'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
-import { keyOrderOf } from '../../src/document/order/key-order.js'
+import { keyOrderOf } from '../../src/crdt/document/order/key-order.js'
 
 const DECLARATIONS: readonly Declared[] = [{}, {}, { merge: ['/*'] }, { atomic: ['/*'] }, { atomic: [''] }]
 

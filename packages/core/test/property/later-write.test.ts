@@ -22,9 +22,9 @@ import fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds, dataOf, MAX_DEPTH, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinFolds } from '../../src/document/fold.js'
-import { decodeCompactRecord } from '../../src/record/compact-record.js'
-import { orderOf } from '../../src/record/order-part.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
+import { decodeCompactRecord } from '../../src/crdt/record/compact-record.js'
+import { orderOf } from '../../src/crdt/record/order-part.js'
 
 const KEY = '5e'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

@@ -20,7 +20,7 @@ import {
 import { comparable } from '#support/documents/records.js'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
-import { isList } from '../../src/document/live.js'
+import { isList } from '../../src/crdt/document/live.js'
 
 const forSeeds = (count: number, check: (random: Seeded) => void) =>
   fc.assert(

@@ -13,8 +13,8 @@ import {
   withoutField,
 } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinFolds } from '../../src/document/fold.js'
-import { fromScalar } from '../../src/document/value.js'
+import { joinFolds } from '../../src/crdt/document/fold.js'
+import { fromScalar } from '../../src/crdt/document/value.js'
 
 // The model.
 

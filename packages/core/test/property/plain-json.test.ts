@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
-import { isPlainJson } from '../../src/document/plain-json.js'
-import { dataFromJson } from '../../src/document/value.js'
+import { isPlainJson } from '../../src/crdt/document/plain-json.js'
+import { dataFromJson } from '../../src/crdt/document/value.js'
 
 const PIECES = [...'[]{}",:-.01e \\\n$_', 'null', 'true', '"a"', '"$date"', '"__proto__"', '"\\ud800"', 'é']
 

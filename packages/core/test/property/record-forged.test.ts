@@ -2,8 +2,8 @@
 import type { FoldedDocument, LiveOp, Register } from '@sojourn/core/internal'
 import { ByteWriter, decodeRecord, encodeRecord, MapNode, newIdleDeadline } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import type { ValueSummary } from '../../src/document/live.js'
-import { sliceEncodedParts } from '../../src/record/codec.js'
+import type { ValueSummary } from '../../src/crdt/document/live.js'
+import { sliceEncodedParts } from '../../src/crdt/record/codec.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
 const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, retainUntil: 1_000 } }

@@ -18,7 +18,7 @@ import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { type UnknownParts, withPart } from '../../src/record/record.js'
+import { type UnknownParts, withPart } from '../../src/crdt/record/record.js'
 
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)

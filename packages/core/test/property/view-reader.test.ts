@@ -7,7 +7,7 @@ import { mapWorlds } from '#support/documents/map-worlds.js'
 import { ACTOR, bytesOf, isFrozenThrough, listStates } from '#support/documents/views.js'
 import { createdFold, MAX_DEPTH, worlds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { tokensOf } from '../../src/document/token-lists.js'
+import { tokensOf } from '../../src/crdt/document/token-lists.js'
 
 const expectSameView = (fold: FoldedDocument): void => {
   const [read, whole] = [readView(bytesOf(fold), 'STORE_CORRUPT'), materialize(fold)]

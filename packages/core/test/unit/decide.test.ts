@@ -14,7 +14,7 @@ import {
   touchSession,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import type { MergeContext } from '../../src/record/merge.js'
+import type { MergeContext } from '../../src/crdt/record/merge.js'
 
 const KEY = '5e'.repeat(16)
 const OURS = 'aa'.repeat(16)

@@ -1,7 +1,7 @@
 /** The worked examples at the top of document/order/key-order.ts and written-order.ts. */
 import { describe, expect, it } from 'vitest'
-import { inOrder } from '../../src/document/order/shown-order.js'
-import { orderAfterWrite, orderOfValue } from '../../src/document/order/written-order.js'
+import { inOrder } from '../../src/crdt/document/order/shown-order.js'
+import { orderAfterWrite, orderOfValue } from '../../src/crdt/document/order/written-order.js'
 
 describe('[DATA-4] the order of keys', () => {
   const cart = { tea: { qty: 1, price: 4 }, cup: { qty: 2, price: 9 }, pot: { price: 30, qty: 1 } }

@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest'
 import { type Change, type Draft, listRegions } from '#support/documents/list-world.js'
 import { EVERYTHING } from '#support/runs.js'
 import { seeded } from '#support/seeded.js'
-import { elementsOf } from '../../src/document/arrays/list.js'
-import { tokensOf } from '../../src/document/token-lists.js'
-import { isArrayScalar } from '../../src/document/value.js'
-import { visibleAt } from '../../src/document/visible.js'
+import { elementsOf } from '../../src/crdt/document/arrays/list.js'
+import { tokensOf } from '../../src/crdt/document/token-lists.js'
+import { isArrayScalar } from '../../src/crdt/document/value.js'
+import { visibleAt } from '../../src/crdt/document/visible.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 

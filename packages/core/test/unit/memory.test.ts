@@ -1,10 +1,10 @@
 /** The option `memory`, and the limits that follow from it. */
 import os from 'node:os'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { DEFAULT_LIMITS, LIMITS } from '../../src/options/limits.js'
-import { cacheWeight, memoryShortage } from '../../src/options/memory.js'
-import { group, MEMORY_OPTION, settingsReader } from '../../src/options/option-table.js'
-import { controlGroupLimit } from '../../src/ports/available-memory.js'
+import { DEFAULT_LIMITS, LIMITS } from '../../src/api/limits.js'
+import { cacheWeight, memoryShortage } from '../../src/base/options/memory.js'
+import { group, MEMORY_OPTION, settingsReader } from '../../src/base/options/option-table.js'
+import { controlGroupLimit } from '../../src/base/ports/available-memory.js'
 
 const MB = 2 ** 20
 const read = settingsReader({ memory: MEMORY_OPTION, limits: group(LIMITS) }, 'openRegion')

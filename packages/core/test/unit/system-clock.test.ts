@@ -1,7 +1,7 @@
 /** The timers of the real clock. */
 import timers from 'node:timers'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../src/ports/system.js'
+import { systemClock } from '../../src/base/ports/system.js'
 
 it('a timer whose time has passed gets no negative delay, about which Node.js would warn', async () => {
   const setTimer = vi.spyOn(timers, 'setTimeout')
@@ -11,7 +11,7 @@ it('a timer whose time has passed gets no negative delay, about which Node.js wo
   })
   // A new copy of the module, which takes the spy.
   vi.resetModules()
-  const { systemClock } = await import('../../src/ports/system.js')
+  const { systemClock } = await import('../../src/base/ports/system.js')
   systemClock.after(-0.5, () => {}).cancel()
   expect(setTimer).toHaveBeenLastCalledWith(expect.any(Function), 0)
 })

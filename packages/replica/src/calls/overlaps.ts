@@ -1,4 +1,4 @@
-/** Connects the order of overlapping requests (`core/document/save-order.ts`) to a replica's store and its writes. */
+/** Connects the order of overlapping requests (`core/crdt/document/save-order.ts`) to a replica's store and its writes. */
 import {
   type CommitsSinceRead,
   type Decision,

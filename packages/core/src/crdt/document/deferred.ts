@@ -1,0 +1,113 @@
+/**
+ * Lets a request pay only for the fields that it uses (ADR 79). The top level of a session's data may hold getters, which
+ * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
+ * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link DeferredValue} behind its getter.
+ */
+import { ReturnedObject } from '../../base/returned-object.js'
+import type { Data, Value } from './value.js'
+
+/** A value that is decoded at its first use. */
+export class DeferredValue {
+  #decode: (() => Value) | undefined
+  #value: Value | undefined
+
+  constructor(decode: () => Value) {
+    this.#decode = decode
+  }
+
+  get value(): Value {
+    if (this.#decode) {
+      this.#value = this.#decode()
+      this.#decode = undefined
+    }
+    return this.#value!
+  }
+
+  /** The value, if it has been decoded. */
+  get decoded(): Value | undefined {
+    return this.#value
+  }
+}
+
+type Slots = Record<string, unknown>
+
+class WithGetters extends ReturnedObject {
+  readonly #slots: Slots
+
+  constructor(data: object, slots: Slots) {
+    super(data)
+    this.#slots = slots
+  }
+
+  static slotsOf(data: object): Slots {
+    return #slots in data ? data.#slots : (data as Slots)
+  }
+}
+
+/** Returns the slots of data, which must not be changed. Data without getters is its own slots. */
+export const slotsOf = WithGetters.slotsOf
+
+/** One getter for each key. With its own functions, each object would get its own V8 hidden class. */
+const getters = new Map<string, PropertyDescriptor>()
+const MAX_GETTERS = 1_024
+
+const getterOf = (key: string): PropertyDescriptor => {
+  const shared = getters.get(key)
+  if (shared) return shared
+  if (getters.size === MAX_GETTERS) getters.clear()
+  const get = function (this: object) {
+    return (slotsOf(this)[key] as DeferredValue).value
+  }
+  return getters.set(key, { enumerable: true, get }).get(key)!
+}
+
+/** Returns the data of these slots, which it takes over. */
+export const dataOfSlots = (slots: Slots): Data => {
+  const keys = Object.keys(slots)
+  if (!keys.some((key) => slots[key] instanceof DeferredValue)) return slots as Data
+  const data = new WithGetters({}, slots) as object as Slots
+  for (const key of keys)
+    if (slots[key] instanceof DeferredValue) Object.defineProperty(data, key, getterOf(key))
+    else data[key] = slots[key]
+  return data as Data
+}
+
+/** Returns frozen data with all its fields decoded. */
+export const withoutGetters = (data: Data): Data => {
+  const slots = slotsOf(data)
+  if (slots === data) return data
+  const copy: Slots = {}
+  for (const key of Object.keys(slots)) copy[key] = slots[key] instanceof DeferredValue ? slots[key].value : slots[key]
+  return Object.freeze(copy as Data)
+}
+
+/** Returns a frozen copy with these fields set, or left out where the value is undefined. New keys come last. */
+export const withFields = (data: object, changes: ReadonlyMap<string, unknown>): Data => {
+  const old = slotsOf(data)
+  const keys = Object.keys(old)
+  for (const key of changes.keys()) if (!Object.hasOwn(old, key)) keys.push(key)
+  // Copied field by field, because a spread can give each object its own hidden class, which is larger than the object.
+  const slots: Slots = {}
+  for (const key of keys) {
+    const slot = changes.has(key) ? changes.get(key) : old[key]
+    if (slot !== undefined) slots[key] = slot
+  }
+  return Object.freeze(old === data ? (slots as Data) : dataOfSlots(slots))
+}
+
+/** Returns two states of the data without the deferred fields that they share, for a comparison. */
+export const unsharedParts = <T extends object>(base: T, next: T): readonly [base: T, next: T] => {
+  const old = slotsOf(base)
+  const current = slotsOf(next)
+  if (old === base || current === next) return [base, next]
+  const partOf = (slots: Slots, others: Slots) => {
+    const part: Slots = {}
+    for (const key of Object.keys(slots)) {
+      const slot = slots[key]
+      if (!(slot instanceof DeferredValue)) part[key] = slot
+      else if (slot !== others[key]) part[key] = slot.value
+    }
+    return part as T
+  }
+  return [partOf(old, current), partOf(current, old)]
+}

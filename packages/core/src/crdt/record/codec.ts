@@ -1,0 +1,196 @@
+/**
+ * Encodes and decodes records, which hold everything that a region stores about one session. Disk and network use the
+ * same format (formats.md).
+ */
+
+import { afterUint, ByteReader, ByteWriter, uintAt } from '../../base/encoding/bytes.js'
+import type { ErrorCode } from '../../base/errors/errors.js'
+import { readDocument, writeDocument } from '../document/encoded/codec.js'
+import { type Credentials, combineCredentials, credentialsFault, splitCredentials } from './credentials.js'
+import { type Cutoff, readCutoff, writeCutoff } from './cutoff.js'
+import { type Authentication, readAuthentication, writeAuthentication } from './identity.js'
+import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
+import {
+  type LiveRecord,
+  liveRecord,
+  type RecordParts,
+  type SessionRecord,
+  type UnknownParts,
+  withPart,
+} from './record.js'
+import { MAX_TIME, readTimestamp, writeTimestamp } from './timestamp.js'
+
+const KIND = { ended: 0, live: 1 } as const
+/** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
+const PART = { idle: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
+/** The tag for the older credentials, if there are more than fit into the part `credentials`. */
+const EARLIER_CREDENTIALS_TAG = 10
+
+const writer = new ByteWriter(4096)
+
+/**
+ * Encodes a record into a new buffer.
+ * @param document the encoded document, if it is known. Most writes change only the idle deadline, and reuse it
+ */
+export const encodeRecord = (record: SessionRecord, document?: Uint8Array): Uint8Array =>
+  encodeIntoWriter(record, document).finish()
+
+/** Writes a record with a length prefix, and returns the length. */
+export const writeRecord = (out: ByteWriter, record: SessionRecord, document?: Uint8Array): number => {
+  const { length } = encodeIntoWriter(record, document)
+  out.nested(writer)
+  return length
+}
+
+const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefined): ByteWriter => {
+  // A failed call may have left partial output.
+  writer.clear()
+  partWriter.clear()
+  if (record.kind === 'ended') {
+    writer.u8(KIND.ended).uint(PART.end).nested(writeEnd(partWriter, record.end))
+    if (record.cutoff) writer.uint(PART.cutoff).nested(writeCutoff(partWriter, record.cutoff))
+  } else {
+    const { idle, limit, identity } = record
+    writer.u8(KIND.live).uint(PART.idle).nested(writeIdleDeadline(partWriter, idle))
+    partWriter.uint(limit.createdAt).uint(limit.deadline).uint(limit.retainUntil)
+    writer.uint(PART.limit).nested(partWriter).uint(PART.document)
+    if (document) writer.bytes(document)
+    else writer.nested(writeDocument(partWriter, record.document))
+    if (identity?.authentication)
+      writer.uint(PART.authentication).nested(writeAuthentication(partWriter, identity.authentication))
+    if (identity?.credentials) writer.uint(PART.credentials).bytes(splitCredentials(identity.credentials).latest)
+  }
+  for (const [tag, bytes] of otherPartsToWrite(record) ?? []) writer.uint(tag).bytes(bytes)
+  return writer
+}
+
+/** Returns views of the document and of the credentials, if any, inside an encoded live record. */
+export const sliceEncodedParts = (
+  encoded: Uint8Array,
+): { readonly document: Uint8Array; readonly credentials: Credentials | undefined } => {
+  let document: Uint8Array | undefined
+  let credentials: Credentials | undefined
+  // The first byte is the kind.
+  for (let at = 1; at < encoded.length && credentials === undefined; ) {
+    const tag = uintAt(encoded, at)
+    const lengthAt = afterUint(encoded, at)
+    const start = afterUint(encoded, lengthAt)
+    at = start + uintAt(encoded, lengthAt)
+    if (tag === PART.document) document = encoded.subarray(start, at)
+    else if (tag === PART.credentials) credentials = encoded.subarray(start, at)
+  }
+  return { document: document!, credentials }
+}
+
+const partWriter = new ByteWriter(1024)
+
+const otherPartsToWrite = (record: SessionRecord): UnknownParts | undefined => {
+  const credentials = record.kind === 'live' ? record.identity?.credentials : undefined
+  const earlier = credentials && splitCredentials(credentials).earlier
+  return earlier ? withPart(record.others, EARLIER_CREDENTIALS_TAG, earlier) : record.others
+}
+
+/** True for the bytes of a tombstone. */
+export const isEndedRecord = (bytes: Uint8Array): boolean => bytes[0] === KIND.ended
+
+/** @throws only `code` (default: RECORD_INVALID), for invalid bytes */
+export const decodeRecord = (bytes: Uint8Array, code: ErrorCode = 'RECORD_INVALID'): SessionRecord =>
+  decodeParts(bytes, code, readDocument, liveRecord)
+
+/** Like {@link decodeRecord}, with a choice of how the document is read and kept. */
+export const decodeParts = <Document>(
+  bytes: Uint8Array,
+  code: ErrorCode,
+  documentIn: (reader: ByteReader) => Document,
+  liveRecordOf: (document: Document, parts: RecordParts) => LiveRecord,
+): SessionRecord => {
+  const reader = new ByteReader(bytes, code)
+  const kind = reader.u8()
+  if (kind === KIND.ended)
+    return { kind: 'ended', end: readPart(reader, PART.end, readEnd), ...readOptionalParts(reader, kind) }
+  if (kind !== KIND.live) reader.fail('a record has an unknown kind')
+  const idle = readPart(reader, PART.idle, readIdleDeadline)
+  const limit = readPart(reader, PART.limit, readLimit)
+  const document = readPart(reader, PART.document, documentIn)
+  const { authentication, credentials, others } = readOptionalParts(reader, kind)
+  const identity = (authentication || credentials) && { authentication, credentials }
+  return liveRecordOf(document, { idle, limit, identity, others })
+}
+
+const readLimit = (reader: ByteReader): LifetimeLimit => ({
+  createdAt: reader.uint(MAX_TIME),
+  deadline: reader.uint(MAX_TIME),
+  retainUntil: reader.uint(MAX_TIME),
+})
+
+const readPart = <T>(reader: ByteReader, tag: number, read: (reader: ByteReader) => T): T => {
+  if (reader.uint() !== tag) reader.fail('a part is missing, or out of order')
+  return reader.part(read)
+}
+
+interface OptionalParts {
+  authentication?: Authentication
+  credentials?: Credentials
+  cutoff?: Cutoff
+  /** Parts of a newer version. */
+  others?: UnknownParts
+}
+
+const readOptionalParts = (reader: ByteReader, kind: number): OptionalParts => {
+  const parts: OptionalParts = {}
+  let others: Map<number, Uint8Array> | undefined
+  for (let previousTag: number = PART.end; reader.left > 0; ) {
+    const tag = reader.uint(MAX_TAG)
+    if (tag <= previousTag) reader.fail('a part is out of order')
+    previousTag = tag
+    if (tag > PART.cutoff) others = (others ?? new Map()).set(tag, new Uint8Array(reader.bytes(reader.left)))
+    else if (kind === KIND.ended && tag === PART.cutoff) parts.cutoff = reader.part(readCutoff)
+    else if (kind === KIND.live && tag === PART.authentication) parts.authentication = reader.part(readAuthentication)
+    else if (kind === KIND.live && tag === PART.credentials) parts.credentials = reader.part(readCredentials)
+    else reader.fail('a part belongs to another kind of record')
+  }
+  if (others && parts.credentials) parts.credentials = withEarlierCredentials(parts.credentials, others)
+  if (others?.size) parts.others = others
+  return parts
+}
+
+const readCredentials = (reader: ByteReader): Credentials => {
+  const credentials = reader.raw(reader.left)
+  const fault = credentialsFault(credentials)
+  // Copied, so that the part does not keep the whole frame in memory. The check comes first, because it asks for the
+  // `buffer` of its bytes, which makes V8 allocate one for a small copy.
+  return fault ? reader.fail(fault) : new Uint8Array(credentials)
+}
+
+/** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */
+const withEarlierCredentials = (credentials: Credentials, others: Map<number, Uint8Array>): Credentials => {
+  const earlier = others.get(EARLIER_CREDENTIALS_TAG)
+  if (earlier === undefined || credentialsFault(earlier) !== undefined) return credentials
+  others.delete(EARLIER_CREDENTIALS_TAG)
+  return combineCredentials(credentials, earlier)
+}
+
+const MAX_TAG = 255
+
+export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWriter =>
+  writeTimestamp(out, idle.timestamp)
+    .uint(idle.idleTimeoutMs)
+    .uint(idle.deadline)
+    .uint(idle.retainUntil - idle.deadline)
+export const readIdleDeadline = (reader: ByteReader): IdleDeadline => {
+  const timestamp = readTimestamp(reader)
+  const idleTimeoutMs = reader.uint(MAX_TIME)
+  const deadline = reader.uint(MAX_TIME)
+  const retainUntil = deadline + reader.uint(MAX_TIME)
+  // Checked here, because a merge with a later deadline must still give a valid record.
+  if (retainUntil > MAX_TIME) reader.fail('a lease is remembered for too long')
+  // Created field by field, because a spread would give each object its own hidden class, which is larger than it.
+  return { timestamp, idleTimeoutMs, deadline, retainUntil }
+}
+
+export const writeEnd = (out: ByteWriter, end: End): ByteWriter =>
+  writeTimestamp(out.u8(END_REASONS.indexOf(end.reason)), end.timestamp).uint(end.retainUntil)
+export const readEnd = (reader: ByteReader): End => {
+  const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
+  return { reason, timestamp: readTimestamp(reader), retainUntil: reader.uint(MAX_TIME) }
+}
