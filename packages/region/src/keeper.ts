@@ -122,6 +122,7 @@ const handle = (region: Region, message: ToKeeper): void => {
 
 const ending = deferred()
 let isEnding = false
+let region: Region | undefined
 
 /** Called when the parent closes its region or has ended. */
 const end = (): void => {
@@ -130,10 +131,9 @@ const end = (): void => {
   systemClock.after(CLOSE_MS, () => process.exit(1))
 }
 
-const keep = async ({ version, id, options, env, wishes }: Assignment): Promise<void> => {
+const keep = async ({ version, parentPid, id, options, env, wishes }: Assignment): Promise<void> => {
   if (version !== VERSION) process.exit(OTHER_VERSION_EXIT)
   Object.assign(process.env, env)
-  let region: Region | undefined
   const opened = deferred<Region>()
   process.on('message', (message: ToKeeper) => {
     if (message.type === 'close') end()
@@ -145,9 +145,9 @@ const keep = async ({ version, id, options, env, wishes }: Assignment): Promise<
   }
   beat()
   new Task(systemClock).every(BEAT_MS, beat)
-  // The parent may have ended while this process was loading.
+  // The parent may have closed or ended while this process was loading. The channel reports its end only later.
   await yieldToLoop(systemClock)
-  if (isEnding) return
+  if (isEnding || process.ppid !== parentPid) return
   // The wishes apply before the first shard opens, so that no event is missed, and an isolated region stays so.
   region = await hostRegion(options, { keeperId: id, reportsMoves: true }, (created) => prepare(created, wishes))
   opened.resolve(region)
@@ -175,5 +175,6 @@ for (const signal of IGNORED_SIGNALS) process.on(signal, () => {})
 process.on('warning', ({ code = '', name, message }: NodeJS.ErrnoException) =>
   outbox.add({ type: 'warning', code, name, message }),
 )
-process.once('disconnect', end)
+// Whoever has stopped the parent may now delete or restore the directory, which an opening would create again.
+process.once('disconnect', () => (region ? end() : process.exit(0)))
 process.once('message', (assignment: Assignment) => keep(assignment).then(() => exit(0), fail))

@@ -272,6 +272,29 @@ if (process.platform === 'linux') {
       expect((await last.call('add', id)).data).toEqual({ n: 1 })
     })
 
+    it.each(['kill', 'close'])(
+      'if it is still loading at a %s of its parent, it delays and opens nothing',
+      async (end) => {
+        const { folder, options, serve } = await newRegion()
+        const [gate, isLoading, mayLoad] = ['.pnp.cjs', 'loading', 'go'].map((name) => join(folder, name))
+        const wait = `while (!fs.existsSync('${mayLoad}')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)`
+        const load = `const fs = require('fs'); fs.writeFileSync('${isLoading}', ''); ${wait}`
+        writeFileSync(gate!, `if (process.argv[1].endsWith('keeper.js')) { ${load} }`)
+        const command = ['env', `NODE_OPTIONS=--require ${gate}`]
+        const apps = [await serve({}, command), await serve({}, command)]
+        await until(() => existsSync(isLoading!), 'a keeper to load')
+        const keepers = apps.flatMap(({ pid }) => childrenOf(pid))
+        try {
+          await Promise.all(apps.map((app) => (end === 'kill' ? app.close() : app.call('close'))))
+          rmSync(options.location, { recursive: true })
+        } finally {
+          writeFileSync(mayLoad!, '')
+        }
+        await until(() => !keepers.some(isRunning), 'the end of the keeper')
+        expect(existsSync(options.location)).toBe(false)
+      },
+    )
+
     it('it outlasts a SIGTERM to all processes until its parent has closed, and leaves no file', async () => {
       const { apps, parent, other, pid, options, serve } = await twoApps({ fsync: 'never' })
       process.kill(pid, 'SIGTERM')

@@ -49,6 +49,7 @@ export class KeeperChild {
   #requestCount = 0
   #failure: string | undefined
   #wasSilent = false
+  #hasLoaded = false
 
   /** @throws the errors of `spawn` */
   constructor(options: KeeperChildOptions) {
@@ -104,6 +105,8 @@ export class KeeperChild {
     this.isClosing = true
     this.#holdParent()
     this.send({ type: 'close' })
+    // A supervisor may not wait until it has loaded its code. From then on, it ignores this signal.
+    if (!this.#hasLoaded) this.#process.kill('SIGTERM')
     const deadline = this.#options.clock.after(CLOSE_MS, () => this.#process.kill('SIGKILL'))
     await this.exited
     deadline.cancel()
@@ -125,6 +128,7 @@ export class KeeperChild {
   }
 
   #receive(batch: readonly FromKeeper[]): void {
+    this.#hasLoaded = true
     for (const message of batch)
       if (message.type === 'event') this.#options.onEvent(message.name, message.event)
       else if (message.type === 'beat') this.shards = message.shards

@@ -245,7 +245,14 @@ export class Keeping {
       const child = new KeeperChild({
         program,
         cwd: this.#cwd,
-        assignment: { version: VERSION, id, options, env: { ...process.env }, wishes: this.#wishes },
+        assignment: {
+          version: VERSION,
+          parentPid: process.pid,
+          id,
+          options,
+          env: { ...process.env },
+          wishes: this.#wishes,
+        },
         clock,
         maxSilenceMs: backoffMs(silentCount + 1, MIN_SILENCE_MS, MAX_SILENCE_MS),
         onEvent: events.emitRelayed,
@@ -261,7 +268,8 @@ export class Keeping {
     this.#keeper = undefined
     this.#metrics.onExit()
     if (exit.code === OTHER_VERSION_EXIT) this.#obstacle = 'a deploy has installed another version of Sojourn'
-    else if (STOP_SIGNALS.includes(exit.signal)) this.#failures.retryAt = this.#now + MIN_RETRY_MS
+    else if (STOP_SIGNALS.includes(exit.signal))
+      this.#failures = { ...this.#failures, retryAt: this.#now + MIN_RETRY_MS, why: exit.why }
     else if (!child.isClosing) this.#onFailure(exit, ranMs)
     this.#planned = { action: 'none', since: this.#now }
     this.#publish()

@@ -20,6 +20,7 @@ export interface Wishes {
 /** The first message. Its `version` must stay where it is, because a deploy may have replaced the keeper's files. */
 export interface Assignment {
   readonly version: string
+  readonly parentPid: number
   readonly id: string
   readonly options: RegionOptions
   readonly env: NodeJS.ProcessEnv
