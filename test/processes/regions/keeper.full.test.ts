@@ -163,6 +163,18 @@ if (process.platform === 'linux') {
     expect((await second.call('add', id)).data).toEqual({ n: 1 })
   })
 
+  it('[KEEPER-2] calls with a short timeout do not wait for a keeper that is slow to start', async () => {
+    const region = await newRegion({ processes: { timeout: '2s' } })
+    const slow = join(region.folder, '.pnp.cjs')
+    const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6000)'
+    writeFileSync(slow, `if (process.argv[1].endsWith('keeper.js')) ${sleep}`)
+    const first = await region.serve({}, ['env', `NODE_OPTIONS=--require ${slow}`])
+    const second = await region.serve()
+    await until(async () => (await statusOf(first)).keeper?.pid, 'the start of a keeper')
+    await pause(1_500)
+    expect((await second.call('create', { n: 0 })).data).toEqual({ n: 0 })
+  })
+
   describe('[KEEPER-3] the parent stands for its keeper', () => {
     it('it has the events and metrics, whether it asks for them before or after the start', async () => {
       const region = await newRegion()

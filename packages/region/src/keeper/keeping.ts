@@ -40,7 +40,7 @@ import {
 import { type KeeperSamples, OTHER_VERSION_EXIT, sentError, type Wishes } from './messages.js'
 import { KeeperMetrics } from './metrics.js'
 import { type PostingApp, planKeeper } from './plan.js'
-import type { Post, PostedKeeper } from './posts.js'
+import { EXPECTED_MS, type Post, type PostedKeeper } from './posts.js'
 
 /** A process that accepts no connections may be a short job. It counts as an app once it has had the region for this long. */
 const JOB_MS = 5_000
@@ -237,7 +237,8 @@ export class Keeping {
     const current = copyOf({ location: location.placeName, memory: this.#budget, peers, encryption }) as object
     const options = { ...this.#options!, ...current }
     const startedAt = this.#now
-    const posted = { id, startedAt: clock.now(), isAwaited: count <= 1 }
+    const canCallsWait = this.#context.membership().router.timeoutPolicy.maxMs >= EXPECTED_MS
+    const posted = { id, startedAt: clock.now(), isAwaited: count <= 1 && canCallsWait }
     try {
       // The post comes first, because a spawn takes long enough for another app to start a keeper, too.
       this.#context.membership().posts!.publish({ ...this.#identity!, canStart: false, keeper: posted })

@@ -22,7 +22,10 @@ export interface PostedKeeper {
   /** Its id in the roster. The parent chooses it, because it may be blocked by the time the keeper joins. */
   readonly id: string
   readonly startedAt: number
-  /** False after a start has failed, so that the apps do not stop serving for each further attempt. */
+  /**
+   * False after a start has failed, so that the apps do not stop serving for each further attempt. Also false if their
+   * calls would time out during the wait.
+   */
   readonly isAwaited: boolean
 }
 
@@ -32,7 +35,7 @@ export interface PostedKeeper {
  */
 const RELEASE_AFTER_MS = 1_000
 /** How long after its start the apps expect a keeper that has not joined yet. */
-const EXPECTED_MS = 10_000
+export const EXPECTED_MS = 10_000
 
 export class Posts {
   /** The posts of the last roster, by the ids of their authors. */
