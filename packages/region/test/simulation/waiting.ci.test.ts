@@ -112,7 +112,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     await world.after(1_000)
     expect(idle.region.health()).toEqual({ isHealthy: false, reason: expect.stringContaining(`pid ${process.pid}`) })
     await world.after(10_000)
-    expect(idle.faults).toEqual([expect.stringContaining('set processes.runsShards to false')])
+    expect(idle.faults).toEqual([expect.stringContaining('let a keeper run the shards')])
     first.host.resume()
     await world.until(() => idle.region.health().isHealthy, 1_500)
   })
