@@ -31,18 +31,25 @@ export interface NewRequestId {
   revert(id: string): boolean
 }
 
-/** Replaces a request's session object with an empty one whose id can change. express-session makes its own read-only. */
-export const replaceSessionObject = (req: SessionRequest, prototype: object): Session => {
+type ShowId = (session: object, id: string, req: SessionRequest) => void
+
+const showPresentId: ShowId = (session, id) => Object.defineProperty(session, 'id', { value: id, configurable: true })
+
+/**
+ * Replaces a request's session object with an empty one whose id can change. express-session makes its own read-only.
+ * @param showId defines `id`. Redefining it later would make the object a slow dictionary
+ */
+export const replaceSessionObject = (req: SessionRequest, prototype: object, showId = showPresentId): Session => {
   const changeable = Object.create(prototype)
   Object.defineProperty(changeable, 'req', { value: req })
-  Object.defineProperty(changeable, 'id', { value: req.session!.id, configurable: true })
+  showId(changeable, req.session!.id, req)
   return Object.assign(req, { session: changeable }).session
 }
 
 /** Like {@link replaceSessionObject}, but keeps the fields. */
-export const withChangeableId = (req: SessionRequest): Session => {
+export const withChangeableId = (req: SessionRequest, showId?: ShowId): Session => {
   const { session } = req
-  return Object.assign(replaceSessionObject(req, Object.getPrototypeOf(session)), session)
+  return Object.assign(replaceSessionObject(req, Object.getPrototypeOf(session), showId), session)
 }
 
 /** Returns true if the session is one of express-session, and a cookie with a new id can still reach its browser. */

@@ -55,12 +55,11 @@ const SESSION_ID: PropertyDescriptor = {
   },
 }
 
-/** Gives a request and its session object, which must come from `replaceSessionObject`, the accessors for their id. */
-export const showLastingId = (req: SessionRequest): void => {
-  const session = req.session!
-  Object.defineProperty(session, PRESENT_ID, { value: session.id, configurable: true })
+/** Gives a request and its new session object the accessors for their id. Pass it to `replaceSessionObject`. */
+export const showLastingId = (session: object, id: string, req: SessionRequest & Partial<WithId>): void => {
+  Object.defineProperty(session, PRESENT_ID, { value: id, configurable: true })
   Object.defineProperty(session, 'id', SESSION_ID)
   if (Object.hasOwn(req, PRESENT_ID)) return
-  Object.assign(req, { [PRESENT_ID]: req.sessionID })
+  req[PRESENT_ID] = req.sessionID
   Object.defineProperty(req, 'sessionID', REQUEST_ID)
 }

@@ -21,6 +21,7 @@ import {
   inspecting,
   isInBackground,
   isReauthenticated,
+  isUnchanged,
   NO_DATA,
   type OpenSessions,
   SaveQueue,
@@ -267,6 +268,23 @@ export class TrackedRequest implements SaverContext {
 
 /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
 export const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {
+  const saved = tracked?.latestSaveData ?? tracked?.data ?? {}
+  const differs = inspecting(() => plainlyDiffers(session as Data, saved))
+  if (differs !== undefined) return differs
   const { data } = snapshotOf(session as SessionData, tracked?.saver.base, /* isJson */ true)
-  return !sameValue(withoutCookie(tracked?.latestSaveData ?? tracked?.data ?? {}), withoutCookie(data))
+  return !sameValue(withoutCookie(saved), withoutCookie(data))
+}
+
+/** Compares the app's fields without a copy. Returns undefined if only their JSON form can tell. */
+const plainlyDiffers = (session: Data, saved: Data): boolean | undefined => {
+  let count = Object.hasOwn(saved, 'cookie') ? 1 : 0
+  for (const key of Object.keys(session)) {
+    if (key === 'cookie') continue
+    const value = session[key]
+    const savedValue = saved[key]
+    if (value === undefined || !isUnchanged(savedValue, value))
+      return (typeof value === 'string' && typeof savedValue !== 'object') || undefined
+    count++
+  }
+  return count !== Object.keys(saved).length
 }

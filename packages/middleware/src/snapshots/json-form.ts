@@ -12,17 +12,11 @@ import type { Fields } from './unread-fields.js'
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null
 
-/** Replaces the dates and bytes of a fresh copy, in place. */
-const withoutTypes = (value: unknown): unknown => {
-  if (!isObject(value)) return value
-  if (isDate(value)) return value.toJSON()
-  if (isBytes(value)) return { type: 'Buffer', data: [...value] }
-  for (const key of Object.keys(value)) if (isObject(value[key])) value[key] = withoutTypes(value[key])
-  return value
-}
+const jsonFormOf = (value: Date | Uint8Array): unknown =>
+  isDate(value) ? value.toJSON() : { type: 'Buffer', data: [...value] }
 
 /** Like `mutableCopy`, but with the JSON form of dates and bytes. */
-export const jsonCopy = (stored: unknown, onCopy?: OnCopy): unknown => withoutTypes(mutableCopy(stored, onCopy))
+export const jsonCopy = (stored: unknown, onCopy?: OnCopy): unknown => mutableCopy(stored, onCopy, jsonFormOf)
 
 /** Puts the dates and bytes of `stored` back into a snapshot's object, wherever that still has their JSON form. */
 const restoreTypes = (own: Fields, stored: Fields, base: Snapshot): void => {
@@ -32,7 +26,7 @@ const restoreTypes = (own: Fields, stored: Fields, base: Snapshot): void => {
     if (value === storedValue || !isObject(storedValue)) continue
     if (isDate(storedValue) || isBytes(storedValue)) {
       // An item that has only moved within its array is shared with the base, and must not change.
-      if (sameInOrder(value, withoutTypes(storedValue)) && !base.sources.get(own)) own[key] = storedValue
+      if (sameInOrder(value, jsonFormOf(storedValue)) && !base.sources.get(own)) own[key] = storedValue
     } else if (isObject(value)) restoreTypes(value, storedValue, base)
   }
 }

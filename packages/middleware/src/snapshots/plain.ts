@@ -104,11 +104,12 @@ const onLoss = (valueAndRemedy: string, status = 500): void => {
   )
 }
 
-/** The result has its own memory, unlike that of `Buffer.from(bytes)`, so its `buffer` holds only these bytes. */
-const toBuffer = (bytes: Uint8Array): Uint8Array => Buffer.from(new Uint8Array(bytes).buffer)
+/** A `Buffer` gets its own memory, unlike that of `Buffer.from(bytes)`, so its `buffer` holds only these bytes. */
+const withBuffer = (value: Date | Uint8Array) =>
+  types.isDate(value) ? new Date(value) : Buffer.from(new Uint8Array(value).buffer)
 
 /** Copies a stored value for the app. Bytes become a `Buffer`, which also serves an app that stored a `Uint8Array`. */
-export const appCopy = <T>(value: T, onCopy?: OnCopy): T => mutableCopy(value, onCopy, toBuffer)
+export const appCopy = <T>(value: T, onCopy?: OnCopy): T => mutableCopy(value, onCopy, withBuffer)
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)
@@ -192,7 +193,7 @@ const copyItems = (
 }
 
 /** Returns true if copying `original` would give the same values as `copy` has. False for dates and bytes. */
-const isUnchanged = (copy: unknown, original: unknown): boolean => {
+export const isUnchanged = (copy: unknown, original: unknown): boolean => {
   if (!isObject(copy)) return Object.is(copy, original)
   if (!isObject(original) || !isOrdinary(original) || !isOrdinary(copy)) return false
   if (Array.isArray(copy) || Array.isArray(original)) {

@@ -428,26 +428,28 @@ export const estimateBytes = (value: unknown, depth = 0): number => {
   )
 }
 
+type CopyTyped = (value: Date | Uint8Array) => unknown
+
+const sameType: CopyTyped = (value) => (isBytes(value) ? new Uint8Array(value) : new Date(value))
+
 /**
  * Returns a mutable copy. Invalid values are kept, and refused when the copy is written. A spread copies a frozen
  * object or array several times faster than a loop.
  * @param onCopy called with each object and array of the copy and its original
+ * @param copyTyped copies a date or bytes, perhaps to another type
  */
-export const mutableCopy = <T>(value: T, onCopy?: OnCopy, copyBytes?: (bytes: Uint8Array) => Uint8Array): T => {
+export const mutableCopy = <T>(value: T, onCopy?: OnCopy, copyTyped: CopyTyped = sameType): T => {
   if (Array.isArray(value)) {
     const items = [...value]
     for (let at = 0; at < items.length; at++)
-      if (typeof items[at] === 'object') items[at] = mutableCopy(items[at], onCopy, copyBytes)
+      if (typeof items[at] === 'object') items[at] = mutableCopy(items[at], onCopy, copyTyped)
     onCopy?.(items, value)
     return items as T
   }
-  if (!isPlainObject(value)) {
-    if (isBytes(value)) return (copyBytes?.(value) ?? new Uint8Array(value)) as T
-    return (isDate(value) ? new Date(value) : value) as T
-  }
+  if (!isPlainObject(value)) return (isBytes(value) || isDate(value) ? copyTyped(value) : value) as T
   const copy: Record<string, unknown> = { ...value }
   for (const key in copy)
-    if (typeof copy[key] === 'object' && hasKey.call(copy, key)) copy[key] = mutableCopy(copy[key], onCopy, copyBytes)
+    if (typeof copy[key] === 'object' && hasKey.call(copy, key)) copy[key] = mutableCopy(copy[key], onCopy, copyTyped)
   onCopy?.(copy, value)
   return copy as T
 }
