@@ -319,29 +319,30 @@ class LoginWorld {
   /** Checks the state after all regions have converged. */
   async #checkSettled(): Promise<void> {
     const now = this.#now
-    const listings = new Map<string, string>()
+    // This comes first, because a read of a superseded id can end its session.
+    for (const subject of SUBJECTS) await this.#compareListings(subject)
     for (const region of REGIONS) {
       const replica = this.#replica(region)!
-      for (const subject of SUBJECTS) await this.#checkListing(region, replica, subject, listings)
+      for (const subject of SUBJECTS) await this.#checkListing(region, replica, subject)
       for (const session of this.#sessions) await this.#checkSession(region, replica, session, now)
     }
   }
 
-  /**
-   * Checks that a region lists the same sessions of a subject as the first region, within the limit, and omits none.
-   */
-  async #checkListing(
-    region: string,
-    replica: Replica,
-    subject: string,
-    firstListings: Map<string, string>,
-  ): Promise<void> {
+  /** Checks that each region lists the same sessions of a subject as the first region. */
+  async #compareListings(subject: string): Promise<void> {
+    let firstListing: string | undefined
+    for (const region of REGIONS) {
+      const listedSessions = await this.#world.runUntilDone(collectSorted(this.#replica(region)!.sessionsOf(subject)))
+      const listing = listedSessions.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
+      firstListing ??= listing
+      if (firstListing !== listing)
+        this.#reportViolation('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
+    }
+  }
+
+  /** Checks that a region lists a subject's sessions within the limit, and omits none. */
+  async #checkListing(region: string, replica: Replica, subject: string): Promise<void> {
     const listedSessions = await this.#world.runUntilDone(collectSorted(replica.sessionsOf(subject)))
-    const listing = listedSessions.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
-    const firstListing = firstListings.get(subject)
-    if (firstListing === undefined) firstListings.set(subject, listing)
-    else if (firstListing !== listing)
-      this.#reportViolation('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
     const { maxPerSubject } = this.#plan.options[region]!.session!
     if (maxPerSubject !== undefined && listedSessions.length > maxPerSubject)
       this.#reportViolation('SUBJ-2', `${subject} has ${listedSessions.length} sessions in ${region}`)
