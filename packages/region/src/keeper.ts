@@ -175,6 +175,6 @@ for (const signal of IGNORED_SIGNALS) process.on(signal, () => {})
 process.on('warning', ({ code = '', name, message }: NodeJS.ErrnoException) =>
   outbox.add({ type: 'warning', code, name, message }),
 )
-// Whoever has stopped the parent may now delete or restore the directory, which an opening would create again.
+// After the parent has ended, a script may delete or restore the directory. Opening the region would create it again.
 process.once('disconnect', () => (region ? end() : process.exit(0)))
 process.once('message', (assignment: Assignment) => keep(assignment).then(() => exit(0), fail))
