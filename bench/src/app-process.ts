@@ -54,7 +54,7 @@ const pgSimpleStore = async (conString: string): Promise<Store> => {
   return store
 }
 
-/** Speeds Express up as `session()` does (ADR 60), so that no store has that advantage. */
+/** Speeds Express up as `session()` does, so that no store has that advantage. */
 const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
   // The package does not export it.
   const module = pathToFileURL(join(CHECKOUT, 'packages/express/dist/dictionary-mode.js'))

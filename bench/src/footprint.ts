@@ -90,7 +90,7 @@ const newestLog = (location: string): string | undefined =>
 
 /**
  * The steady state of a large store: one update for every second session. That spans several write buffers of LevelDB,
- * each of which makes it rewrite all rows (ADR 59), and one rewrite of the saved index (ADR 68).
+ * each of which makes it rewrite all rows, and one rewrite of the saved index.
  * @param fullBytes the updates end when LevelDB's log has this size, or at twice their number
  */
 export const updatesOfBuffers = (api: Api, location: string, sessions: number, fullBytes: number): Promise<Updates> => {

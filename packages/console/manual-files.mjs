@@ -1,6 +1,6 @@
 /**
  * Gathers the files that Docsify shows as the manual's site: the README, docs/ and a few files that they link to.
- * The site has one folder, so this also changes the links between them (ADR 113).
+ * The site has one folder, so this also changes the links between them.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Damages one file of a real directory, starts its region, and judges every session by the table of ADR 132. CI takes a
- * sample of the combinations, and `npm run test:all` takes each.
+ * Damages one file of a real directory, starts its region, and checks that no loss is silent, and that with peers, a
+ * damaged disk is no worse than an empty one. CI takes a sample of the combinations, and `npm run test:all` takes each.
  */
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'

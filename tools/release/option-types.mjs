@@ -1,4 +1,4 @@
-/** Generates interfaces with docstrings from the declared options of the compiled packages (ADR 17). */
+/** Generates interfaces with docstrings from the declared options of the compiled packages. */
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
 import { CALL_OPTIONS } from '../../packages/core/dist/api/calls.js'
 import { LIMITS } from '../../packages/core/dist/api/limits.js'
@@ -214,7 +214,7 @@ export const optionTypes = () =>
     PACKAGES.map(({ path, about, imports, tables, complete = {} }) => [
       `${path}/options.generated.ts`,
       `${[
-        [...docstring(`${about}. Each build writes them from their declarations (ADR 17).`, ''), ...imports].join('\n'),
+        [...docstring(`${about}. Each build writes them from their declarations.`, ''), ...imports].join('\n'),
         ...Object.entries(complete).map(([name, options]) => interfaceOf(name, options, true)),
         ...Object.entries(tables).map(([name, options]) => interfaceOf(name, options)),
       ].join('\n\n')}\n`,

@@ -1,5 +1,5 @@
 /**
- * The header of an export: the message of the document's first change (ADR 138).
+ * The header of an export: the message of the document's first change.
  *
  * An editor of the document can forge it. That gains nothing: a forged header only changes how the edits merge, and
  * never which fields they may change.

@@ -1,5 +1,5 @@
 /**
- * Compares the history of a document with a session's merge log, to find out whether it has been merged (ADR 138).
+ * Compares the history of a document with a session's merge log, to find out whether it has been merged.
  *
  * A change's *rank* is the epoch of its export, and then its depth: the length of the longest chain of changes that leads
  * to it. So a writer's changes have rising ranks, and the log needs only the latest one of each writer.

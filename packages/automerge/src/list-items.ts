@@ -68,7 +68,7 @@ const MAX_INDEX_DIGITS = 3
 /**
  * True if both sides have created a list in an empty field, and the session's is one that merges by item. A merge cannot
  * see the middleware's `merge`, but an array that it names is stored as elements from the start. So is any array of a
- * session that has used up its conversions (ADR 46), which is why numbers, such as coordinates, are never joined here.
+ * session that has used up its conversions, which is why numbers, such as coordinates, are never joined here.
  */
 export const joinsStoredList = (base: unknown, next: Items, stored: unknown): boolean =>
   (base === undefined || base === null) &&

@@ -1,5 +1,5 @@
 /**
- * Merges an edited export back into its session (ADR 138).
+ * Merges an edited export back into its session.
  *
  * Automerge's operations are not replayed. A merge is one `replace`, from the exported state of the document to its
  * latest one. So Sojourn's rules decide each conflict, as they do for a slow request.

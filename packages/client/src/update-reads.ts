@@ -1,5 +1,5 @@
 /**
- * The quorum reads of a client's updates (ADR 114).
+ * The quorum reads of a client's updates.
  *
  * The updates of a session wait for each other in the client. If each then took a round trip to other regions, their
  * waits would add up. But a read that *begins* after an update was made is as good as that update's own. So the client

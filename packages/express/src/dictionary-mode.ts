@@ -1,5 +1,5 @@
 /**
- * Makes it cheap to add properties to Express's requests and responses (ADR 60).
+ * Makes it cheap to add properties to Express's requests and responses.
  *
  * Express changes the prototype of both objects. Up to Node.js 22, every property that is added afterwards gives the
  * object a unique hidden class, so all inline caches miss. Objects in V8's dictionary mode share one hidden class.

@@ -1,5 +1,5 @@
 /**
- * Decides which calls of one HTTP request may overtake the waiting calls of other requests (ADR 135).
+ * Decides which calls of one HTTP request may overtake the waiting calls of other requests.
  *
  * Calls over HTTP have no sender, so they keep the order of their arrival. There are two exceptions, without which
  * updates with a function would time out in a busy session:

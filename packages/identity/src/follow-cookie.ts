@@ -1,5 +1,5 @@
 /**
- * The cookie that carries the position of a browser's last write (ADR 107). It is not the session's cookie, because
+ * The cookie that carries the position of a browser's last write. It is not the session's cookie, because
  * every write sends it, and a late response must not replace the cookie of a login. Its value starts with a part of the
  * session's handle, so that it says nothing about any other session. It opens nothing, and so is not signed.
  */

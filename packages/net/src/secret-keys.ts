@@ -1,5 +1,5 @@
 /**
- * TLS without certificates, which is the default between machines (ADR 142). Both sides derive a pre-shared key from the
+ * TLS without certificates, which is the default between machines. Both sides derive a pre-shared key from the
  * regions' secret, and TLS 1.3 authenticates them with it. Each connection still has its own key exchange, so a secret
  * that leaks later opens no recorded traffic.
  */

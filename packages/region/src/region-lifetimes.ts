@@ -1,7 +1,7 @@
 /**
  * The lifetimes that a process gives its new sessions. One without `session.idleTimeout`, such as a job, takes that of
  * the region's other processes. Only a process that has set the option publishes it in the roster, so a deploy that
- * removes it takes effect once the last old process has gone (ADR 44).
+ * removes it takes effect once the last old process has gone.
  */
 import { type Duration, exactDuration, type Lifetimes } from '@sojourn/core/internal'
 import type { ListedProcess } from './shards/fingerprints.js'

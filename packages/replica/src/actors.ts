@@ -26,7 +26,7 @@ type ActorStore = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index'
  * a new one is created, so that no change number is used twice.
  *
  * A record lists every actor that has written to it. To keep records small, a region reuses the actors of its previous
- * incarnation once it is certain that the store was neither copied nor rolled back (ADR 4).
+ * incarnation once it is certain that the store was neither copied nor rolled back.
  */
 export class Actors {
   readonly #store: ActorStore

@@ -1,6 +1,6 @@
 /**
  * Makes a Fastify reply appear sent while it waits for its save. Otherwise, Fastify would run the handler after a hook
- * that has already replied, and would reply again for a handler that does not return its reply (ADR 115).
+ * that has already replied, and would reply again for a handler that does not return its reply.
  */
 import { AsyncLocalStorage, executionAsyncResource } from 'node:async_hooks'
 import type { Http2ServerResponse } from 'node:http2'

@@ -1,4 +1,4 @@
-/** Generates the tables of options in the documentation from their declarations (ADR 17). */
+/** Generates the tables of options in the documentation from their declarations. */
 import { CLIENT_OPTIONS } from '@sojourn/client'
 import { CALL_OPTIONS, LIMITS, type Option, type Options, optionsOfGroup } from '@sojourn/core/internal'
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'

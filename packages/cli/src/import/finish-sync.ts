@@ -1,6 +1,6 @@
 /**
- * Implements `sojourn import --finish`, which does for every session what a request with `syncWith` does for one (ADR
- * 105). Afterwards, Sojourn has all changes and logouts of the old instances.
+ * Implements `sojourn import --finish`, which does for every session what a request with `syncWith` does for one.
+ * Afterwards, Sojourn has all changes and logouts of the old instances.
  *
  * The app keeps running, so the order matters. The copies are listed before the source is read, and a copy that a request
  * has synced since then is left alone. The source is read twice, because nothing may be written before it is clear that

@@ -1,5 +1,5 @@
 /**
- * The regions and replicas that adapters have opened in this process (ADR 74). Bundlers, hot reloads and tenants call
+ * The regions and replicas that adapters have opened in this process. Bundlers, hot reloads and tenants call
  * the app's `sessions` function several times, and all of these calls get the same member of the region.
  */
 

@@ -1,10 +1,10 @@
-/** The options of reads whose id this region may not know yet. By default, `get` then asks the peers (ADR 83). */
+/** The options of reads whose id this region may not know yet. By default, `get` then asks the peers. */
 
 import { isSojournError, SojournError } from '../base/errors/errors.js'
 import { addContext } from './call-context.js'
 import { UNKNOWN_WRITE } from './write-position.js'
 
-/** The call with which the middleware decides if a visitor's session may replace a cookie (ADR 36). */
+/** The call with which the middleware decides if a visitor's session may replace a cookie. */
 export interface DeadIdCall {
   /** @internal True if the id opens no session in any region, and no login can just have replaced it. */
   isDead(id: string): Promise<boolean>

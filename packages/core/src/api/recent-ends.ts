@@ -1,6 +1,6 @@
 /**
  * The `recentEnds` call, with which a process polls for sessions that have ended in any shard. Adapters use it to close
- * the sockets of those sessions (ADR 66).
+ * the sockets of those sessions.
  */
 
 import type { SessionKey } from '../crdt/record/session-id.js'

@@ -1,5 +1,5 @@
 /**
- * The protocol of the session lock, which makes the requests of one session run one at a time (ADR 50). Middleware is
+ * The protocol of the session lock, which makes the requests of one session run one at a time. Middleware is
  * the caller, and the process that runs the session's shard keeps the queue. A request identifies itself by a random
  * ticket, and makes the call `turn` with one of three steps:
  * 1. `take` polls until the lock is granted. The option `place` repeats the position that the last poll returned.

@@ -1,5 +1,5 @@
 /**
- * The cache of records, sessions, ids and cookies: a map that is bounded by count and by size (ADR 78).
+ * The cache of records, sessions, ids and cookies: a map that is bounded by count and by size.
  *
  * A new entry joins a short queue, which keeps it for the rest of its request. From there it moves to the main queue if
  * that has room. Otherwise it is dropped, unless it has come before and an entry has gone unused for `MIN_STAY_SECONDS`.

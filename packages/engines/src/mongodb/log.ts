@@ -1,6 +1,6 @@
 /**
  * An append-only log with fencing, built on unique document ids alone, because not every server that speaks MongoDB's
- * protocol updates documents atomically (ADR 32).
+ * protocol updates documents atomically.
  *
  * Each record is a document whose id encodes its position. A write inserts the next position. A new owner inserts a
  * fence at that position instead, so the previous owner's next insert fails with a duplicate key. For example,

@@ -2,7 +2,7 @@
  * One connection to the primary server of a PostgreSQL database, with settings that make commits durable.
  *
  * A pooler may run each transaction on a different server connection, which the app then reuses. Behind a pooler,
- * settings therefore last for one transaction only, and statements are not prepared by name (ADR 40).
+ * settings therefore last for one transaction only, and statements are not prepared by name.
  */
 import { rejection, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'

@@ -1,5 +1,5 @@
 /**
- * Shard leases for databases without a usable clock (ADR 32). A lease is the right of one process to run a shard.
+ * Shard leases for databases without a usable clock. A lease is the right of one process to run a shard.
  *
  * 1. Each process keeps posting a heartbeat to the database, with a counter and the shards that it has leased.
  * 2. With each post, it reads the heartbeats of the other processes.

@@ -1,5 +1,5 @@
 /**
- * Implements `store.follow`, with which a browser reads its own writes in every region (ADR 107).
+ * Implements `store.follow`, with which a browser reads its own writes in every region.
  *
  * A second cookie carries the position of the browser's last write. The store's `get` needs that cookie, but is not
  * given the request. So our wrapper around express-session records the request here, and the `get` that follows in the

@@ -1,5 +1,5 @@
 /**
- * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time (ADR 50).
+ * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time.
  *
  * The lock must be taken before express-session reads the session, but the store's `get` is not told the request. So
  * `wrapMiddleware` leaves a function in `#pendingRead` that locks and reads, and the `get` that follows calls it.

@@ -1,6 +1,6 @@
 /**
  * The steps of `SojournStore` that depend on a move from another store. The app has `adoptFrom`, or `syncWith`, or
- * neither. Even with neither, a session can have the marker of a sync that other instances still run (ADR 105).
+ * neither. Even with neither, a session can have the marker of a sync that other instances still run.
  */
 import { andThen, type Data, fieldsOf, type MaybePromise, type Session, type SessionApi } from '@sojourn/core/internal'
 import {

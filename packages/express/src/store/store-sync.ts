@@ -1,5 +1,5 @@
 /**
- * Implements `syncWith`, which keeps an app's previous store current while old and new instances run together (ADR 105).
+ * Implements `syncWith`, which keeps an app's previous store current while old and new instances run together.
  *
  * It stands between `SojournStore` and the region, so the saver logs users in and out as it always does. A write goes to
  * the previous store's *entry* first, and then to Sojourn's *copy*, whole. A read asks both in the opposite order, and

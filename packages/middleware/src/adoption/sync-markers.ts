@@ -1,5 +1,5 @@
 /**
- * Decides which of two stores is right about a session, while an app moves with `syncWith` (ADR 105). The previous
+ * Decides which of two stores is right about a session, while an app moves with `syncWith`. The previous
  * store has an *entry*, and Sojourn has a *copy*. Old instances change only the entry, instances with `syncWith` change
  * both, and instances without it change only the copy.
  *

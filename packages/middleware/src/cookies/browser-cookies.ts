@@ -4,7 +4,7 @@
  * There are two cookies, "main" and "spare". A request may arrive without the browser's current session: a login has
  * just replaced its id, or `SameSite` withheld the cookie. If such a request stores data, overwriting the main cookie
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
- * no live session (ADR 36). Only cookies that are known to be dead are replaced.
+ * no live session. Only cookies that are known to be dead are replaced.
  *
  * A cookie ends with the browser, unless the app has asked for more ({@link CookieEnd}). One that ends with its session
  * is renewed by responses. An adapter that cannot do that sets a *lasting* cookie, with the session's maximum lifetime.
@@ -37,7 +37,7 @@ const UNKNOWN_ISSUE_TIME = 0
 const LASTING_MARKER = 1
 /**
  * The marker of a cookie that ends with the browser. The cookie carries the app's choice itself, so every region
- * respects that when it gives the session a new cookie (ADR 86).
+ * respects that when it gives the session a new cookie.
  */
 const BROWSER_END_MARKER = 2
 /** The marker of a cookie that was set before the store had opened. The next response gives it the default end. */

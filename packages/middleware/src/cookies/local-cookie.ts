@@ -1,6 +1,6 @@
 /**
  * The cookie for development. Safari and supertest do not send a `Secure` cookie back to http://localhost. So outside
- * production, an app that has not configured its cookie gives such requests a plain one (ADR 86).
+ * production, an app that has not configured its cookie gives such requests a plain one.
  */
 import { headerOf, warnOnce } from '@sojourn/core/internal'
 import { isHttpLocalhost, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'

@@ -1,5 +1,5 @@
 /**
- * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends (ADR 66). A signal is tied to
+ * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends. A signal is tied to
  * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
  */
 import { type Clock, captureContext, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'

@@ -1,5 +1,5 @@
 /**
- * Stops the process's regions where the framework owns the HTTP server (ADR 74): they drain when the server stops
+ * Stops the process's regions where the framework owns the HTTP server: they drain when the server stops
  * listening, and close after its last request. The frameworks hide their server, but Node.js announces it with each
  * request. SvelteKit also emits an event at the end.
  */

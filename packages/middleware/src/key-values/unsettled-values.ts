@@ -1,5 +1,5 @@
 /**
- * Finds the values that version 0.4 may have deleted or replaced without ending their first session (ADR 109).
+ * Finds the values that version 0.4 may have deleted or replaced without ending their first session.
  *
  * That version gave every session of a key a random id. If it deleted a key whose first session had not reached its
  * region, it stored a session that only a listing finds. The releases that could run beside it have therefore left a

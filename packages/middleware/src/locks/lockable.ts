@@ -1,6 +1,6 @@
 /**
- * Implements `withLock`: takes the session's lock, reloads the session, runs a function, saves, and releases the lock
- * (ADR 50). A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
+ * Implements `withLock`: takes the session's lock, reloads the session, runs a function, saves, and releases the lock.
+ * A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { allSettled, isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'

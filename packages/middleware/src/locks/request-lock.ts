@@ -1,5 +1,5 @@
 /**
- * One request's lock on its session, so that requests of the same session run one at a time (ADR 50).
+ * One request's lock on its session, so that requests of the same session run one at a time.
  *
  * 1. The request sends a random ticket to the process that runs the session's shard (the owner), which queues it.
  * 2. It polls until its ticket is first, and then keeps renewing the ticket, so the lock of a dead process expires.

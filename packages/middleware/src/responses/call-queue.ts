@@ -1,5 +1,5 @@
 /**
- * Queues an app's calls on a Node.js response, and makes the response look as if they had been made (ADR 115).
+ * Queues an app's calls on a Node.js response, and makes the response look as if they had been made.
  *
  * Apps and frameworks decide by a response's flags: they check `headersSent` before they send an error, and
  * `writableEnded` before they write. If the flags lagged behind the calls, correct code would respond twice.

@@ -1,6 +1,6 @@
 /**
  * The saves after a response has begun. A stream can finish, fail, or be cancelled by the client, and the session is
- * compared at each of these ends (ADR 75).
+ * compared at each of these ends.
  */
 import type { ServerResponse } from 'node:http'
 import { sleep, systemClock, warnOnce } from '@sojourn/core/internal'

@@ -3,7 +3,7 @@
  *
  * One save can take several writes: a login changes the id, and then the data. QUORUM_UNMET promises that the save is
  * stored in this region, which would be untrue if that error stopped it halfway. So the error is held back until the
- * end, and the remaining writes are made locally, without another wait (ADR 114).
+ * end, and the remaining writes are made locally, without another wait.
  */
 import { andThen, isSojournError, type SojournError, type WriteOptions } from '@sojourn/core/internal'
 import type { OpenSessions, ResilientSessions } from '../store/store-calls.js'

@@ -1,6 +1,6 @@
 /**
  * Shows a session's fields through accessors until the app first uses them. That serves two purposes:
- * - A stored object or array is copied only at its first read (ADR 79). Until then, the field is *unread*: it cannot
+ * - A stored object or array is copied only at its first read. Until then, the field is *unread*: it cannot
  *   have changed, so a save need not decode, copy or compare it.
  * - The request's save can say which fields it has read and assigned (ADR 143). A proxy in the prototype chain reports
  *   the same for missing fields. The session itself is no proxy, because `structuredClone` would refuse it.

@@ -1,6 +1,6 @@
 /**
  * Counts the apps of a process that use one region or client, so that only the last of them drains it, and closes it. A
- * shop must not lose its sessions because the admin app beside it has stopped first (ADR 74).
+ * shop must not lose its sessions because the admin app beside it has stopped first.
  */
 import { isLongLived, node } from '@sojourn/core/internal'
 

@@ -1,5 +1,5 @@
 /**
- * Maps a key to its successive sessions, its generations (ADR 33). A Redis key can be set again after it was deleted,
+ * Maps a key to its successive sessions, its generations. A Redis key can be set again after it was deleted,
  * but the id of an ended session cannot be reused:
  *
  * 1. The first `SET k` creates a session with the id `key:0:k`, and `DEL k` ends it for good.

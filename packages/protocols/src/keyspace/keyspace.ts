@@ -1,5 +1,5 @@
 /**
- * Presents a region's sessions as the keys of a Redis or Memcached server (ADR 33). A server has one `Keyspace`, which
+ * Presents a region's sessions as the keys of a Redis or Memcached server. A server has one `Keyspace`, which
  * holds the state that all its connections share, whatever their protocol.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Says why this process cannot serve the sessions that other processes run (ADR 72).
+ * Says why this process cannot serve the sessions that other processes run.
  *
  * In a database, a silent owner loses its leases, so only a broken network makes a process unhealthy (`candidacy.ts`). In
  * a directory, a blocked owner keeps its shards. Nobody can take them over, so the health check names it.

@@ -1,5 +1,5 @@
 /**
- * Keeps the event loop of an overloaded app turning, by handing sessions to its requests a few at a time (ADR 72).
+ * Keeps the event loop of an overloaded app turning, by handing sessions to its requests a few at a time.
  *
  * The answer to a read starts a request's handler. Answers come from memory or in batches, so a queue of a hundred
  * requests would run in one turn of the loop. No lease is renewed meanwhile, and no other process is answered. The shards

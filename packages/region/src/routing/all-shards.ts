@@ -3,7 +3,7 @@
  * about many goes to every shard, and this file merges the results.
  *
  * The sessions of one *subject* (a user) are spread over all shards. So some calls that are one step in a replica take
- * several steps here, and must keep later calls from getting in between (ADR 42).
+ * several steps here, and must keep later calls from getting in between.
  */
 import {
   ASK_PEERS_FOR_WRITE,

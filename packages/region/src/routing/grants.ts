@@ -7,7 +7,7 @@
  * Every call on a local shard goes through {@link Grants.run}, which ensures that.
  *
  * A cache entry also expires `GRANT_MS` after the last ping of its process. Answers wait for that only if a generation
- * file is lost. In a database, there is no near cache (ADR 96).
+ * file is lost. In a database, there is no near cache.
  */
 import {
   type Call,

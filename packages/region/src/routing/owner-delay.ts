@@ -1,6 +1,5 @@
 /**
- * Measures how long the calls of other processes wait for this one, which answers only between its own request handlers
- * (ADR 96).
+ * Measures how long the calls of other processes wait for this one, which answers only between its own request handlers.
  *
  * The caller cannot measure that, because its own event loop may be busy, too. But a busy loop here delays a timer just
  * as it delays an incoming call. So while calls arrive, a timer runs at a fixed rate, and its lateness is the sample.

@@ -11,7 +11,7 @@
  * - An unconfirmed owner gets one call at a time for each session. The others wait in queues here. They also wait
  *   behind a call that may have to be sent twice to a confirmed owner, such as an update with a function.
  *
- * A call that ends many sessions is a *barrier*: it keeps its order with the calls about every session (ADR 42).
+ * A call that ends many sessions is a *barrier*: it keeps its order with the calls about every session.
  */
 import type { Call, SessionKey } from '@sojourn/core/internal'
 

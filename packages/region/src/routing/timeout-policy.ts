@@ -1,5 +1,5 @@
 /**
- * Decides how long a call waits for the owner of its shard, and says why it has failed (ADR 72).
+ * Decides how long a call waits for the owner of its shard, and says why it has failed.
  *
  * A call waits for as long as there is a reason to expect an owner: the owner is alive and merely busy, or it has died
  * and its lease will end, or another process is opening the shard. Without such a reason, waiting would only pile

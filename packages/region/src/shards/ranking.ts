@@ -1,5 +1,5 @@
 /**
- * Ranks the processes of a region, so that shards run where they are served well (ADR 102).
+ * Ranks the processes of a region, so that shards run where they are served well.
  *
  * A *taint* is a reason why a process would serve shards badly. Each process finds its own (`candidacy.ts`), and
  * tells the others. The processes with the mildest one, usually none, are the *takers*: they divide the shards between

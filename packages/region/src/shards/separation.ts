@@ -1,5 +1,5 @@
 /**
- * Decides which side is `unreachable` when calls between the processes of a region in a database fail (ADR 102). That
+ * Decides which side is `unreachable` when calls between the processes of a region in a database fail. That
  * side *yields*: it runs no shards. The sides may be unable to talk, so each applies these rules to its own knowledge:
  *
  * 1. A process without shards yields while calls to or from an owner fail.

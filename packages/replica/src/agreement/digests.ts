@@ -1,5 +1,5 @@
 /**
- * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause (ADR 14). It works like a
+ * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause. It works like a
  * Merkle tree whose nodes are *ranges*: all keys that share their first `bits` bits.
  * 1. Every heartbeat carries the *root digest*, the sum of the version hashes of all records.
  * 2. If the digests differ, the regions take turns to send the digests of the subranges of each differing range.

@@ -1,5 +1,5 @@
 /**
- * Replaces corrupt records with the peers' records (ADR 45), in two steps:
+ * Replaces corrupt records with the peers' records, in two steps:
  * 1. The record is requested from all peers, and the first answer makes it readable again.
  * 2. That answer may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have
  *    answered a read of it, which *confirms* it.

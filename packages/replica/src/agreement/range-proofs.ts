@@ -1,5 +1,5 @@
 /**
- * Proves that a peer holds the same records in ranges of keys, for `sojourn verify --with-peers` (ADR 14).
+ * Proves that a peer holds the same records in ranges of keys, for `sojourn verify --with-peers`.
  *
  * A peer answers a `digest` only about the ranges that differ. Silence proves nothing, because the peer may ignore a
  * question or truncate its answer. So we send a wrong digest for each range that we ask about, which makes the peer

@@ -57,7 +57,7 @@ interface PendingLogin {
  *
  * Only the calls of one *sender* have an order. A client sends the steps of its updates one by one, and if each waited
  * for the prior reads of other senders, those waits would add up. So a client's read or change that needs no prior read
- * overtakes the waiting reads and changes of others. It overtakes nothing else, such as a logout (ADR 135).
+ * overtakes the waiting reads and changes of others. It overtakes nothing else, such as a logout.
  */
 export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */

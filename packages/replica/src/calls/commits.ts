@@ -238,7 +238,7 @@ export class Commits {
 
   /**
    * Computes the result from a pending state, so that later calls do not overtake the read, but returns it only once
-   * the journal has that state. A crash or a full disk must not undo a write that a caller has seen (ADR 6).
+   * the journal has that state. A crash or a full disk must not undo a write that a caller has seen.
    * @param onRefused computes the result if the journal refuses the pending state
    */
   #afterJournal<T>(

@@ -1,5 +1,5 @@
 /**
- * Decides if the id in a browser's cookie is *dead*, so that a visitor's new session may take that cookie (ADR 36).
+ * Decides if the id in a browser's cookie is *dead*, so that a visitor's new session may take that cookie.
  *
  * An id that opens nothing is not always dead. A login may have replaced it a moment ago, and the browser may have the
  * new cookie by now. Or its session may live in a region that cannot be reached. In doubt, the answer is no.

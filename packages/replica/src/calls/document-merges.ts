@@ -1,4 +1,4 @@
-/** The replica's part of `mergeDocument`: a write and the entries of the merge log that record it are one commit (ADR 138). */
+/** The replica's part of `mergeDocument`: a write and the entries of the merge log that record it are one commit. */
 import type { CallContext, DecisionOrRefusal, LiveRecord } from '@sojourn/core/internal'
 import { hashMergeLog, mergeLogOf, SojournError, withMergedEntries } from '@sojourn/core/internal'
 import type { Decide } from './commits.js'

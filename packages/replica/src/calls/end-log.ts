@@ -1,6 +1,6 @@
 /**
  * A log in memory of the sessions that recently ended or expired. Apps poll it through `recentEnds` to close the
- * sockets of those sessions. It is created by the first such call (ADR 66).
+ * sockets of those sessions. It is created by the first such call.
  */
 import { MAX_RECENT_ENDS, type RecentEnds, type SessionKey } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'

@@ -158,7 +158,7 @@ export class Ends {
 
   /**
    * Stores the *end of an id* (`id-end.ts` of core), for a logout whose secret no reachable region knows. It ends the
-   * session in every region in which that secret is valid, once it arrives there (ADR 83).
+   * session in every region in which that secret is valid, once it arrives there.
    */
   async #storeIdEnd(
     { key, secret }: ResolvedId,

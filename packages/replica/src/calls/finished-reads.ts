@@ -1,5 +1,5 @@
 /**
- * Remembers the latest prior reads of each session, for the changes that a client has held back (ADR 135).
+ * Remembers the latest prior reads of each session, for the changes that a client has held back.
  *
  * A client holds back its calls while an update with a function is open. If each then made its own read, a session
  * would take one write in each round trip, and the queue would time out, including a logout at its end. But a read that

@@ -1,5 +1,5 @@
 /**
- * Per-session locks, kept in memory by the process that owns the shard (ADR 50). Each request for a lock is a *ticket*,
+ * Per-session locks, kept in memory by the process that owns the shard. Each request for a lock is a *ticket*,
  * with which the caller takes three steps: `take` until it has the lock, `keep` while it works, and then `leave`.
  *
  * Each step renews the ticket, and a dead caller's ticket expires. When the shard gets a new owner, the callers rebuild

@@ -1,6 +1,6 @@
 /**
  * Limits the logouts of unknown ids. While a peer does not answer, such an id may be one that it has issued, so its end
- * is stored for weeks (ADR 83). Anybody can make up ids, though, and must not be able to fill the store that way.
+ * is stored for weeks. Anybody can make up ids, though, and must not be able to fill the store that way.
  */
 import { DEFAULT_LIMITS, type Refusal, type SessionKey, SojournError, UNKNOWN_END_TEXT } from '@sojourn/core/internal'
 import type { ReplicaContext } from '../context.js'

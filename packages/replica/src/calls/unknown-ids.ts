@@ -1,5 +1,5 @@
 /**
- * Asks the peers about an id or a handle that opens nothing here (ADR 83).
+ * Asks the peers about an id or a handle that opens nothing here.
  *
  * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.

@@ -50,7 +50,7 @@ export class PurgeGate {
   /**
    * Returns when to check a record again, or undefined if it may be purged now.
    * @param dueAt when its purge was due
-   * @param isShortOfRoom true to end the wait, because logins come before the archive (ADR 100)
+   * @param isShortOfRoom true to end the wait, because logins come before the archive
    */
   delayedUntil(entry: Entry, dueAt: number, now: number, isShortOfRoom: boolean): number | undefined {
     if (this.#isArchived(entry)) return undefined

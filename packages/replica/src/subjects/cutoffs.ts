@@ -1,6 +1,6 @@
 /**
  * Finds the *cutoff* that ends a session: a logout of its subject, of its session at an identity provider, or of one of
- * its ids (ADR 101).
+ * its ids.
  *
  * Cutoffs stay as long as the longest session, in every shard, so they are too many to keep in memory. They are read
  * like other records, by keys that follow from the session. The index shows which of these exist, and usually none does.

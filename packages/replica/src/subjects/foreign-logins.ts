@@ -1,7 +1,7 @@
 /**
  * Notices *foreign logins*: live sessions whose subject (user) was stored under another `subjectKey`, so that no logout
  * finds them. They follow a restore or a restart with the wrong key. The
- * encrypted subject of each login proves its key, so this also works for data that has no fingerprint (ADR 76).
+ * encrypted subject of each login proves its key, so this also works for data that has no fingerprint.
  */
 import { encryptedSubjectIn, isVisible, type SessionKey, type SessionRecord, warnOnce } from '@sojourn/core/internal'
 import type { Commit } from '@sojourn/store'

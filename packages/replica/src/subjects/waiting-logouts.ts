@@ -1,5 +1,5 @@
 /**
- * Tracks the logouts that wait for a prior read, so that their sessions no longer count for their user (ADR 114).
+ * Tracks the logouts that wait for a prior read, so that their sessions no longer count for their user.
  *
  * Calls keep their order only within one session. So a login that follows such a logout would still count the old
  * session toward `session.maxPerSubject`, and would be refused or would end another device. If the login waited instead,

@@ -3,7 +3,7 @@
  *
  * The key space is divided into slices. Each region reports a digest per slice, and the slices whose digests differ are
  * compared record by record. Under load, some writes are always in flight, so the regions are never equal as a whole.
- * Each record is therefore proved separately (ADR 14): one that differs is a *suspect*, and is read again until all
+ * Each record is therefore proved separately: one that differs is a *suspect*, and is read again until all
  * regions have shown the same version of it, or the time is up.
  */
 import type { Clock } from '@sojourn/core/internal'

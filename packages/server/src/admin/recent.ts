@@ -1,6 +1,6 @@
 /**
- * Lists a region's live sessions in pages, most recently written first, for the console and `sojourn sessions --recent`
- * (ADR 51). It merges one page from each shard.
+ * Lists a region's live sessions in pages, most recently written first, for the console and `sojourn sessions --recent`.
+ * It merges one page from each shard.
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { LatestSessions, ShardCaller } from '@sojourn/region/admin'

@@ -303,7 +303,7 @@ const findCounterMismatches = function* (
 const describeAck = (op: Operation): string =>
   `and ${op.client} was answered "${op.outcome}" for ${op.kind}${op.value ? ` ${op.value}` : ''} in ${op.region} at ${op.returnedAt!.toFixed(0)} ms (level ${op.level})`
 
-/** Returns the writes that may be visible up to `until`. A refused write is never visible (ADR 6). */
+/** Returns the writes that may be visible up to `until`. A refused write is never visible. */
 export const possibleWrites = (log: SessionLog, until = Number.POSITIVE_INFINITY): Operation[] =>
   log.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
 

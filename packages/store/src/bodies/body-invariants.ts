@@ -1,4 +1,4 @@
-/** The invariants that relate a batch of split rows to the stored heads and to the log of bodies (ADR 136). */
+/** The invariants that relate a batch of split rows to the stored heads and to the log of bodies. */
 import { invariant, type RowWrite } from '@sojourn/core/internal'
 import { isBodyKey, positionOfBody } from '../records/row.js'
 import { decodeHead } from './head.js'

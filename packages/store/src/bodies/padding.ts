@@ -1,5 +1,5 @@
 /**
- * Ends the bodies in each of LevelDB's write buffers with *padding*: a dead body of the size of a table (ADR 59).
+ * Ends the bodies in each of LevelDB's write buffers with *padding*: a dead body of the size of a table.
  *
  * LevelDB moves a table to the next level without rewriting it, unless a table there overlaps it. A table that has
  * both the newest bodies and the first other rows overlaps all future bodies, so each of those would be written once or

@@ -1,5 +1,5 @@
 /**
- * The file which says that a store has lost rows (ADR 132). A repaired store looks intact, so without this file, a
+ * The file which says that a store has lost rows. A repaired store looks intact, so without this file, a
  * restart before the peers have replaced those rows would forget the loss.
  */
 import { rmSync, statSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Runs the forced compactions of all stores in this process one at a time (ADR 59).
+ * Runs the forced compactions of all stores in this process one at a time.
  *
  * LevelDB compacts in a single background thread, so several at once would be no faster. But each would wait in one of
  * the four threads of Node.js's pool, which the app needs for files, gzip and DNS.

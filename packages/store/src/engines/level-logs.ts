@@ -1,5 +1,5 @@
 /**
- * Checks LevelDB's *logs*, which hold the batches that are in no table yet, before LevelDB opens (ADR 132).
+ * Checks LevelDB's *logs*, which hold the batches that are in no table yet, before LevelDB opens.
  *
  * LevelDB skips a damaged block of a log without an error, and then deletes that log. The rows of the skipped batches
  * have their previous values again, so ended sessions are back. It also takes a truncated manifest for the trace of a

@@ -1,5 +1,5 @@
 /**
- * Watches the size of LevelDB's *manifest*, the list of its tables (ADR 59).
+ * Watches the size of LevelDB's *manifest*, the list of its tables.
  *
  * LevelDB appends to it whenever it writes or deletes a table, and an opening reads that whole history into memory.
  * Only an opening starts a new manifest, and a new diagnostic file `LOG`. So a store must reopen LevelDB now and then,

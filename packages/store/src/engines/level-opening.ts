@@ -1,5 +1,5 @@
 /**
- * Opens LevelDB, and repairs it if its files are damaged (ADR 132). If rows are lost, it first leaves a marker
+ * Opens LevelDB, and repairs it if its files are damaged. If rows are lost, it first leaves a marker
  * (`loss-marker.ts`), because the opening removes the evidence. Damaged files end up in the folder `lost`.
  */
 import { copyFileSync, existsSync, linkSync, rmSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Chooses the size of LevelDB's write buffer (ADR 59).
+ * Chooses the size of LevelDB's write buffer.
  *
  * Under a read load, LevelDB merges each full buffer into its last level. Keys are hashes, so each such merge rewrites
  * all heads and whole rows. Write amplification is therefore their ratio to the buffer, which must grow with them. The

@@ -1,5 +1,5 @@
 /**
- * Keeps a copy of the index in the rows, so that opening a store need not scan its records, even after a crash (ADR 68).
+ * Keeps a copy of the index in the rows, so that opening a store need not scan its records, even after a crash.
  *
  * The copy is a log of numbered *parts* with index entries, in which a later entry replaces an earlier one. Each batch
  * of a checkpoint writes its records, their entries and the *header* atomically, so the log always describes the rows.

@@ -1,4 +1,4 @@
-/** The invariants of a commit (ADR 136). Every write passes them, whether a call, a peer or a repair has made it. */
+/** The invariants of a commit. Every write passes them, whether a call, a peer or a repair has made it. */
 import type { LiveRecord, SessionRecord, SojournError } from '@sojourn/core/internal'
 import { checksCostlyInvariants, frontierOf, invariant } from '@sojourn/core/internal'
 

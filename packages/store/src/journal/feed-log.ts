@@ -1,6 +1,6 @@
 /**
  * The journal as peers read it. A peer that has fallen behind gets the commits that it lacks from here, so that a
- * partition costs what has changed, and not a whole record for each change (ADR 81).
+ * partition costs what has changed, and not a whole record for each change.
  *
  * Peers know their position as a sequence in the *feed* (the numbered commits), while the journal is read by the number
  * of an entry. *Offsets* connect the two: about once a second, the log records the entry at which a sequence begins.

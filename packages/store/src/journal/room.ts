@@ -1,13 +1,13 @@
 /**
- * Fits a store into the space that its storage has left (ADR 100).
+ * Fits a store into the space that its storage has left.
  *
  * *History* is the part of the journal that is kept for peers, sinks and replays after the rows have it. Fixed limits
  * cannot protect a storage that is smaller than they are, so history also gets only a share of the free space. While the
  * storage is full, the store accepts only *essential* commits, which add no data: ends, renewals, purges, and
  * deletions of fields.
  *
- * Commits of peers also get a small *reserve*, because a region that refuses one must ask that peer about every call
- * (ADR 100). Regions of equal size fill up together, so without it, the writes on their way would slow them all.
+ * Commits of peers also get a small *reserve*, because a region that refuses one must ask that peer about every call.
+ * Regions of equal size fill up together, so without it, the writes on their way would slow them all.
  */
 import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'

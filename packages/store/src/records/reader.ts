@@ -148,7 +148,7 @@ export class RecordReader {
   }
 
   /**
-   * Like {@link read}, but never returns a state that is not in the journal yet (ADR 6).
+   * Like {@link read}, but never returns a state that is not in the journal yet.
    * @throws STORE_FAILED, STORE_FENCED
    */
   readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
@@ -181,7 +181,7 @@ export class RecordReader {
   }
 
   /**
-   * Returns the state in the journal, ignoring pending commits, which the disk may still refuse (ADR 6).
+   * Returns the state in the journal, ignoring pending commits, which the disk may still refuse.
    * @throws STORE_FAILED
    */
   journaled(key: SessionKey): MaybePromise<JournaledRead> {

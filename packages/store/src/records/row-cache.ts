@@ -1,5 +1,5 @@
 /**
- * A write-back cache of rows (ADR 78). They stay encoded: that takes a third of a decoded session's memory, and an owner
+ * A write-back cache of rows. They stay encoded: that takes a third of a decoded session's memory, and an owner
  * sends other processes bytes anyway.
  * - A *changed* row is in the journal, and waits for a checkpoint. It is never dropped.
  * - A *clean* row is also in the engine. It saves a query, or a search in LevelDB.

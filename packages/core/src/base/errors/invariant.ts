@@ -1,5 +1,5 @@
 /**
- * Checks a condition at the place where it must hold (ADR 136). Checkers that judge a run from outside can miss a bug,
+ * Checks a condition at the place where it must hold. Checkers that judge a run from outside can miss a bug,
  * because another mechanism, such as anti-entropy, repairs its damage before they look.
  *
  * Tests and the simulator *watch* the invariants, and fail at a violation. Without a watcher, the first violation of each

@@ -1,5 +1,5 @@
 /**
- * The option `memory`: one budget for the caches and buffers of a process (ADR 78). A limit that is declared with
+ * The option `memory`: one budget for the caches and buffers of a process. A limit that is declared with
  * `budgeted` has its declared default at `FULL_BUDGET`, and otherwise a proportional one.
  */
 import { warnOnce } from '../errors/warning.js'

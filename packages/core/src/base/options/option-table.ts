@@ -1,6 +1,6 @@
 /**
  * Functions for declaring an option once, with its name, rule, default and description. Its type, validation,
- * environment variable, flag, help and documentation are all derived from that declaration (ADR 17).
+ * environment variable, flag, help and documentation are all derived from that declaration.
  */
 
 import { BUDGET_RULE, budgetOf, FULL_BUDGET, type Size } from './memory.js'

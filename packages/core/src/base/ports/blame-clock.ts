@@ -1,5 +1,5 @@
 /**
- * The clock by which a process judges the silence of others (ADR 72). It stands still while the event loop is blocked.
+ * The clock by which a process judges the silence of others. It stands still while the event loop is blocked.
  *
  * By the real clock, a process that has been busy for ten seconds finds that its database and all other processes have
  * been silent for ten seconds, while their answers lie unread in its sockets. So this clock runs a timer, and leaves

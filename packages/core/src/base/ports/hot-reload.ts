@@ -1,6 +1,6 @@
 /**
  * `bun --hot` evaluates all modules again at each save, including ours, so a new copy of the middleware calls the region
- * that the first copy has opened (ADR 74). These functions share the state that both need. Elsewhere, they do nothing.
+ * that the first copy has opened. These functions share the state that both need. Elsewhere, they do nothing.
  */
 import { VERSION } from '../build.js'
 import { node } from './platform.js'

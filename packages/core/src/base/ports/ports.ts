@@ -112,11 +112,11 @@ export interface Rows {
   freeBytes?(): number | undefined
   /** Sets how many bytes of writes an engine may buffer in memory: `limits.maxWriteBufferBytes`. */
   limitBuffer?(maxBytes: number): void
-  /** @internal Sets the further bytes that the buffer of a directory with split rows may take (ADR 59). */
+  /** @internal Sets the further bytes that the buffer of a directory with split rows may take. */
   lendToBuffer?(bytes: number): void
   /** The memory that the engine's buffers take now, in bytes. */
   bufferBytes?(): number
-  /** @internal Set for a directory. The store then splits large rows into heads and bodies (ADR 59). */
+  /** @internal Set for a directory. The store then splits large rows into heads and bodies. */
   readonly local?: LocalRows | undefined
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lets a request pay only for the fields that it uses (ADR 79). The top level of a session's data may hold getters, which
+ * Lets a request pay only for the fields that it uses. The top level of a session's data may hold getters, which
  * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
  * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link DeferredValue} behind its getter.
  */

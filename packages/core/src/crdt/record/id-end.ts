@@ -1,6 +1,6 @@
 /**
  * The *end of an id* is a logout with a secret that its region did not know, while it could not ask every other region.
- * It ends the session wherever that secret is valid (ADR 83).
+ * It ends the session wherever that secret is valid.
  *
  * It is stored as a {@link Cutoff}, so that it is replicated and purged like one. Its scope is the hash of
  * the secret. Its one exception names the session, and the latest login that the region knew.

@@ -150,7 +150,7 @@ export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadlin
 /**
  * Repairs a lost change of the idle timeout. If one region changes the timeout while another renews with the old one,
  * the later renewal wins the merge and undoes the change. This returns a renewal that restores it, or undefined if none
- * is needed. It is a separate write, so that the merge rule stays the same in every version (ADR 5).
+ * is needed. It is a separate write, so that the merge rule stays the same in every version.
  */
 export const restoreIdleTimeout = (
   before: IdleDeadline,

@@ -10,13 +10,13 @@ export const MAX_SID_CHARS = 512
 export const MAX_SUBJECT_CHARS = 256
 
 /**
- * When a deleted Redis or Memcached key is set again, its new session is found through a subject with this prefix (ADR
- * 33). Such a subject is not a user, so it needs no `subjectKey`.
+ * When a deleted Redis or Memcached key is set again, its new session is found through a subject with this prefix.
+ * Such a subject is not a user, so it needs no `subjectKey`.
  */
 export const KEY_SUBJECT = '\0key:'
 
 /**
- * The sessions of unstorage's and Better Auth's keys have ids that end with this and a digit (ADR 109). Anybody who
+ * The sessions of unstorage's and Better Auth's keys have ids that end with this and a digit. Anybody who
  * knows a key can compute such an id, so no cookie may present one.
  */
 export const KEY_DEVICE_PREFIX = 'sojourn-key-'

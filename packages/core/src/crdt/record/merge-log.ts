@@ -1,5 +1,5 @@
 /**
- * A session's *merge log* says which changes of Automerge documents `mergeDocument` has applied to it (ADR 138).
+ * A session's *merge log* says which changes of Automerge documents `mergeDocument` has applied to it.
  *
  * It has one entry for each writer of a document. An entry is the *rank* of that writer's latest merged change, followed
  * by a hash that names the writer. Only the highest entries are kept. A log is written as hex digits, with the highest

@@ -1,7 +1,7 @@
 /**
  * The part of a record that holds the order of its keys (document/order): the time of the write that last changed the
  * order, and then the order. The time is big endian and comes first. So the later write has the larger bytes, and wins
- * like any other optional part (ADR 85).
+ * like any other optional part.
  */
 
 import { textOfBytes } from '../../base/encoding/bytes.js'

@@ -1,5 +1,5 @@
 /**
- * Reopens the session of a key of unstorage or Better Auth (ADR 109). Such a key lives for as long as its app sets it,
+ * Reopens the session of a key of unstorage or Better Auth. Such a key lives for as long as its app sets it,
  * and can be set again after it has expired. Copying it to a new session would lose the concurrent changes of other
  * regions, so its record gets a new lifetime instead. An ended session is never reopened.
  */

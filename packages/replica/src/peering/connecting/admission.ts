@@ -1,5 +1,5 @@
 /**
- * Decides which store may link as a region (ADR 97). The secret cannot decide that, because a *clone* of a region, such
+ * Decides which store may link as a region. The secret cannot decide that, because a *clone* of a region, such
  * as staging, inherits it. A clone does not inherit the region's address in our `peers`, so there are three rules:
  *
  * 1. Of two stores that claim a name, the one that answers at the address wins. Otherwise, the one that linked first.

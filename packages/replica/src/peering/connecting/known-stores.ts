@@ -1,5 +1,5 @@
 /**
- * Remembers, across restarts, which stores have linked as each peer, and which are clones of it (ADR 97).
+ * Remembers, across restarts, which stores have linked as each peer, and which are clones of it.
  *
  * An id in the store would not tell them apart, because a dump has it, too. But each run of a store has a new *feed*,
  * and a hello lists the feeds of the earlier runs. So a store that was noted in one run is recognized in the later ones.

@@ -1,7 +1,7 @@
 /**
- * Remembers the logouts of peers that our storage has refused (ADR 100): ends, cutoffs, and new logins or secrets, which
+ * Remembers the logouts of peers that our storage has refused: ends, cutoffs, and new logins or secrets, which
  * retire an id. Their sessions must not be served. They must not be shown as ended either, because a restart would take
- * that back (ADR 6). So calls about them fail, until the storage has the logout.
+ * that back. So calls about them fail, until the storage has the logout.
  */
 import type { Cutoff, Identity, LiveRecord, Refusal, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { SojournError, sameIdentity } from '@sojourn/core/internal'

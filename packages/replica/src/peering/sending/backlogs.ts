@@ -12,7 +12,7 @@ import type { ReplicationProgress } from '../sync/replication-progress.js'
 
 /**
  * A transfer of whole records, for a peer that lacks commits which the journal no longer has. Its end is fixed when it
- * begins, or it would never reach the end of a busy feed (ADR 81).
+ * begins, or it would never reach the end of a busy feed.
  */
 export interface Scan {
   /** The scan has the records whose last commit is after `from`, and not after `end`. */

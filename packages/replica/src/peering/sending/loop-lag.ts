@@ -1,5 +1,5 @@
 /**
- * Measures for how long a frame may lie unread in this process, because its event loop is busy (ADR 72).
+ * Measures for how long a frame may lie unread in this process, because its event loop is busy.
  *
  * That time lengthens a round trip just as a queue in the network does, but it calls for a larger window, not a smaller
  * one. A turn of the loop can be much shorter than a tick of the clock for blame, so this class has a faster timer. It

@@ -1,6 +1,6 @@
 /**
  * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer, from the
- * first of three sources that reaches back to the peer's position (ADR 81):
+ * first of three sources that reaches back to the peer's position:
  * 1. the *tail*, the end of the journal that is kept in memory;
  * 2. the journal in the storage, which has the same deltas;
  * 3. a *scan*, which sends each changed record once and whole. The writes since its start follow as deltas.

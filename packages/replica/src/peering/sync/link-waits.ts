@@ -1,5 +1,5 @@
 /**
- * Lets calls wait for a link that is about to open (ADR 95).
+ * Lets calls wait for a link that is about to open.
  *
  * After a start or a pause, every call waits briefly for a first link. The loss of a link makes only those calls wait
  * that need the peer. Otherwise, one region's failure would stall all others. Times are monotonic.

@@ -1,6 +1,6 @@
 /**
  * Judges whether a peer without a link is *relayed*: a third region is linked with both sides, and passes their writes
- * and acknowledgements on (ADR 99).
+ * and acknowledgements on.
  *
  * Acknowledgements alone cannot show that, because an idle peer sends none, just like a dead one. But each heartbeat
  * lists the feeds that its sender receives directly, and a region sends one as soon as that list changes.

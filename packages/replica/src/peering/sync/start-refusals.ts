@@ -1,5 +1,5 @@
 /**
- * Notices that all peers refuse a shard at its start, as they do after a restart with a wrong secret (ADR 28).
+ * Notices that all peers refuse a shard at its start, as they do after a restart with a wrong secret.
  *
  * The peers then run, and have taken over the region's clients, whose logouts cannot arrive here. So the shard is stale,
  * and sends new clients after them. That is decided once, and only a link takes it back. If the answer followed the

@@ -1,5 +1,5 @@
 /**
- * The *sync state* of a shard with one peer, as a pure state machine (ADR 95). It says whether calls must ask that
+ * The *sync state* of a shard with one peer, as a pure state machine. It says whether calls must ask that
  * peer, and whether anything may wait for it.
  *
  *                 linked            reached

@@ -1,5 +1,5 @@
 /**
- * Knows whether this replica lags behind its peers (ADR 95).
+ * Knows whether this replica lags behind its peers.
  *
  * A replica answers from its own store. After a start or a network partition, that store may lack logouts, and
  * an open link alone does not say when they have arrived. But waiting for every peer would let one region's failure
@@ -78,7 +78,7 @@ export class SyncTracker {
   #returnWait: ReturnWait
   /** True from {@link onAway} until {@link onReturn}. */
   #isAway = false
-  /** The store's loss of rows, until a peer has replaced them. Meanwhile, the shard counts as empty (ADR 132). */
+  /** The store's loss of rows, until a peer has replaced them. Meanwhile, the shard counts as empty. */
   #rowLoss: RowLoss | undefined
   /** True once a peer has refused our name, until none does. It spares calls the look at each peer. */
   #mayBeShutOut = false

@@ -1,5 +1,5 @@
 /**
- * Converts a stored array into a list, the layout in which elements merge one by one (list.ts, ADR 46).
+ * Converts a stored array into a list, the layout in which elements merge one by one (list.ts).
  *
  * An array is stored as one value until its first edit. Then a special change, the conversion, adds a list under the
  * same key. Its actor (writer id) is derived from the array, so regions that convert concurrently write the same

@@ -1,5 +1,5 @@
 /**
- * The layout of a list, which is how a document stores an array whose elements merge one by one (ADR 46).
+ * The layout of a list, which is how a document stores an array whose elements merge one by one.
  *
  * A list is a map with a tag under the empty key, and one map for each element under the element's id:
  *

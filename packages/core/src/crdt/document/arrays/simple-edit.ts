@@ -1,7 +1,7 @@
 /**
  * Recognizes the array edits that merge with concurrent ones even without the `merge` option: adding at one end,
  * removing items, and changing one item. After any other edit, such as a sort, diff.ts writes the array as one value,
- * because merging it could give a result that no order of the requests would give (ADR 46).
+ * because merging it could give a result that no order of the requests would give.
  */
 
 import { isInteger } from '../automerge/op.js'

@@ -39,7 +39,7 @@ const findList = (preamble: Preamble, { within }: ListEdit, path: readonly strin
   orGiveUp(!map || (map.hasNoRivals && (within?.({ counter: map.counter, actor: actors[map.actor]!.id }) ?? true)))
   cursor.at = opsAt
   const first = readOp(preamble)
-  // An array that was converted to a list (ADR 46) has two operations: the array's own, and then the list's.
+  // An array that was converted to a list has two operations: the array's own, and then the list's.
   if (count > 1) cursor.skipContent(first.type)
   const list = count === 1 ? first : readOp(preamble)
   const isConvertedArray = count === 2 && isConversion(list) && !isConversion(first)

@@ -4,7 +4,7 @@
  *
  * The general path (codec.ts, view.ts) builds every operation in memory, and then the view from those. But most
  * requests use only one or two fields. So top-level scalars are read at once, and each top-level object or array only
- * at its first use (ADR 79). A field with concurrent values takes the general path, which gives the same result.
+ * at its first use. A field with concurrent values takes the general path, which gives the same result.
  *
  * A client gets the bytes from a socket, so malformed ones must fail quickly. Any failure here leads to the general
  * path, which validates the bytes and names the fault.
@@ -224,7 +224,7 @@ class ViewReader extends DocumentCursor {
   }
 
   /**
-   * Reads the value of a field that has one operation. It also reads an array that was converted to a list (ADR 46),
+   * Reads the value of a field that has one operation. It also reads an array that was converted to a list,
    * which has two: the array's own, and then the list's.
    */
   #register(order: KeyOrder): Value {

@@ -1,5 +1,5 @@
 /**
- * The order of the keys in a value: those of an object, and those of everything inside it (ADR 85).
+ * The order of the keys in a value: those of an object, and those of everything inside it.
  *
  * A document has no such order, because regions receive the same keys in different orders. So a record stores it beside
  * the document, as a tree with the shape of the data. A node *names* the first keys of an object by short hashes, and
