@@ -1,5 +1,5 @@
 # Three images: `server` (the replica of a region, and the command line), `shop` (the demo app that is its client),
-# and `app` (the app of docs/integrations/postgres.md, which needs no server).
+# and `app` (the app of docs/operations/databases.md, which needs no server).
 #
 #   docker build -t sojourn .                    the server
 #   docker build -t sojourn-shop --target shop .
@@ -26,7 +26,7 @@ COPY demo demo
 COPY tools/release tools/release
 # The demo page links to the manual, whose site is made of these files.
 COPY README.md ARCHITECTURE.md SPEC.md CHANGELOG.md docker-compose.yml docker-compose.scale.yml ./
-COPY bench/README.md bench/details.md bench/
+COPY bench/README.md bench/
 COPY deploy/observability/alerts.yml deploy/observability/
 COPY docs docs
 # The commit that `sojourn --version` names: docker build --build-arg SOJOURN_COMMIT=$(git rev-parse HEAD) .

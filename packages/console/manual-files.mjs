@@ -10,17 +10,8 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The table of all pages. */
 const INDEX = 'docs/README.md'
-/** The rest of the specification. SPEC.md lists these pages, and the sidebar and the search leave them out. */
-const RULES = 'docs/internals/rules'
-const FOLDERS = [
-  'docs/guide',
-  'docs/integrations',
-  'docs/reference',
-  'docs/reference/frameworks',
-  'docs/internals',
-  RULES,
-  'docs/pictures',
-]
+/** The site shows every folder of docs/ but this one, whose records are for contributors. */
+const DECISIONS = 'docs/adr'
 /**
  * The files outside those folders that the site shows, with their names there. The search leaves them out, so that it
  * leads to the manual's pages. The Dockerfile must copy them.
@@ -31,7 +22,6 @@ const APPENDICES = {
   'SPEC.md': 'specification.md',
   'CHANGELOG.md': 'changelog.md',
   'bench/README.md': 'benchmarks.md',
-  'bench/details.md': 'more-benchmarks.md',
   'docker-compose.yml': 'docker-compose.md',
   'docker-compose.scale.yml': 'docker-compose-scale.md',
   'deploy/observability/alerts.yml': 'alerts.md',
@@ -43,16 +33,22 @@ const LINK = /\[([^[\]]+)\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)/g
 
 const read = (path) => readFileSync(join(ROOT, path))
 
+const listFolders = () =>
+  readdirSync(join(ROOT, 'docs'), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) => `docs/${name}`)
+    .filter((folder) => folder !== DECISIONS)
+
 const listFiles = () => [
   'README.md',
   ...Object.keys(APPENDICES),
-  ...FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`)).filter((path) =>
-    INCLUDED.test(path),
-  ),
+  ...listFolders()
+    .flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
+    .filter((path) => INCLUDED.test(path)),
 ]
 
-/** `docs/reference/frameworks/koa.md` becomes `frameworks-koa.md`. */
-const siteNameOf = (path) => APPENDICES[path] ?? path.replace(/^docs\/\w+\//, '').replace('/', '-')
+/** `docs/guide/expiry.md` becomes `expiry.md`, so two pages must not have the same name. */
+const siteNameOf = (path) => APPENDICES[path] ?? posix.basename(path)
 
 const routeOf = (path) => `/${siteNameOf(path).replace(/(README)?\.md$/, '')}`
 
@@ -99,14 +95,14 @@ const sidebarOf = (files) => {
 /** The files on which the site depends. A folder changes when a page is added. */
 export const manualSources = () => [
   fileURLToPath(import.meta.url),
-  ...[...FOLDERS, ...listFiles()].map((path) => join(ROOT, path)),
+  ...['docs', ...listFolders(), ...listFiles()].map((path) => join(ROOT, path)),
 ]
 
 /** The Vite plugin that adds these files to the site's bundle. */
 export const manualFiles = () => {
   const files = listFiles()
   const pages = files.filter(isPage)
-  const searchedRoutes = pages.filter((path) => !(path in APPENDICES || path.startsWith(RULES))).map(routeOf)
+  const searchedRoutes = pages.filter((path) => !(path in APPENDICES)).map(routeOf)
   return {
     name: 'manual-files',
     config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), searchedRoutes } } }),

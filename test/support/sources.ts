@@ -38,6 +38,15 @@ export const filesBelow = (folder: string, ending: string): string[] =>
     .filter((path) => !path.includes('/dist/') && !path.includes('node_modules'))
     .sort()
 
+/** The folders of the repository that can hold pages. Others, such as `lib` and `data`, hold what a command has made. */
+const FOLDERS = ['.github', 'bench', 'demo', 'deploy', 'docs', 'examples', 'packages', 'test', 'tools']
+
+/** Every Markdown file of the repository. It does not ask git, because the tests also run in a copy without history. */
+export const markdownFiles = (): string[] => [
+  ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
+  ...FOLDERS.flatMap((folder) => filesBelow(folder, '.md')),
+]
+
 /** The sources of all packages, without their tests. */
 export const sourceFiles = (): string[] => filesBelow('packages', '.ts').filter((path) => !path.includes('/test/'))
 

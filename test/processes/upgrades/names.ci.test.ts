@@ -1,10 +1,13 @@
 /** The names that a program takes from the previous release's pages still exist. `samples.full.test.ts` runs the code. */
 import { expect, it } from 'vitest'
 import { compile } from '#support/pages/compiled.js'
-import { ENTRY_POINTS, USER_PAGES } from '#support/pages/user-pages.js'
+import { ENTRY_POINTS } from '#support/pages/user-pages.js'
 import { hasPreviousRelease, PREVIOUS_RELEASE } from '#support/processes/previous-release.js'
 import { output } from '#support/processes/program.js'
 import { ROOT } from '#support/sources.js'
+
+/** The previous release's pages for users, whatever its folders were called. */
+const PREVIOUS_PAGES = ['README.md', 'examples', 'docs', ':!docs/adr', ':!docs/internals']
 
 /** An import, a `require`, or a type in a comment, each with its names and its entry point. */
 const IMPORTS = [
@@ -30,7 +33,7 @@ const REMOVED_ON_PURPOSE: readonly string[] = []
 it.skipIf(!(await hasPreviousRelease()))(
   "[UPGRADE-2] every entry point, value and type that the previous release's pages import still exists",
   async () => {
-    const pages = await output('git', ['grep', '-hI', '', PREVIOUS_RELEASE, '--', ...USER_PAGES], { cwd: ROOT })
+    const pages = await output('git', ['grep', '-hI', '', PREVIOUS_RELEASE, '--', ...PREVIOUS_PAGES], { cwd: ROOT })
     const entryPoints = new Set(pages.match(/(?<=['`])sojourn\/[\w-]+(?=['`])/g))
     expect(ENTRY_POINTS).toEqual(expect.arrayContaining([...entryPoints]))
 

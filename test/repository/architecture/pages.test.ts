@@ -2,18 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { PAGES, snippetsOfPage } from '#support/pages/snippets.js'
-import { filesBelow, ROOT } from '#support/sources.js'
-
-const ALL = [
-  ...PAGES,
-  'ARCHITECTURE.md',
-  'SECURITY.md',
-  'CONTRIBUTING.md',
-  'test/convergence/README.md',
-  'test/nemesis/README.md',
-  ...filesBelow('examples', 'README.md'),
-]
+import { snippetsOfPage } from '#support/pages/snippets.js'
+import { markdownFiles, ROOT } from '#support/sources.js'
 
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 
@@ -25,18 +15,8 @@ const anchorOf = (heading: string): string =>
     .replace(/[^\p{L}\p{N} _-]/gu, '')
     .replace(/ /g, '-')
 
-const LINKING = [
-  ...ALL,
-  'SPEC.md',
-  'CHANGELOG.md',
-  'bench/details.md',
-  ...filesBelow('docs/adr', '.md'),
-  ...['packages', 'deploy', 'bench'].flatMap((folder) => filesBelow(folder, 'README.md')),
-  ...filesBelow('packages', 'ARCHITECTURE.md'),
-]
-
 describe('[README-5] links', () => {
-  it.each(LINKING)('every link in %s has an existing target', (page) => {
+  it.each(markdownFiles())('every link in %s has an existing target', (page) => {
     const text = read(page).replace(/^```[\s\S]*?^```$/gm, '')
     const targets = [...text.matchAll(/\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"/g)].map(
       ([, link, source]) => link ?? source!,

@@ -2,7 +2,7 @@
 import { readSource } from '../sources.js'
 
 /** The files and folders whose code keeps working in the next release. */
-export const USER_PAGES = ['README.md', 'docs/guide', 'docs/reference', 'docs/integrations', 'examples']
+export const USER_PAGES = ['README.md', 'docs/guide', 'docs/operations', 'docs/reference', 'examples']
 
 /** The entry points of the top manifest, by the names that an app imports. */
 export const ENTRY_POINTS = Object.keys(JSON.parse(readSource('package.json').text).exports).flatMap((path) =>

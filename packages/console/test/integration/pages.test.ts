@@ -1,5 +1,6 @@
 /** The static files of the demo, the console and the manual: size, compression, paths and links. */
 import { readdirSync, statSync } from 'node:fs'
+import { basename } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { pageAnswer } from '@sojourn/console'
@@ -60,26 +61,26 @@ it("[DEMO-9] the demo's other topics add less than 10 kB with Brotli", () => {
   expect(names.reduce((bytes, name) => bytes + statSync(new URL(name, folder)).size, 0)).toBeLessThan(10_000)
 })
 
-it('[DEMO-5] each page is served, and listed once: by the index and the sidebar, or by the specification', () => {
+it('[DEMO-5] each page is served under its own name, and the sidebar lists it once', () => {
   const read = (name: string) => (pageAnswer(`/manual/${name}.md`, 'br') as { text: string }).text
-  const listed = [
-    ...read('_sidebar').matchAll(/\]\(\/(.*)\)/g),
-    ...read('specification').matchAll(/href="#\/(rules-[\w-]+)"/g),
-  ].map(([, name]) => name!)
-  const pages = ['docs/guide', 'docs/integrations', 'docs/reference', 'docs/internals'].flatMap((folder) =>
-    filesBelow(folder, '.md').map((path) => path.slice(folder.length + 1, -'.md'.length).replace('/', '-')),
-  )
-  // A page that has moved leaves a link of the same name behind.
-  expect(listed.sort()).toEqual([...new Set(pages), 'architecture', 'specification', 'changelog'].sort())
+  const listed = [...read('_sidebar').matchAll(/\]\(\/(.*)\)/g)].map(([, name]) => name!)
+  const pages = filesBelow('docs', '.md')
+    .filter((path) => !/^docs\/(adr\/|README)/.test(path))
+    .map((path) => basename(path, '.md'))
+  expect(listed.sort()).toEqual([...pages, 'architecture', 'benchmarks', 'changelog', 'specification'].sort())
+  expect(new Set(listed).size).toBe(listed.length)
   for (const name of listed) expect(read(name)).toMatch(/^# /)
 })
 
-it.each(['console', 'demo'])('[DEMO-5] the manual serves the screenshots of the %s as WebP', async (page) => {
-  const { text } = pageAnswer(`/manual/${page}.md`) as { text: string }
-  const pictures = text.match(/(?<=<img src=")[^"]+/g) ?? []
-  expect(pictures).not.toEqual([])
-  for (const name of pictures) {
-    const { type, stream } = pageAnswer(`/manual/${name}`, 'br') as { type: string; stream: AsyncIterable<Buffer> }
-    expect([type, (await buffer(stream)).toString('latin1', 8, 12)]).toEqual(['image/webp', 'WEBP'])
-  }
-})
+it.each(['monitoring', 'getting-started'])(
+  '[DEMO-5] the manual serves the screenshots of the page %s as WebP',
+  async (page) => {
+    const { text } = pageAnswer(`/manual/${page}.md`) as { text: string }
+    const pictures = text.match(/(?<=<img src=")[^"]+/g) ?? []
+    expect(pictures).not.toEqual([])
+    for (const name of pictures) {
+      const { type, stream } = pageAnswer(`/manual/${name}`, 'br') as { type: string; stream: AsyncIterable<Buffer> }
+      expect([type, (await buffer(stream)).toString('latin1', 8, 12)]).toEqual(['image/webp', 'WEBP'])
+    }
+  },
+)
