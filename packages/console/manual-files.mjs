@@ -1,6 +1,9 @@
 /**
  * Gathers the files that Docsify shows as the manual's site: the README, docs/ and a few files that they link to.
  * The site has one folder, so this also changes the links between them.
+ *
+ * Docsify renders the pages in the browser, so the build only copies them. Every clone and image builds this site, and
+ * a generator such as VitePress would add 100 MB to each install.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'

@@ -1,5 +1,9 @@
 /**
  * The Vite configuration of the console, the demo and the manual. `--mode` selects one, and `npm run build` builds all.
+ *
+ * The demo bundles the real replica, because an animation would prove nothing. Node.js's modules are replaced at build
+ * time (`web/demo/platform`), because an abstraction over `Buffer` and hashing would slow every hot path of the
+ * product.
  * @example npx vite build -c packages/console/vite.config.mjs --mode demo --watch
  */
 import { readFileSync, writeFileSync } from 'node:fs'

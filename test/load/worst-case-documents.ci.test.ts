@@ -88,7 +88,7 @@ describe('worst-case documents', () => {
     expect(cpuMs() - before).toBeLessThan(8_000)
   })
 
-  // Regression: one change took 17 s to find the values that it overwrites.
+  // A separate search for each overwritten value would take many seconds.
   test('[HOST-9] a change that refers to many of the 100,000 concurrent values of one field is applied quickly', () => {
     const fold = received({ n: upTo(100_000).map((at) => scalar(at + 1, 1)) })
     const preds = upTo(16_000).map((at) => ({ counter: 80_001 + at, actor: A }))

@@ -5,7 +5,8 @@
  * them can fire although nothing is wrong. Raising each by its option would miss those that have none, and those of the
  * next test. So every timer of a second or more is made too long to fire before the test's own deadline. A quick test
  * that is about a timeout uses virtual time, or a short timeout and a peer that never answers. A test that waits for a
- * real timer of the product hangs here, and belongs in a file of CI's tier. One that sets such a timer itself is told so.
+ * real timer of the product hangs here, and belongs in a file of CI's tier. One that sets such a timer itself is told
+ * so. Running a failed test again is no alternative, because that hides races.
  */
 import timers from 'node:timers'
 

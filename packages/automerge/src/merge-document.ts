@@ -2,7 +2,9 @@
  * Merges an edited export back into its session.
  *
  * Automerge's operations are not replayed. A merge is one `replace`, from the exported state of the document to its
- * latest one. So Sojourn's rules decide each conflict, as they do for a slow request.
+ * latest one. So Sojourn's rules decide each conflict, as they do for a slow request. A session keeps no history, and
+ * its lists are maps, so those operations would have nothing to refer to. A `replace` also gets the limits, quorums and
+ * events of every write, and no untrusted change reaches a region.
  */
 import type { Doc } from '@automerge/automerge'
 import type { AnyData, ReplaceOptions, Session, SessionApi } from '@sojourn/core'

@@ -1,6 +1,10 @@
 /**
  * The order in which a client prefers its servers, as one pure function for both transports. It drops no
  * address, so a client never refuses the last server that answers.
+ *
+ * It prefers the nearest server that has the writes of the current one, and is not *impaired*. Servers judge themselves
+ * (`shard-probe.ts` of the replica), so all clients agree. A server is not impaired merely because it has no links: in
+ * a plain partition, its clients would leave their latest logins and logouts behind.
  */
 
 /**

@@ -3,6 +3,7 @@
  *
  * Express changes the prototype of both objects. Up to Node.js 22, every property that is added afterwards gives the
  * object a unique hidden class, so all inline caches miss. Objects in V8's dictionary mode share one hidden class.
+ * Putting our members on Express's prototypes instead would change apps and routes that have no sessions.
  */
 
 /** True up to Node.js 22. From Node.js 24 on, dictionary mode is the slower choice. */

@@ -2,6 +2,9 @@
  * TLS without certificates, which is the default between machines. Both sides derive a pre-shared key from the
  * regions' secret, and TLS 1.3 authenticates them with it. Each connection still has its own key exchange, so a secret
  * that leaks later opens no recorded traffic.
+ *
+ * Certificates would need a private authority, files on each machine and renewals. But the key does not tell regions
+ * apart, and anybody who records a handshake can test guesses of the secret, which must therefore be long.
  */
 import { hkdfSync } from 'node:crypto'
 import { refuseOption, SojournError } from '@sojourn/core/internal'

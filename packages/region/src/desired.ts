@@ -1,4 +1,9 @@
-/** Holds the peers, keys and isolation that the app has set at run time, and applies them to each shard that opens. */
+/**
+ * Holds the peers, keys and isolation that the app has set at run time, and applies them to each shard that opens.
+ *
+ * The process keeps a desired state, because a call that acted only on the open shards would miss those that are paused
+ * or changing their owner. A rekey must not miss one: the operator destroys the old key afterwards.
+ */
 import { isSojournError, SojournError, sleep } from '@sojourn/core/internal'
 import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/replica'
 import { fetchKeys, isKeyProvider } from './fetched-keys.js'

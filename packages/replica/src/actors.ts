@@ -1,6 +1,10 @@
 /**
  * Chooses the actor for the next change of a record. An *actor* is the author id under which a record's document (a
  * CRDT) numbers its changes. An *incarnation* is one run of a store, from open to close.
+ *
+ * If an actor used one number for two changes, the regions would differ for ever. So one actor for each region is not
+ * enough: a restored disk has forgotten its last numbers. No actor is ever dropped from a record, because the
+ * overwritten values of an old replica would then look new.
  */
 import type { ActorId, Decision, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, frontierOf, KEY_BYTES } from '@sojourn/core/internal'

@@ -1,4 +1,9 @@
-/** The runner of the nemesis: picks a scenario, reads its flags, plays it, and turns its verdict into an exit code. */
+/**
+ * The runner of the nemesis: picks a scenario, reads its flags, plays it, and turns its verdict into an exit code.
+ *
+ * Scenarios share arguments, interrupts and cleanup, but no driver of traffic, because each checker needs its own kind
+ * of history.
+ */
 
 import { newSignal } from './pause.js'
 import { describeFlags, readArguments, type Scenario, UsageError } from './scenario.js'

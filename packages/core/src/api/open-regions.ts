@@ -1,6 +1,9 @@
 /**
  * The regions and replicas that adapters have opened in this process. Bundlers, hot reloads and tenants call
  * the app's `sessions` function several times, and all of these calls get the same member of the region.
+ *
+ * Each call would otherwise add a member, with its own port and connections. Regions are matched by name, location and
+ * options. Matching by the text of the app's function would mix the regions of tenants.
  */
 
 import { SojournError } from '../base/errors/errors.js'

@@ -140,7 +140,7 @@ describe('invalid session data', () => {
     }
   })
 
-  // Regression: a key longer than limits.maxKeyBytes was acknowledged, but the session could then not be decoded.
+  // A session with such a key could not be decoded, so its write must not be acknowledged.
   test('[DATA-1] session data is refused if a key at any depth is one byte longer than the limit', () => {
     const options = { ...OPTIONS, maxKeyBytes: 1_024 }
     const wraps: ((key: string) => object)[] = [
@@ -164,7 +164,7 @@ describe('invalid session data', () => {
     expect(editsFor({ list: [{ ['k'.repeat(2_000)]: 1 }] }, options)).toHaveLength(1)
   })
 
-  // Regression: an increment nested deeper than the limit was acknowledged, but the session could then not be decoded.
+  // A session with such a field could not be decoded, so its write must not be acknowledged.
   test('[DATA-1] an increment is refused if its field is nested too deeply or its key is too long', () => {
     const bounds = { maxDepth: MAX_DEPTH, maxKeyBytes: 8 }
     const refused = (limit: string) =>

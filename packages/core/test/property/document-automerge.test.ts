@@ -134,8 +134,8 @@ describe('compatibility with Automerge', () => {
     )
   })
 
-  // Regression: Automerge accepted the second creation of a counter without dependencies, but could not load the saved
-  // document ("missing ops"), and panicked when the second creation came before the first.
+  // The second creation of a counter must depend on the first. Otherwise, Automerge cannot load the saved document
+  // ("missing ops"), and panics if the second one arrives first.
   test('[DOC-1] Automerge can reload a document in which a counter was created, deleted and created again', () => {
     const cycle = [
       { kind: 'increment', by: 0, path: ['n'], amount: 2 },

@@ -181,7 +181,7 @@ describe('writers with different options', () => {
     )
   })
 
-  // Regression: each edit inside an atomic object wrote the object, and peers refuse a change that writes a key twice.
+  // Each edit inside an atomic object writes the whole object, and peers refuse a change that writes a key twice.
   test('[CONV-2] a write that edits several fields of an atomic object produces a single operation', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     const options = { maxDepth: MAX_DEPTH, atomic: new Set(['/user']) }
@@ -202,7 +202,7 @@ describe('writers with different options', () => {
     expect(dataOf(createdFold({ user }, a))).toEqual(dataOf(fold))
   })
 
-  // Regression: each such save added a map, and the record grew until it was refused.
+  // Without that bound, each such save would add a map, and the record would grow until it is refused.
   test('[CONV-2] a field keeps at most 64 concurrent objects when writers save it repeatedly without reading it', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     for (const cartOf of [

@@ -158,8 +158,8 @@ describe('expiry', () => {
     fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
   })
 
-  // Regression: a shorter timeout gives a later timestamp an earlier deadline, so the session was purged while another
-  // replica still showed it with the previous deadline.
+  // A shorter timeout gives a later timestamp an earlier deadline. The session must not be purged while another replica
+  // still shows it with the previous deadline.
   const shortened: Step[] = [
     { kind: 'deliver', at: 1, from: 0 },
     { kind: 'touch', at: 0, idle: 5 },

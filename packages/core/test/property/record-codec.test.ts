@@ -89,8 +89,8 @@ describe('the encoding of records', () => {
     )
   })
 
-  // Regression: Buffer's `slice` is a view, so a decoded value changed with its frame, and a caller that wrote into the
-  // bytes of a session changed the record.
+  // Buffer's `slice` is a view. With it, a decoded value would change with its frame, and a caller that writes into the
+  // bytes of a session would change the record.
   test('[WIRE-2] a decoded record shares no memory with its input', () => {
     const data = { bytes: Uint8Array.of(1, 2, 3), list: [Uint8Array.of(4)] }
     const document = createdFold(data, '0a'.repeat(16))

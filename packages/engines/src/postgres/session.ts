@@ -2,7 +2,9 @@
  * One connection to the primary server of a PostgreSQL database, with settings that make commits durable.
  *
  * A pooler may run each transaction on a different server connection, which the app then reuses. Behind a pooler,
- * settings therefore last for one transaction only, and statements are not prepared by name.
+ * settings therefore last for one transaction only, and statements are not prepared by name. A direct connection does
+ * prepare them, so that the server need not plan each one again. A write sends no `BEGIN` and `COMMIT`, because a
+ * process that paused between them would hold the lock on its shard, and block a takeover.
  */
 import { rejection, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'

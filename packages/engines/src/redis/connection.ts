@@ -1,6 +1,9 @@
 /**
  * A connection to one Redis server. It checks that the server is safe for sessions (a primary that does not evict
  * them), runs the engine's Lua scripts, and converts driver errors to STORE_FAILED.
+ *
+ * The engine does not use the cluster client of ioredis, which repeats commands unseen. Fencing must know of each
+ * attempt, and `WAIT` must use the connection of the write.
  */
 import { blameClockOf, isSojournError, type SojournError, warnOnce } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'

@@ -5,6 +5,9 @@
  * - A shard has two logs of numbered writes: the journal, and the row log, which counts the writes of its rows.
  * - Each time a process opens a shard, it picks a random id, the `run`. This is the fencing token: the database accepts
  *   writes only with the latest run, so a previous owner cannot write.
+ *
+ * A database supplies only its own operations and its way of fencing (ADR 27). Batching, reconnection and the check for
+ * lost writes are the same for all, and so are written once.
  */
 import type { JournalEntry, Member, Row, RowWrite, SharedStorage, SojournError } from '@sojourn/core/internal'
 

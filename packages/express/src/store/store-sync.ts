@@ -4,6 +4,9 @@
  * It stands between `SojournStore` and the region, so the saver logs users in and out as it always does. A write goes to
  * the previous store's *entry* first, and then to Sojourn's *copy*, whole. A read asks both in the opposite order, and
  * brings the stale one up to date. So a write that is cut off in the middle is completed by the next read.
+ *
+ * Merging in Sojourn first and copying the result would not work: two such writes can reach the entry in the wrong
+ * order, and old instances would build on the outdated one.
  */
 import {
   andThen,

@@ -1,6 +1,9 @@
 /**
  * Migrates sessions from an app's previous store (the option `adoptFrom`), so that switching stores logs nobody out.
  * When a request names a session that Sojourn lacks, the session is "adopted": read from that store, and copied here.
+ *
+ * The entry in that store is never changed. So the copy's record is kept until the entry has expired, or a later
+ * request would adopt the outdated state again, with a removed login or a paid cart.
  */
 import {
   type Clock,

@@ -1,6 +1,9 @@
 /**
  * Finds and restores *typed values*: instances of classes, such as MongoDB's `ObjectId`, that a previous store keeps as
  * they are. Sojourn stores their JSON form. An entry must not get that form back, because old instances still read it.
+ *
+ * The app gets the JSON form from the first step of its move. Otherwise, its queries would begin to miss only when it
+ * removes `syncWith`, which is the one step without a rollback.
  */
 import { types } from 'node:util'
 import { childOf, isPlainObject } from '@sojourn/core/internal'

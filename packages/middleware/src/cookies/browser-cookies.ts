@@ -6,6 +6,9 @@
  * would log the user out. So its anonymous session goes into the spare cookie, which is read only if the main one names
  * no live session. Only cookies that are known to be dead are replaced.
  *
+ * Storing nothing for such a request would lose the state of a login form. Merging the spare session into the user's
+ * would let another site write into it.
+ *
  * A cookie ends with the browser, unless the app has asked for more ({@link CookieEnd}). One that ends with its session
  * is renewed by responses. An adapter that cannot do that sets a *lasting* cookie, with the session's maximum lifetime.
  */

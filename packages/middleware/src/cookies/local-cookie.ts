@@ -1,6 +1,9 @@
 /**
  * The cookie for development. Safari and supertest do not send a `Secure` cookie back to http://localhost. So outside
  * production, an app that has not configured its cookie gives such requests a plain one.
+ *
+ * A request gets it only over plain HTTP to localhost, and only while no request has shown a proxy. `NODE_ENV` alone
+ * cannot decide, because many deployments never set it.
  */
 import { headerOf, warnOnce } from '@sojourn/core/internal'
 import { isHttpLocalhost, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'

@@ -3,6 +3,9 @@
  * A response that sets a cookie is private. So is any response to a request with a stored session, unless the app has
  * marked it as public, or has set `cacheControl: false`. A public response skips a cookie that would only renew the
  * session.
+ *
+ * Proxies store no response that sets a cookie, which protects apps with express-session's `rolling`. Sojourn rarely
+ * sends its cookie, so it has to say `private`. A needless one costs only a cache miss.
  */
 import { warnOnce } from '@sojourn/core/internal'
 import { ONLY_PRIVATE, purposeOf } from './cookie-purpose.js'

@@ -2,6 +2,9 @@
  * Stops the process's regions where the framework owns the HTTP server: they drain when the server stops
  * listening, and close after its last request. The frameworks hide their server, but Node.js announces it with each
  * request. SvelteKit also emits an event at the end.
+ *
+ * A listener for `SIGTERM` would close the region before the last request, and would keep an app from exiting. Closing
+ * with any HTTP server would break tests, which start one for each request.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import {

@@ -1,6 +1,9 @@
 /**
  * Implements `withLock`: takes the session's lock, reloads the session, runs a function, saves, and releases the lock.
  * A nested call runs under the outer call's lock. Parallel calls of one request run one after the other.
+ *
+ * No abort, response or `save()` releases the lock early, because the function may have spent a token whose replacement
+ * must be saved.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { allSettled, isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'

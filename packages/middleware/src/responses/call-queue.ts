@@ -2,7 +2,8 @@
  * Queues an app's calls on a Node.js response, and makes the response look as if they had been made.
  *
  * Apps and frameworks decide by a response's flags: they check `headersSent` before they send an error, and
- * `writableEnded` before they write. If the flags lagged behind the calls, correct code would respond twice.
+ * `writableEnded` before they write. If the flags lagged behind the calls, correct code would respond twice. Holding
+ * the bytes at the socket would keep the flags real, but the response's cookie and status depend on the save.
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'

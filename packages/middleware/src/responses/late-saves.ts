@@ -1,6 +1,9 @@
 /**
  * The saves after a response has begun. A stream can finish, fail, or be cancelled by the client, and the session is
  * compared at each of these ends.
+ *
+ * However a request ends, its changes are saved, or reported to `onDropped`. Every body is followed, because headers do
+ * not tell a stream from a string. A proxy that noticed each write would slow down every read.
  */
 import type { ServerResponse } from 'node:http'
 import { sleep, systemClock, warnOnce } from '@sojourn/core/internal'

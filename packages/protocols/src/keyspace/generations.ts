@@ -6,6 +6,9 @@
  * 2. The next `SET k` creates a session with the id `RANDOM:key:0:k`.
  * 3. To be found again, that session is stored like a user's login: its subject is a hash of the key, and its `device`
  *    is the random part.
+ *
+ * Finding every key by its subject would make each read ask all shards. Numbered generations would not work, because
+ * purged records leave holes. And if a deletion only emptied the data, a concurrent write would win over a logout.
  */
 import {
   ASK_PEERS_FOR_WRITE,

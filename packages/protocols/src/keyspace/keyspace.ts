@@ -1,6 +1,11 @@
 /**
  * Presents a region's sessions as the keys of a Redis or Memcached server. A server has one `Keyspace`, which
  * holds the state that all its connections share, whatever their protocol.
+ *
+ * These protocols do not say which read a write is based on, and we do not guess. A pool writes on another connection
+ * than it reads, so guesses would undo logouts and drop logins even without overlapping requests. By default, a write
+ * to a deleted key is therefore stored, as in Redis. The options `final`, `unpooled` and `merge` state what an app
+ * does.
  */
 
 import {

@@ -4,7 +4,7 @@
  * LevelDB's lock cannot be taken from a live process, so a handler that blocks a shard's owner would stop all others.
  * Once two apps share a directory, one of them therefore starts a *keeper*: a child with the same options and none of the
  * app's code. All apps are on standby while it lives. Shards move by the ordinary ranking, so without a keeper the apps
- * run them as before.
+ * run them.
  *
  * A keeper never outlives its parent, and so never keeps old code or options. It stands in for the parent's own shards:
  * the parent passes on peers, keys and isolation, and gets its events, metrics and warnings.

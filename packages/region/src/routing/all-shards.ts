@@ -4,6 +4,10 @@
  *
  * The sessions of one *subject* (a user) are spread over all shards. So some calls that are one step in a replica take
  * several steps here, and must keep later calls from getting in between.
+ *
+ * A logout everywhere must end a login that was called before it, and spare one that was called after it. So it travels
+ * on the connection of the other calls, as a barrier. Waiting for its answer instead would stall each shard for a round
+ * trip between regions.
  */
 import {
   ASK_PEERS_FOR_WRITE,

@@ -3,7 +3,8 @@
  *
  * A call waits for as long as there is a reason to expect an owner: the owner is alive and merely busy, or it has died
  * and its lease will end, or another process is opening the shard. Without such a reason, waiting would only pile
- * requests up, so the call fails after the shorter `timeoutMs`. The reason is checked anew while the call waits.
+ * requests up, so the call fails after the shorter `timeoutMs`. The reason is checked anew while the call waits. One
+ * short timeout would fail requests whose answer is certain to come, which does not happen with Redis.
  */
 import { isSojournError, messageOf, quoted, SojournError } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'

@@ -1,7 +1,7 @@
 /**
  * Chooses how long a process's leases last. A slow database, or a process that is short of CPU, delays each renewal.
  * That must not look like an outage, so the leases grow with the recent delays, and calls wait that much longer. Times
- * are monotonic.
+ * are monotonic. A longer fixed lease would delay every takeover after a crash.
  */
 
 /**

@@ -4,6 +4,9 @@
  * A *taint* is a reason why a process would serve shards badly. Each process finds its own (`candidacy.ts`), and
  * tells the others. The processes with the mildest one, usually none, are the *takers*: they divide the shards between
  * them. So a taint moves shards only while a better process exists.
+ *
+ * A lease shows only that a process reaches the storage: it may still stall, have a wrong clock, or be a laptop that
+ * nobody can call. Callers do not judge an owner by their delays, because a slow caller or database looks the same.
  */
 
 /**

@@ -7,6 +7,9 @@
  * 4. The other waits until the commits that were in flight have arrived, and exchanges the records that still differ.
  *
  * Regions compare only while their link is in sync. Behind a backlog, every record in it would look damaged.
+ *
+ * Digests cost a few additions for each commit. Comparing a slice of the keys at intervals instead would read every
+ * record, and take many minutes to find a difference.
  */
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'

@@ -3,6 +3,10 @@
  * 1. The record is requested from all peers, and the first answer makes it readable again.
  * 2. That answer may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have
  *    answered a read of it, which *confirms* it.
+ *
+ * A majority write, such as a logout, may be on two of three disks. If one of them is repaired from the third, those
+ * two would form a majority that lacks it. The repair itself cannot wait for all peers, or the session would fail for
+ * as long as any region is down.
  */
 import { allSettled, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'

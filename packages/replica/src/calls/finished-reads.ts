@@ -4,7 +4,8 @@
  * A client holds back its calls while an update with a function is open. If each then made its own read, a session
  * would take one write in each round trip, and the queue would time out, including a logout at its end. But a read that
  * *began after a call was made* has seen every write that was confirmed before that call, as the call's own read would.
- * So a client says how long a call has waited, and one read serves all the calls that were in its queue.
+ * So a client says how long a call has waited, and one read serves all the calls that were in its queue. A read that
+ * began earlier must not serve a call, even if they overlap: it can miss a confirmed write, such as a revocation.
  */
 import type { QuorumTally, SessionKey } from '@sojourn/core/internal'
 import { verdictOf } from '@sojourn/core/internal'

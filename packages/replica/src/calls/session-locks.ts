@@ -5,6 +5,9 @@
  * Each step renews the ticket, and a dead caller's ticket expires. When the shard gets a new owner, the callers rebuild
  * its queues: waiters send the position that they were given, and holders claim their lock with `keep` during a grace
  * period in which no other lock is granted.
+ *
+ * A lock is not tied to a connection, because a client over `fetch` has none, and a call may pass through another
+ * server. A timeout works on every route. Nothing is stored, so a lock costs no write.
  */
 import {
   DESTROYED,

@@ -7,6 +7,8 @@
  *
  * Decisions cannot wait for a database, though. So the store calls {@link Cutoffs.load} before it returns a live record.
  * That leaves a *verdict*, which lasts while the record is in memory, and is checked again after each new cutoff.
+ *
+ * A cutoff cannot be forgotten once its sessions have ended, because more of them may still arrive from a peer.
  */
 import {
   type Authentication,

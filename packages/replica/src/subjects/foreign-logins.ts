@@ -2,6 +2,9 @@
  * Notices *foreign logins*: live sessions whose subject (user) was stored under another `subjectKey`, so that no logout
  * finds them. They follow a restore or a restart with the wrong key. The
  * encrypted subject of each login proves its key, so this also works for data that has no fingerprint.
+ *
+ * With another key, a logout finds nothing, and would report success. A fingerprint in a backup's header would not be
+ * enough, because a restore does not know the key with which the app will start.
  */
 import { encryptedSubjectIn, isVisible, type SessionKey, type SessionRecord, warnOnce } from '@sojourn/core/internal'
 import type { Commit } from '@sojourn/store'

@@ -1,6 +1,9 @@
 /**
  * Lists a region's live sessions in pages, most recently written first, for the console and `sojourn sessions --recent`.
  * It merges one page from each shard.
+ *
+ * A shard walks its feed backwards, which has every session once, in the order of its last commit. An index by time
+ * would cost memory for every session and time in every renewal, for a page that operators seldom open.
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { LatestSessions, ShardCaller } from '@sojourn/region/admin'

@@ -1,6 +1,10 @@
 /**
  * Keeps the console's sign-ins in memory. The browser's cookie holds only a random id, and the admin token that it
  * stands for stays in this process.
+ *
+ * So the console has no authority of its own: scopes and revocation work as on the command line. An encrypted cookie
+ * would keep the token in the browser, and survive a sign-out. Sign-ins in the session store would fail when the store
+ * does, which is when operators need the console.
  */
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'

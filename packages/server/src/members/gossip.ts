@@ -4,6 +4,10 @@
  * A server posts its list to a peer's link listener and gets the peer's list in response, and both sides merge. This
  * happens at startup, after each change, when a link comes up, and every 30 seconds. An HMAC with the link secret
  * authenticates each body. Replays are harmless, because the versions of entries only increase.
+ *
+ * A list that merges needs no leader, so a region can be added while another is down. It does not travel on the links,
+ * because those exist only between members. The majorities of two lists are sure to overlap only if the lists differ by
+ * one region, so operators make one change at a time.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, RequestListener } from 'node:http'

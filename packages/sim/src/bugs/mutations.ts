@@ -2,6 +2,10 @@
  * Seeded bugs, also called mutations: deliberate faults in the product, which prove that the simulator and the nemesis
  * can find real ones. Each is a patch file in packages/sim/bugs, whose format the README of this package describes.
  * This file reads them.
+ *
+ * Patches are applied in memory. Switches in the product would ship to users, and building a patched copy of the tree
+ * would take a build for each bug. A bug that names a rule counts as found only by that rule, or the crash of a broken
+ * patch would pass for a detection.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import type { Plan } from '../world/plan.js'

@@ -10,6 +10,9 @@
  * 3. The *owner file*, `owner.<n>` with the highest number, names the owner, and is emptied on release. It keeps others
  *    out while that process has the lock file open, because a process that reads the file loses its kernel lock. An
  *    open lock file alone proves nothing, because child processes inherit it.
+ *
+ * A process number alone would not do, because it means nothing in another container. Nor would a lock that expires,
+ * with which a paused owner would lose its store.
  */
 import {
   closeSync,

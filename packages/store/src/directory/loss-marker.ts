@@ -1,6 +1,10 @@
 /**
  * The file which says that a store has lost rows. A repaired store looks intact, so without this file, a
  * restart before the peers have replaced those rows would forget the loss.
+ *
+ * When LevelDB loses a row, it shows the previous value, which for a tombstone is the live session. Nobody can tell
+ * which rows were lost, so the peers send all records again. Emptying the directory instead would lose the writes that
+ * no peer has received.
  */
 import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'

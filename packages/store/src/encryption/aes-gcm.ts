@@ -1,4 +1,9 @@
-/** Authenticated encryption with AES-256-GCM (NIST SP 800-38D), for rows, journal entries, data keys and subjects. */
+/**
+ * Authenticated encryption with AES-256-GCM (NIST SP 800-38D), for rows, journal entries, data keys and subjects.
+ *
+ * Nonces are random. A counter would be cheaper, but a restored or copied directory keeps its key, and would repeat
+ * nonces, which in GCM reveals both plaintexts.
+ */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto'
 
 export const KEY_BYTES = 32

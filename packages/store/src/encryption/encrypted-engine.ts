@@ -1,6 +1,9 @@
 /**
  * Encryption at rest, as a wrapper around any storage engine. Every store is opened through it, so that an encrypted
  * store is refused if no key ring is given.
+ *
+ * The store does not know of it: a value that cannot be decrypted is corrupt, and a peer repairs it. So no engine needs
+ * code for encryption. An unencrypted store is refused, and not converted, because its data would stay in old files.
  */
 import type { Random, StorageEngine, StorageOpenOptions } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage, hasRows } from '../engines/complete.js'

@@ -6,6 +6,8 @@
  * 4. Delete the older data keys, and compact the files.
  *
  * A journal cannot be re-encrypted. So with sinks, its entries stay until step 4, which waits for their delivery.
+ * Appending the entries again under the new key would change the order and positions of their events. A rekey does not
+ * finish in the background, because its caller would be told that it is done while the old key still opens some data.
  */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'

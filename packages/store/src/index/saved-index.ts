@@ -4,6 +4,9 @@
  * The copy is a log of numbered *parts* with index entries, in which a later entry replaces an earlier one. Each batch
  * of a checkpoint writes its records, their entries and the *header* atomically, so the log always describes the rows.
  * When too many entries are outdated, a checkpoint *rewrites* the log: it appends all entries, and drops the older parts.
+ *
+ * A copy at intervals would be simpler, but an opening would have to read a row for each key that has changed since.
+ * Serving calls while the index loads would give feeds, digests, subjects and expiry each a state for "not yet".
  */
 import { ByteReader, ByteWriter, isSojournError, type Rows, type RowWrite } from '@sojourn/core/internal'
 import { checkedWrite, indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'

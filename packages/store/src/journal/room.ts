@@ -8,6 +8,9 @@
  *
  * Commits of peers also get a small *reserve*, because a region that refuses one must ask that peer about every call.
  * Regions of equal size fill up together, so without it, the writes on their way would slow them all.
+ *
+ * A full store does not evict sessions, because that logs users out. Nor does it refuse reads or close its links, or
+ * two regions that fill up during a partition would both stop when it heals.
  */
 import { DEFAULT_LIMITS, SojournError } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'

@@ -2,8 +2,10 @@
  * Checks a condition at the place where it must hold. Checkers that judge a run from outside can miss a bug,
  * because another mechanism, such as anti-entropy, repairs its damage before they look.
  *
- * Tests and the simulator *watch* the invariants, and fail at a violation. Without a watcher, the first violation of each
- * invariant is reported as a fault. It never throws, because the invariant itself may be wrong.
+ * Tests and the simulator *watch* the invariants, and fail at a violation. Without a watcher, the first violation of
+ * each invariant is reported as a fault. It never throws, because the invariant itself may be wrong. All regions run
+ * the same code on the same writes, so stopping at a violation, as etcd does, could stop them all. An invariant relates
+ * two parts, and never checks input, which gets an error instead.
  */
 import { SojournError } from './errors.js'
 import { printWarning } from './warning.js'

@@ -1,6 +1,10 @@
 /**
  * The option `memory`: one budget for the caches and buffers of a process. A limit that is declared with
  * `budgeted` has its declared default at `FULL_BUDGET`, and otherwise a proportional one.
+ *
+ * In a small container, V8's heap limit is above the container's, so the kernel kills the process before V8 collects
+ * harder. We may set no flag of V8 in an app's process, so we must hold little. The parts do not borrow from each other
+ * at run time, because the index cannot shrink, and fixed limits are easier to explain and to replay.
  */
 import { warnOnce } from '../errors/warning.js'
 import { availableMemory } from '../ports/available-memory.js'

@@ -1,6 +1,10 @@
 /**
  * Functions for declaring an option once, with its name, rule, default and description. Its type, validation,
  * environment variable, flag, help and documentation are all derived from that declaration.
+ *
+ * Otherwise, an option would be written in up to eight places, which drift apart. The interfaces are generated from the
+ * tables, and not the other way round: rules and defaults would be tags that no compiler checks, and `--help` needs the
+ * texts at run time.
  */
 
 import { BUDGET_RULE, budgetOf, FULL_BUDGET, type Size } from './memory.js'

@@ -2,6 +2,9 @@
  * Lets a request pay only for the fields that it uses. The top level of a session's data may hold getters, which
  * decode an object or array at its first use. Such data reads like any other. The functions here copy and compare it by
  * its *slots*, and so decode nothing: a slot holds a field's value, or the {@link DeferredValue} behind its getter.
+ *
+ * Only the top level is deferred, because an edit of a cart uses all its lines anyway. Small fields are deferred, too,
+ * so that tests with small data take the same path as large sessions.
  */
 import { ReturnedObject } from '../../base/returned-object.js'
 import type { Data, Value } from './value.js'

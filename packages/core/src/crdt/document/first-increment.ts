@@ -2,6 +2,9 @@
  * Makes concurrent first increments of a counter add up. If two regions each created the missing field, one creation
  * would overwrite the other, with its increment. So mutate.ts first creates the counter at 0 with a separate change
  * that is identical in every region, and both increments then refer to the same operation.
+ *
+ * This is why every safe integer is stored as an Automerge counter. If each region had to convert a plain integer at
+ * its first increment, there would again be two counters, and only one would win.
  */
 import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'

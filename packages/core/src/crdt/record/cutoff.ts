@@ -2,6 +2,9 @@
  * A cutoff is "log out everywhere": it ends all sessions of a subject (a user) that logged in up to a given HLC
  * timestamp, apart from listed exceptions. `endSubject` and `endOthers` write one, so that they also end
  * sessions that this region has not received yet. This file merges, applies and encodes cutoffs.
+ *
+ * It is stored as a tombstone under a separate key, so replication, anti-entropy, garbage collection and backups need
+ * no other kind of record.
  */
 import { hash } from 'node:crypto'
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js'

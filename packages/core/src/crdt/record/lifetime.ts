@@ -3,6 +3,9 @@
  * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end (`End`). Each has a `retainUntil`, the time
  * until which the record must be kept so that a stale replica in another region cannot revive the session. Points in
  * time are milliseconds since the epoch.
+ *
+ * Every write renews the idle deadline, because people expect a session that is written all day to be live in the
+ * evening. A read does not, or every read could be a write.
  */
 import type { ActorId } from '../document/automerge/op.js'
 import { compareTimestamps, MAX_TIMESTAMP_COUNT, nextTimestamp, type Timestamp } from './timestamp.js'

@@ -1,9 +1,10 @@
 /**
  * A session's *merge log* says which changes of Automerge documents `mergeDocument` has applied to it.
  *
- * It has one entry for each writer of a document. An entry is the *rank* of that writer's latest merged change, followed
- * by a hash that names the writer. Only the highest entries are kept. A log is written as hex digits, with the highest
- * entry first, so that comparing texts compares ranks.
+ * It has one entry for each writer of a document. An entry is the *rank* of that writer's latest merged change,
+ * followed by a hash that names the writer. Only the highest entries are kept. A log is written as hex digits, with the
+ * highest entry first, so that comparing texts compares ranks. The document's heads would not do, because they say
+ * nothing about an earlier state or a fork of it.
  */
 import { textRule } from '../../base/options/option-rules.js'
 import type { SessionKey } from './session-id.js'

@@ -5,6 +5,9 @@
  * A disk that was rolled back to a snapshot knows nothing of later incarnations, but the peers do. Each incarnation has
  * its own *feed* of writes, and a peer's hello lists the feeds that it has (its *vector*). A peer drops a feed from
  * that list when it meets the next incarnation, so a peer that still lists our previous feed has met no later one.
+ *
+ * This fails if the peers have forgotten the later incarnation, too: if they were all reset to snapshots, or if the
+ * snapshot is from before the region had peers. Sessions that both sides have changed can then differ until they end.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Hello } from '@sojourn/wire'

@@ -8,6 +8,9 @@
  * All go out in consecutive *segments*, one frame each. Besides its items, a segment has two lists about other feeds:
  * - `needs`: entries were left out because the peer gets them directly. It must have them before it acknowledges.
  * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
+ *
+ * A delta is far smaller than its record, so the journal comes before a scan. With scans alone, each record would be
+ * sent whole after each write, and light traffic could keep a link full for ever.
  */
 import { type FeedId, invariant, isThenable, type Timer, type VectorEntry, yieldToLoop } from '@sojourn/core/internal'
 import type { JournalCommit, Origin } from '@sojourn/store'

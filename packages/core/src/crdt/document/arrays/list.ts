@@ -6,7 +6,8 @@
  *   { '': <list tag>, '1': { p: 'V---', v: 'tea' }, '2': { p: 'V--0', v: 'cup' } }
  *
  * Elements are sorted by their position `p` (position.ts). Removing an element deletes its key, so a list keeps no
- * tombstones, and a concurrent move or edit of that element is dropped.
+ * tombstones, and a concurrent move or edit of that element is dropped. Automerge's own lists would keep a tombstone
+ * for every removed element, because a record has no history to compact.
  */
 
 import { type Change, NO_PREDS, type Op, type OpId } from '../automerge/op.js'

@@ -7,6 +7,9 @@
  * The fields or items of a value usually look alike, so a node has each distinct inner order, or *shape*, only once,
  * and *picks* one for each position.
  *
+ * Apps rely on the order of insertion, as every store of JSON text keeps it. The keys' names would be a third of a
+ * small record, and the order of operations changes with each assignment, so neither can serve.
+ *
  * An example, which key-order.test.ts follows:
  *
  *   { tea: { qty: 1, price: 4 }, cup: { qty: 2, price: 9 }, pot: { price: 30, qty: 1 } }
