@@ -3,7 +3,7 @@ import type { SharedStorage, StorageEngine } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import type { ShardHost, Visit } from '@sojourn/replica'
 import type { RegionOptions } from './options.generated.js'
-import type { AnswerRequest } from './routing/process-requests.js'
+import type { AnswerRequest } from './shards/process-requests.js'
 
 export interface RegionHost {
   /** Stores the shards of a directory. Default: LevelDB. */

@@ -25,7 +25,7 @@ const MB = 1024 * 1024
 
 /**
  * The two defaults of `processes.timeout`. The longer one applies while a shard's owner is busy or being replaced, and
- * the shorter one when no answer is expected (`routing/timeout-policy.ts`).
+ * the shorter one when no answer is expected (`shards/timeout-policy.ts`).
  */
 export const DEFAULT_MAX_WAIT_MS = 30_000
 export const DEFAULT_TIMEOUT_MS = 5_000

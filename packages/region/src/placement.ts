@@ -12,7 +12,7 @@ import { type FoundLocation, locate } from './moving/locate.js'
 import { Move } from './moving/move.js'
 import type { Departure } from './moving/move-metadata.js'
 import { OldLocation } from './moving/old-location.js'
-import { encodeJson } from './routing/process-requests.js'
+import { encodeJson } from './shards/process-requests.js'
 import type { ReservedShards } from './shards/shard-state.js'
 
 /** How long the shards may take to open at the start, and how long closing keeps the process alive. */

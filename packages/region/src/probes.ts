@@ -16,7 +16,7 @@ export interface Probes {
   onWrite: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
   /** Counts a fault. Unlike a listener, it does not keep the fault from being printed. */
   onFault: ((code: ErrorCode) => void) | undefined
-  /** Called with each sample of `routing/owner-delay.ts`. */
+  /** Called with each sample of `shards/owner-delay.ts`. */
   onOwnerDelay?: (seconds: number) => void
   /** Called when the region has closed. */
   readonly onClose: (() => void)[]

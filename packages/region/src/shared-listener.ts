@@ -5,7 +5,7 @@
 import type { ListenForSockets } from '@sojourn/gateway'
 import { interceptClose, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import type { ProcessSockets, SharedSockets } from './process-sockets.js'
-import { refuse } from './routing/process-requests.js'
+import { refuse } from './shards/process-requests.js'
 
 type Listener = Awaited<ReturnType<ListenForSockets>>
 

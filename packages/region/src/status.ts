@@ -2,7 +2,7 @@
 import { cacheWeight } from '@sojourn/core/internal'
 import type { MemoryStatus, MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
-import { type AskOwner, askOwners } from './routing/ask-owners.js'
+import { type AskOwner, askOwners } from './shards/ask-owners.js'
 import type { PassedOverReason } from './shards/candidacy.js'
 
 export interface ShardStatus {

@@ -35,6 +35,16 @@ describe('[ARCH-6] import cycles', () => {
     expect(upward).toEqual([])
   })
 
+  it("a region's shards, with the routing of their calls, import none of the folders that build on them", () => {
+    const shards = [...graph].filter(([path]) => path.startsWith('packages/region/src/shards/'))
+    const isInOtherFolder = (target: string) => /^packages\/region\/src\/(?!shards\/)[^/]+\//.test(target)
+    const upward = shards.flatMap(([path, { imports }]) =>
+      imports.filter(isInOtherFolder).map((target) => `${path}: ${target}`),
+    )
+    expect(shards.length).toBeGreaterThan(10)
+    expect(upward).toEqual([])
+  })
+
   it('every import resolves to an existing file', () => {
     for (const [path, { imports }] of graph)
       for (const target of imports) expect(graph.has(target), `${path}: ${target}`).toBe(true)

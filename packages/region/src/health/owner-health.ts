@@ -5,9 +5,9 @@
  * a directory, a blocked owner keeps its shards. Nobody can take them over, so the health check names it.
  */
 import { type Member, SojournError } from '@sojourn/core/internal'
-import type { Processes } from '../routing/processes.js'
 import type { Candidacy } from '../shards/candidacy.js'
 import { NO_CANDIDATE_TEXT, type NonOwners } from '../shards/non-owners.js'
+import type { Processes } from '../shards/processes.js'
 import type { Shards } from '../shards/shards.js'
 
 /** The parts of a membership that know about the other processes. */

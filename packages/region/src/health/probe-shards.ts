@@ -2,7 +2,7 @@
 import type { ShardReport } from '@sojourn/replica'
 import type { Probe } from '@sojourn/wire'
 import type { Membership } from '../membership.js'
-import { type AskOwner, askOwners } from '../routing/ask-owners.js'
+import { type AskOwner, askOwners } from '../shards/ask-owners.js'
 
 /**
  * Returns the reports in the order of the shards. It does not wait for a shard's next owner, because the client asks again.

@@ -10,7 +10,7 @@ import { type Connection, type ConnectionHandler, type Listener, type Member, Ta
 import { CertificateWatch } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 import { NO_CONNECTIONS } from '../process-sockets.js'
-import type { Processes } from '../routing/processes.js'
+import type { Processes } from '../shards/processes.js'
 
 const BIND_RETRY_MS = 200
 /** How long a process leaves the port free for the one that has accepted its offer. */

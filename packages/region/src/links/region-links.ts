@@ -16,9 +16,9 @@ import {
   splitProofIn,
 } from '@sojourn/wire'
 import { NO_CONNECTIONS } from '../process-sockets.js'
-import { refuse } from '../routing/process-requests.js'
-import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
 import { shardMovedError } from '../shards/own-shard.js'
+import { refuse } from '../shards/process-requests.js'
+import { type MemberSettings, type ProcessToken, processToken } from '../shards/processes.js'
 import type { Shards } from '../shards/shards.js'
 import { AUTHENTICATED, decodeHeader, IncomingLink, type IncomingLinkHost } from './incoming-link.js'
 import type { Accept, LinkPort } from './link-port.js'

@@ -1,7 +1,7 @@
 /** Performs calls on a shard that this process runs, and finishes them before a handover. `Shards` keeps its state. */
 import { type Call, isThenable, SojournError, WorkCounter } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import type { Grants } from '../routing/grants.js'
+import type { Grants } from './grants.js'
 
 /** The error for a call to a process that does not run the shard. The call had no effect. */
 export const shardMovedError = (shard: number): SojournError =>

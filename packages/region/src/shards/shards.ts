@@ -20,7 +20,7 @@ import {
 } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
-import type { Grants } from '../routing/grants.js'
+import type { Grants } from './grants.js'
 import { NO_CANDIDATE_TEXT } from './non-owners.js'
 import { OpenFailures } from './open-failures.js'
 import { OwnLeases, RENEWALS_PER_LEASE, type RenewedRoster } from './own-leases.js'

@@ -1,8 +1,8 @@
 /** Tests the errors of a request to another process whose connection closes before the answer. */
 import { type Connection, type ConnectionHandler, systemClock } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
-import { askProcess } from '../../src/routing/process-requests.js'
-import { isOwnerGone } from '../../src/routing/retry-choice.js'
+import { askProcess } from '../../src/shards/process-requests.js'
+import { isOwnerGone } from '../../src/shards/retry-choice.js'
 
 const errorAfterClose = (reason: string): Promise<unknown> => {
   const dial = (handler: ConnectionHandler) => {

@@ -1,7 +1,7 @@
 /** Tests the table that decides whether the router tries a failed call again. */
 import { Call, SojournError } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { chooseRetry } from '../../src/routing/retry-choice.js'
+import { chooseRetry } from '../../src/shards/retry-choice.js'
 
 const ERRORS = {
   'was refused by a former owner': new SojournError('SHARD_MOVED', 'the shard runs elsewhere'),

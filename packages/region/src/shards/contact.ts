@@ -4,9 +4,6 @@
  * blame, so our own overload never counts against the other process.
  */
 import { backoffMs, blameClockOf, type Clock, type Member, Task } from '@sojourn/core/internal'
-import type { Taint } from '../shards/ranking.js'
-import { CUT_OFF_LEASES, type OtherProcess } from '../shards/separation.js'
-import type { Stalls } from '../shards/stalls.js'
 import {
   answerIn,
   explainFailure,
@@ -16,6 +13,9 @@ import {
   type HandshakeRequest,
   type TaintNotice,
 } from './handshake.js'
+import type { Taint } from './ranking.js'
+import { CUT_OFF_LEASES, type OtherProcess } from './separation.js'
+import type { Stalls } from './stalls.js'
 
 export interface ContactOptions {
   /** The id of this process. */

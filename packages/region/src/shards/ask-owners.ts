@@ -1,8 +1,8 @@
 /** Fans an operator's request, such as `status`, out to the owners of shards. Session calls go through `router.ts`. */
 import { type Member, SojournError } from '@sojourn/core/internal'
-import type { Shards } from '../shards/shards.js'
 import { isOwnerGone } from './retry-choice.js'
 import type { Router } from './router.js'
+import type { Shards } from './shards.js'
 
 /**
  * Asks one process about some shards.

@@ -3,7 +3,7 @@
  * of their fields on the wire are fixed. Only this file knows those that differ from the names in the code.
  */
 import { FOR_PREVIOUS_RELEASE, isSojournError } from '@sojourn/core/internal'
-import { TAINTS, type Taint } from '../shards/ranking.js'
+import { TAINTS, type Taint } from './ranking.js'
 
 /** The taint that a process announces to the others. */
 export interface TaintNotice {

@@ -8,8 +8,8 @@ import type { ServedSessions } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
-import { shardMovedError } from '../shards/own-shard.js'
-import type { Shards } from '../shards/shards.js'
+import { shardMovedError } from './own-shard.js'
+import type { Shards } from './shards.js'
 
 /**
  * How many refused batches are remembered. Each other process has only one current batch for a shard, so this is ample.

@@ -8,10 +8,10 @@
  */
 import { isSojournError, messageOf, quoted, SojournError } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
-import { NO_CANDIDATE_TEXT } from '../shards/non-owners.js'
-import type { Shards } from '../shards/shards.js'
 import { explainFailure } from './handshake.js'
+import { NO_CANDIDATE_TEXT } from './non-owners.js'
 import type { Processes } from './processes.js'
+import type { Shards } from './shards.js'
 
 export class TimeoutPolicy {
   readonly #settings: RegionSettings

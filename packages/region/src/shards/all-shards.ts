@@ -32,8 +32,8 @@ import {
   type WriteOptions,
 } from '@sojourn/core/internal'
 import { shardOf } from '@sojourn/wire'
-import type { Shards } from '../shards/shards.js'
 import type { Router } from './router.js'
+import type { Shards } from './shards.js'
 import type { SubjectLimit } from './subject-limit.js'
 
 /** Limits the `timeout` of `endOthers` for the quorum read of its session, which delays all later calls. */

@@ -29,12 +29,12 @@ import {
 } from '@sojourn/core/internal'
 import { firstKeyOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
-import { OwnShard } from '../shards/own-shard.js'
-import type { Shards } from '../shards/shards.js'
 import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
+import { OwnShard } from './own-shard.js'
 import type { Processes } from './processes.js'
 import { chooseRetry } from './retry-choice.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
+import type { Shards } from './shards.js'
 import { TimeoutPolicy } from './timeout-policy.js'
 
 /** Performs a call in the region's new location, after a move. `shard` is the shard's number in the old location. */
