@@ -2,6 +2,9 @@
  * The model of one session, which shares no code with the product. It keeps every write for ever, and knows the regions
  * that have received each. A region's state follows from those writes and the time, by the rules of the specification.
  * All times are in minutes.
+ *
+ * It predicts neither the order of items nor a race between a login and a logout everywhere, and the idle timeout never
+ * changes during a partition. It allows for writes that are lost with an expired session, but the regions must agree.
  */
 import type { Name } from './histories.js'
 

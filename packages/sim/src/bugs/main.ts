@@ -11,6 +11,8 @@ const USAGE = `Works on the seeded bugs in ${BUGS_FOLDER}. It needs an earlier b
   npm run bug -- save NAME         renew its patch from the unstaged changes of packages/*/src
   npm run bug -- save FOLDER/NAME  make a new bug from these changes
   npm run bug -- try NAME          run the built product with the bug, until a world shows it
+
+Each bug first tries the seed in seeds.json that last exposed it. UPDATE_SEEDS=1 npm run test:all -- bugs records those.
 `
 
 const NEW_HEADER = 'Say here what the product does wrong.\n\nBreaks:\nSeeds: 100\n\n'

@@ -26,6 +26,9 @@ ${Object.entries(DAYS)
   .map(([name, { what }]) => `  ${name.padEnd(17)} ${what}`)
   .join('\n')}
 
+Requests arrive at a fixed rate, however the apps answer. An app has recovered when no later request fails or takes
+over a second. At the end, every session is read, to count lost changes and undone logouts.
+
 Each day takes about a minute, most of it waiting.
 A run fails if Sojourn loses a change or undoes a logout without a word, or does not recover.
 On the day of overload, it also fails if a cancelled request overwrites a later one.`

@@ -1,3 +1,10 @@
+/**
+ * Plays the situations of `npm run nemesis -- links`. Each has four steps:
+ * 1. The fault happens under steady traffic.
+ * 2. The traffic continues until all links are in sync (judge.ts).
+ * 3. The traffic stops, and the wires become unlimited until every region has all writes.
+ * 4. Every session is read in every region, and compared with the ledger of acknowledged requests.
+ */
 import type { Regions } from '../app/regions.js'
 import { atRate, holdsWithin, newSignal } from '../pause.js'
 import { randomFrom } from '../random.js'

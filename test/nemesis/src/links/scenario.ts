@@ -28,6 +28,16 @@ ${Object.entries(SITUATIONS)
   .join('\n')}
   ${TRAVEL.padEnd(10)} Browsers change their region between requests, with the middleware, SojournStore, Better Auth and Astro
 
+Each situation prints a row of a Markdown table:
+
+  in sync after    the time from the end of the fault, including up to 5 s until the next attempt to dial
+  on the wire      the bytes between all regions, from the start of the fault until the links are in sync
+  changed          the size of the edits, logouts and logins, times the regions that must receive them
+  logout           the time until the receiver of the backlog refuses the old cookie
+  failed requests  requests without status 200
+  over 300 ms      slow requests of users in their own region. Trips are those of users who alternate between regions
+  wrong            answers that broke a promise, and sessions that differed from the ledger afterwards
+
 A run fails if a region differs from the ledger, or if a link does not get in sync. A failed request is only counted.`
 
 const flags = {

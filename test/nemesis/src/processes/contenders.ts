@@ -1,3 +1,7 @@
+/**
+ * The callers whose histories Porcupine judges. They run in all processes of a region, and share the same sessions: they
+ * race to create each one, read and write it, race to end it, and then replace it.
+ */
 import { randomUUID } from 'node:crypto'
 import { pause } from '../pause.js'
 import { oneOf } from '../random.js'

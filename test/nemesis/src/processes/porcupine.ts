@@ -1,3 +1,11 @@
+/**
+ * Checks linearizability ([LIN-1] [LIN-2] [LIN-3]) with Porcupine, which searches for an order of each session's calls
+ * that fits their times and the model in test/nemesis/porcupine/model.go. A write with an unknown outcome has no end, so
+ * it may take effect at any later time.
+ *
+ * A run fails if there is no such order, if the search takes too long, or if no two processes have used a session at the
+ * same time. The first failed histories are saved in the temporary directory, each with a timeline in `history.html`.
+ */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { scriptOf } from '../service.js'

@@ -1,4 +1,14 @@
-/** Checks the history of a round with the simulator's checkers. */
+/**
+ * Checks the history of a round with the simulator's checkers, which allow for these losses:
+ * - `empty` may lose the writes that only this region had acknowledged since all regions were last in sync, and
+ *   `restore` those of them that were made after the backup. Until it has caught up, the region need not show them.
+ * - A write at `majority` or `all` survives both, because the next loss waits until all regions are in sync (watch.ts).
+ * - No other fault may lose an acknowledged write. That includes a kill, whatever `fsync` says.
+ * - During `clock`, the deadlines of the sessions that were used are ignored.
+ *
+ * After `QUORUM_UNMET`, a write is durable in one region. After `CONNECTION_LOST` or `TIMEOUT`, a server may have made
+ * it, but not twice. A call that fails with any other code has had no effect.
+ */
 
 import {
   boundsOf,

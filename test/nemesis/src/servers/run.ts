@@ -1,4 +1,10 @@
-/** Runs three regions and their users through rounds of faults, and checks each round after the healing. */
+/**
+ * Runs three regions and their users through rounds of faults, on the same servers. A round has four steps:
+ * 1. The faults of its schedule are injected.
+ * 2. Everything heals. The regions must then agree in time, and each must take a write at `all` again.
+ * 3. Each region lists all sessions, `sojourn verify` compares the regions, and every session is read at `all`.
+ * 4. The checkers judge the round's history. Sessions of earlier rounds must be unchanged, and ended ones stay ended.
+ */
 
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
