@@ -18,7 +18,7 @@ body:
     id: expected
     attributes:
       label: What should have happened
-      description: The page, or the ID of the rule (SPEC.md or docs/internals/rules), that says so.
+      description: The page, or the ID of the rule in SPEC.md, that says so.
     validations:
       required: true
   - type: textarea

@@ -82,7 +82,7 @@ export default ({ mode: page }) => ({
     assetsInlineLimit: 0,
     // Docsify's theme is minified already, and has a selector that the minifier warns about.
     cssMinify: page !== 'manual',
-    // The demo needs the whole replica at once, so splitting it gains nothing. DEMO-9 limits the compressed size.
+    // The demo needs the whole replica at once, so splitting it gains nothing. A test limits the compressed size.
     chunkSizeWarningLimit: 600,
     modulePreload: false,
     target: ['chrome123', 'firefox128', 'safari18'],

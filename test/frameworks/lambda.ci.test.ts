@@ -100,7 +100,7 @@ describe.each([
     expect([await (await visitorOf(wrap(app)))(), flags]).toEqual(['page', [true]])
   })
 
-  it('[WEB-59] a region can ask whether the request has gone', async () => {
+  it('[WEB-59] behind a Lambda adapter, a region can ask whether the request has gone', async () => {
     const { sessions } = await regionOfTest()
     const getNow = vi.spyOn(sessions as AnyData, 'getNow')
     const app = express().use(onExpress({ sessions }), (req, res) => res.end(req.session.id && 'page'))

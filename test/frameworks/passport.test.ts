@@ -159,7 +159,7 @@ describe('[WEB-45] a request that goes on after keepSessionInfo', () => {
   })
 })
 
-describe('[WEB-54] the lifetime of a session whose user logs in again', () => {
+describe('[WEB-54] a regenerated session keeps its lifetime only if it gets all fields of the previous one', () => {
   const WEEK_MS = 604_800_000
   const DEFAULT_MS = 1_800_000
 

@@ -163,7 +163,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     const { post } = await start({}, sessions)
     const phone = new Browser()
     await before.post(phone, { claims: { sub: 'ada', sid: 'phone' } })
-    // A logout in the login's own millisecond would count as earlier (rare-cases.md).
+    // A logout in the login's own millisecond would count as earlier, and miss it.
     clock.advance(1)
     await sessions.endSubject(undefined, { sid: 'phone' })
     expect(await post(phone)).toBeNull()

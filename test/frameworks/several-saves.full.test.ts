@@ -270,15 +270,18 @@ describe('[WEB-3] logins and logouts that overlap', () => {
   it.each([
     ['a user', 0],
     ['a visitor', 1],
-  ])('[WEB-32] the logout of %s leaves %i sessions after a login that finished first', async (who, left) => {
-    const { replica, visit } = await browserOn('session')
-    await visit(who === 'a user' ? logIn('1') : (request) => void Object.assign(request.session, start()))
-    await visit(async (request) => {
-      await visit(logIn('2'))
-      await request.session.destroy()
-    })
-    expect(await replica.count()).toBe(left)
-  })
+  ])(
+    '[WEB-32] a logout also ends the successor of a step-up that finished first: that of %s leaves %i sessions',
+    async (who, left) => {
+      const { replica, visit } = await browserOn('session')
+      await visit(who === 'a user' ? logIn('1') : (request) => void Object.assign(request.session, start()))
+      await visit(async (request) => {
+        await visit(logIn('2'))
+        await request.session.destroy()
+      })
+      expect(await replica.count()).toBe(left)
+    },
+  )
 
   it('SojournStore ends the previous session even if a login cannot merge its data', async () => {
     const { replica, visit } = await browserOn('SojournStore')

@@ -107,7 +107,7 @@ asRoot('[GUEST-9] root can import a root-owned file, and is told why a root-owne
   expect(stderr).toContain(`acts as the user ${NOBODY}`)
 })
 
-it('[SRV-8] [REGION-3] a server logs that it starts empty, and warns about unknown cookies', async () => {
+it('[SRV-8] [REGION-3] a server logs that it starts empty, and writes the warning about unknown cookies as a line of its log', async () => {
   const flags = ['--region', 'eu', '--data', await temporary(), '--admin-port', '0', '--clients-port', '0']
   const server = await startServerProcess([...flags, '--clients-dangerously-allow-anyone'], {})
   onTestFinished(() => server.kill('SIGKILL'))

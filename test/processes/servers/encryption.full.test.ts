@@ -133,7 +133,7 @@ describe('[CRYPT-7] a server with a key file', () => {
 })
 
 describe('[CRYPT-6] a backup of an encrypted region', () => {
-  test("[CRYPT-5][CRYPT-6] an encrypted region's backup contains no plain text, and is restored only with its key", async () => {
+  test("an encrypted region's backup contains no plain text, and is restored only with its key", async () => {
     const { directory, keysFile, data, start } = await place()
     const server = await start()
     const ids = await fill(server, 40)

@@ -70,7 +70,6 @@ describe('[README-4] docs/reference/api.md', () => {
   })
 
   it.each([
-    ['packages/replica/src/replica.ts', 'export class Replica', page + read('docs/internals/replica.md')],
     ['packages/client/src/client.ts', 'export class Client', page],
     ['packages/region/src/region.ts', 'export class Region', page],
   ])('the manual mentions every public method of the class in %s', (path, declaration, text) => {

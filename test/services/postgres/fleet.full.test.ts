@@ -175,7 +175,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
     expect((await send({ method: 'GET', path: '/', cookie })).text).toContain('ada')
   })
 
-  it("[FLEET-3] [FLEET-10] a server names the app's options that it lacks, and is silent once it has them", async () => {
+  it('[FLEET-3] [FLEET-10] a server fails to start without a peer of the app, names other options that it lacks, and is silent once it has them', async () => {
     const session = { idleTimeout: '2 hours', maxLifetime: '90d', merge: ['/b', '/a'], maxPerSubject: 5 }
     const options = { region: 'eu', session, reuse: 'end', peers: { us: null }, limits: { maxSessionBytes: 100_000 } }
     // A region that has never stored a session would wait for its peer.

@@ -6,16 +6,9 @@ const RULE = /\[([A-Z]+-\d+)\]/g
 /** The rules in a text, in brackets: `[END-1]`. */
 export const rulesIn = (text: string): string[] => [...text.matchAll(RULE)].map((match) => match[1]!)
 
-/** SPEC.md has the central rules, and each area has a page with the others. */
-export const SPEC_PAGES = ['SPEC.md', ...filesBelow('docs/internals/rules', '.md')]
-
-/** A page of the specification states a rule as a list item that begins with its ID in bold. */
-export const rulesStatedIn = (page: string): string[] =>
-  [...readSource(page).text.matchAll(/^- \*\*\[([A-Z]+-\d+)\]\*\* /gm)].map(([, rule]) => rule!)
-
-/** The rules of the specification, and those in the table of CONTRIBUTING.md. */
+/** The rules that begin a list item of SPEC.md in bold, and those in the tables of CONTRIBUTING.md. */
 export const statedRules = (): string[] => [
-  ...SPEC_PAGES.flatMap(rulesStatedIn),
+  ...[...readSource('SPEC.md').text.matchAll(/^- \*\*\[([A-Z]+-\d+)\]\*\* /gm)].map(([, rule]) => rule!),
   ...[...readSource('CONTRIBUTING.md').text.matchAll(/^\| ((?:\[[A-Z]+-\d+\] )+)\| /gm)].flatMap(([, rules]) =>
     rulesIn(rules!),
   ),
@@ -29,4 +22,10 @@ export const carriedRules = (): ReadonlySet<string> =>
         rulesIn(rules!),
       ),
     ),
+  )
+
+/** The rules that a checker of the simulator can report. Some are finer than the specification's. */
+export const checkedRules = (): string[] =>
+  filesBelow('packages/sim/src', '.ts').flatMap((path) =>
+    [...readSource(path).code.matchAll(/'\[?([A-Z]+-\d+)['\]]/g)].map(([, rule]) => rule!),
   )

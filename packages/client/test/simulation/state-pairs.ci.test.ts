@@ -8,7 +8,10 @@ const SAMPLE = {
   fetch: ['us-1 cut off, eu-1 restarted', 'us-1 empty, eu-1 full'],
 }
 
-/** The pairs that docs/internals/rules/rare-cases.md lists, with the problems that they may have until the repair. */
+/**
+ * The pairs in which a client must fail over across a partition, and so misses the logins and logouts of the other side,
+ * with the problems that they may have until the repair. Reads and writes at `majority` prevent those losses.
+ */
 const LIMITS: Record<string, RegExp> = {
   'us-1 cut off, eu-1 silent': /is lost|is undone/,
   'us-1 cut off, eu-1 empty': /is lost|is undone/,
@@ -16,7 +19,7 @@ const LIMITS: Record<string, RegExp> = {
 }
 
 describe.each(['socket', 'fetch'] as const)(
-  '[NET-28] %s clients settle on one server, and keep their sessions',
+  '[NET-28] with two of three servers faulty, %s clients settle on one server, and keep their sessions',
   (transport) => {
     it.each(EVERYTHING ? [...STATE_PAIRS.keys()] : SAMPLE[transport])('%s', async (name) => {
       const problems = await runStatePair(name, transport, 1)

@@ -242,7 +242,7 @@ const ROWS: Row[] = [
     COUNTED,
   ],
   [
-    '[LIST-13] merge joins first carts',
+    '[LIST-13] merge joins carts that are created concurrently',
     {},
     set({ cart: [TEA] }),
     set({ cart: [POT] }),
@@ -251,7 +251,7 @@ const ROWS: Row[] = [
     { merge: ['/cart'] },
   ],
   [
-    '[LIST-13] merge joins the arrays of first objects',
+    '[LIST-13] merge joins the arrays of objects that are created concurrently',
     {},
     set({ cart: { items: [1] } }),
     set({ cart: { items: [2] } }),

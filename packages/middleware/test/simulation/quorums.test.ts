@@ -184,7 +184,7 @@ describe('in a partition, with a default write quorum', () => {
     },
   )
 
-  it('[QUO-14] SojournStore renews a session', async () => {
+  it('[QUO-14] SojournStore renews a session without a quorum', async () => {
     await using regions = await partitioned()
     const { eu, found } = regions
     const store = new SojournStore({ sessions: eu })

@@ -14,7 +14,7 @@ const wantsOf = (taints: string, hasAnswered?: boolean) => {
   return processes.map(({ id }) => rank(id, processes).wants).join(' ')
 }
 
-describe('[RANK-1] the ranking', () => {
+describe('[RANK-1] the ranking, by which the processes with the mildest taint divide the shards,', () => {
   it.each([
     ['fit fit', 'share share'],
     ['fit new stalling wrong-clock draining unreachable', 'share keep fewer fewer fewer none'],
@@ -67,7 +67,7 @@ it.each([
   expect(isClockWrong(aheadOfPeersMs, othersAheadMs, 5_000)).toBe(isWrong)
 })
 
-describe('[RANK-4] an owner', () => {
+describe('[RANK-4] an owner, which must yield if more processes fail to call it than succeed,', () => {
   const linked: OtherProcess = {
     ...{ id: 'z', hasShards: false, isOwner: false, mayBeReady: true, isYounger: true },
     ...{ isCallable: true, isMutual: true, reachesUs: true, missesUsLeases: 0, apartLeases: 0 },

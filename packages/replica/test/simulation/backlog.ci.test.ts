@@ -246,7 +246,7 @@ describe('behind a backlog of half a minute', () => {
     expect(at('us').status()).toMatchObject({ tombstones: 1, sessions: expect.toSatisfy((count) => count < 100) })
   })
 
-  it('[CATCH-8] no record is repaired, and the clocks show no skew', async () => {
+  it('[CATCH-8] anti-entropy repairs no record that is still on its way, and the clocks show no skew', async () => {
     const { at, pass, settle } = await lagging()
     await pass(10_000)
     for (const [name, peer] of [
@@ -277,7 +277,7 @@ describe('behind a backlog of half a minute', () => {
     expect(at('us').status().links.eu).toMatchObject({ state: 'live', toReceive: 0, toReceiveBytes: 0, receiveLag: 0 })
   })
 
-  it('[EVENT-12] a region takes over the events of writes that their end has overtaken', async () => {
+  it('[EVENT-12] a region takes over the events of writes that their end has overtaken, and repeats the end after them', async () => {
     const stuck = memorySink({ data: ['/n'] })
     const sink = memorySink({ data: ['/n'] })
     const eventsOf = (each: typeof sink) => ({ events: { sinks: [each], takeoverAfter: 10_000 } })

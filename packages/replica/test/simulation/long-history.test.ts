@@ -47,16 +47,19 @@ describe('past logouts', () => {
   it.each([
     ['another unknown session', (count: number) => [unknownHandle(count)]],
     ['one more unknown session', (count: number) => Array.from({ length: count }, (_, at) => unknownHandle(at))],
-  ])('[CUT-5] no logout is refused if each spares %s', async (_, unknownOf) => {
-    const eu = await open({ subjectKey })
-    const kept = await eu.create({}, { subject: 'ada' })
-    for (let count = 1; count <= 70; count++) {
-      const { id } = await eu.create({}, { subject: 'ada' })
-      await eu.endSubject('ada', { except: [kept.handle, ...unknownOf(count)] })
-      expect(await eu.get(id)).toBeUndefined()
-    }
-    expect(await eu.get(kept.id)).toBeDefined()
-  })
+  ])(
+    '[CUT-5] no logout of a subject is refused because of earlier ones, even if each spares %s',
+    async (_, unknownOf) => {
+      const eu = await open({ subjectKey })
+      const kept = await eu.create({}, { subject: 'ada' })
+      for (let count = 1; count <= 70; count++) {
+        const { id } = await eu.create({}, { subject: 'ada' })
+        await eu.endSubject('ada', { except: [kept.handle, ...unknownOf(count)] })
+        expect(await eu.get(id)).toBeUndefined()
+      }
+      expect(await eu.get(kept.id)).toBeDefined()
+    },
+  )
 })
 
 it('[ROOM-3] logouts of unknown ids are limited while a peer is away, and known sessions still end', async () => {

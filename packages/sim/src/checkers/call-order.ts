@@ -1,6 +1,6 @@
 /**
- * Checks that calls which one caller makes without awaiting them take effect as if it had awaited each [NET-16]
- * [NET-18]. Such a list of calls is a *batch* (see processes/batches.ts). For example, `create`, `update`, `end`, `get`
+ * Checks that calls which one caller makes without awaiting them take effect as if it had awaited each [NET-16].
+ * Such a list of calls is a *batch* (see processes/batches.ts). For example, `create`, `update`, `end`, `get`
  * must find no session in the `get`. The checker replays each batch on a sequential model, and compares the answers.
  */
 import { isDeepStrictEqual } from 'node:util'

@@ -26,7 +26,7 @@ const SILENCING_FAULTS: readonly ProcessFaultKind[] = ['process-pause', 'process
 const MIN_STALL_MS = 750
 const STALL_WINDOW_MS = 60_000
 
-/** Returns true if a process has stalled three times within a minute. Only then may it report that [RANK-2]. */
+/** Returns true if a process has stalled three times within a minute. Only then may it report that it stalls. */
 const hasKeptStalling = ({ pauses }: SimulatedProcess): boolean => {
   const stalls = pauses.filter(({ from, until }) => until - from >= MIN_STALL_MS)
   return stalls.slice(2).some((third, first) => third.until - stalls[first]!.until <= STALL_WINDOW_MS)

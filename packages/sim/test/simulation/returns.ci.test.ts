@@ -37,9 +37,12 @@ it('[HEALTH-8] a blocked caller does not take its blocked owner for gone', async
   expect((await runReturns(1_004)).violations).toEqual([])
 })
 
-it.each(worldSeeds(10))('[SIM-13] [HEALTH-7] no region is healthy too soon, from seed $first', async ({ seeds }) => {
-  for (const seed of seeds) {
-    const { violations, transcript } = await runReturns(seed)
-    expect(violations, `npm run sim -- --returns --seed ${seed}\n${transcript.join('\n')}`).toEqual([])
-  }
-})
+it.each(worldSeeds(10))(
+  '[SIM-13] [HEALTH-7] a region that returns is not healthy before it has the logins and logouts of its peers, from seed $first',
+  async ({ seeds }) => {
+    for (const seed of seeds) {
+      const { violations, transcript } = await runReturns(seed)
+      expect(violations, `npm run sim -- --returns --seed ${seed}\n${transcript.join('\n')}`).toEqual([])
+    }
+  },
+)

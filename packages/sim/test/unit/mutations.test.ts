@@ -1,7 +1,7 @@
 /** Checks that the patches of the seeded (deliberate) bugs still apply. Slower tests check that each bug is detected. */
 import { ALL_MUTATIONS, SEEDED_BUGS } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
-import { statedRules } from '#support/pages/rules.js'
+import { checkedRules, statedRules } from '#support/pages/rules.js'
 import { explainStaleBug, patchSources, readRepositoryFile } from '../../src/bugs/mutations.js'
 import { applyPatch, parseDiff } from '../../src/bugs/patch.js'
 import { BASIC_PLANS, UNPLANNED_WORLDS } from '../../src/worlds.js'
@@ -76,8 +76,8 @@ describe('[SIM-4] the patch of a seeded bug', () => {
     expect(patch(hunk, ['check()'])).toEqual(['x.ts has only one place for two changes, at line 1'])
   })
 
-  it('names a kind of world, a stated rule and a number of seeds', () => {
-    const rules = statedRules()
+  it('names a kind of world, a known rule and a number of seeds', () => {
+    const rules = [...statedRules(), ...checkedRules()]
     const incomplete = ALL_MUTATIONS.filter(
       ({ folder, breaks, within }) =>
         !(folder in BASIC_PLANS || folder in UNPLANNED_WORLDS) ||

@@ -407,7 +407,7 @@ class World {
   }
 }
 
-it('[BODY-1] [BODY-4] split rows behave like a plain map, under failed writes, crashes, damage and reads during a sweep', async () => {
+it('[BODY-1] [BODY-4] split rows behave like a plain map under failed writes, crashes and reads during a sweep, and damage affects only its own record', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (seed, steps) => {
       const world = new World(seed)
