@@ -5,14 +5,14 @@
 
 import { isThenable, rejection } from '../base/promises.js'
 import type { IsAssigned } from '../crdt/document/lineage.js'
-import type { ReadOptions, ReplaceOptions, TouchOptions, UpdateOptions } from './options.generated.js'
-import type { AnyData, Session, Update } from './session.js'
+import type { ReadOptions, ReplaceOptions, TouchOptions } from './options.generated.js'
+import type { AnyData, Session } from './session.js'
 
 /** A value, or a promise of it. */
 export type MaybePromise<T> = T | Promise<T>
 
 /**
- * Variants of `get`, `touch`, `update` and `replace` that an implementation of the session API may offer to adapters.
+ * Variants of `get`, `touch` and `replace` that an implementation of the session API may offer to adapters.
  * They return a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
  * @internal
  */
@@ -24,11 +24,6 @@ export interface SyncSessionCalls {
     isAborted?: () => boolean,
   ): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
-  updateNow?<T extends object = AnyData>(
-    id: string,
-    update: Update<T>,
-    options?: UpdateOptions,
-  ): MaybePromise<Session<T>>
   /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
   replaceNow<T extends object = AnyData>(
     id: string,

@@ -7,7 +7,6 @@ import { rejection } from '../base/promises.js'
 import type { IsAssigned } from '../crdt/document/lineage.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
-import type { SyncSessionCalls } from './at-once.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
 import { CALL_NAMES, CALLS, type CallDeclaration, type CallName } from './calls.js'
 import type {
@@ -19,7 +18,7 @@ import type {
 } from './options.generated.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
-import type { AnyData, SessionApi, Update } from './session.js'
+import type { AnyData, SessionApi } from './session.js'
 import type { LockCalls } from './session-lock.js'
 
 /** The options of all calls. They are not validated until a replica or a client executes the call. */
@@ -49,8 +48,8 @@ export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
   readonly args: readonly unknown[]
-  /** Passed on to `replaceNow`. It tells the objects that the caller assigned from those that it edited in place. */
-  readonly #isAssigned: IsAssigned | undefined
+  /** For `replace`: tells the objects that the caller assigned from those that it edited in place. */
+  readonly isAssigned: IsAssigned | undefined
   /** For the read of a request's session: returns true once nobody waits for the response. */
   readonly isAborted: (() => boolean) | undefined
   #key: SessionKey | undefined
@@ -58,7 +57,7 @@ export class Call {
   constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned, isAborted?: () => boolean) {
     this.declaration = CALLS[name]
     this.args = withSubjectText(this.declaration, args)
-    this.#isAssigned = isAssigned
+    this.isAssigned = isAssigned
     this.isAborted = isAborted
   }
 
@@ -102,7 +101,7 @@ export class Call {
     const args = [...this.args]
     const newOptions = Object.assign({}, options, extraOptions)
     args[declaration.parameters.length] = extraContext ? addContext(newOptions, extraContext) : newOptions
-    const call = new Call(this.name, args, this.#isAssigned, this.isAborted)
+    const call = new Call(this.name, args, this.isAssigned, this.isAborted)
     call.#key = this.#key
     return call
   }
@@ -114,18 +113,6 @@ export class Call {
 
   /** Executes the call on `sessions`. */
   on(sessions: SessionApi): unknown {
-    return ForwardingCalls.execute(sessions, this)
-  }
-
-  /** Executes the call synchronously if `sessions` can answer at once. In that case it throws instead of rejecting. */
-  atOnce(sessions: SessionApi & Partial<SyncSessionCalls>): unknown {
-    const { name, args, options } = this
-    const id = args[0] as string
-    if (name === 'get' && sessions.getNow) return sessions.getNow(id, options)
-    if (name === 'touch' && sessions.touchNow) return sessions.touchNow(id, options)
-    if (name === 'update' && sessions.updateNow) return sessions.updateNow(id, args[1] as Update<AnyData>, options)
-    if (name === 'replace' && sessions.replaceNow)
-      return sessions.replaceNow(id, args[1] as object, options, this.#isAssigned)
     return ForwardingCalls.execute(sessions, this)
   }
 

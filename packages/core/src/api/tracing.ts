@@ -71,18 +71,15 @@ const trace = (message: TracedCall, perform: () => unknown): unknown => {
   return isThenable(result) ? result.then(finish, fail) : finish(result)
 }
 
-/**
- * Traces the calls of one replica or client. It wraps the instance and not its class, because regions use the same
- * classes for internal calls.
- */
-export const withTraces = <T extends object>(sessions: T, defaults?: DefaultLevels): T => {
+/** Traces the calls of one client. It wraps the instance and not its class, which regions use for internal calls. */
+export const withTraces = <T extends object>(sessions: T): T => {
   const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
   for (const operation of TRACED_CALLS) {
-    // `get` calls `getNow` where that exists, so wrapping `getNow` traces both. Likewise for `touch` and `replace`.
+    // `replace` calls `replaceNow`, so wrapping that traces both.
     const name = `${operation}Now` in methods ? `${operation}Now` : operation
     const value = (...args: unknown[]) =>
       hasTracer()
-        ? traceCall(new Call(operation, args), defaults, () => methods[name]!.apply(sessions, args))
+        ? traceCall(new Call(operation, args), undefined, () => methods[name]!.apply(sessions, args))
         : methods[name]!.apply(sessions, args)
     Object.defineProperty(sessions, name, { value, writable: true, configurable: true })
   }

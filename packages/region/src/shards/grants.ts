@@ -54,7 +54,7 @@ export class Grants {
     const before = this.#stateIfSubscribed(shard, call)
     let result: unknown
     try {
-      result = call.atOnce(shard)
+      result = shard.perform(call)
     } catch (error) {
       return this.#deliverError(shard, call, error)
     }

@@ -349,7 +349,10 @@ export class Router {
     let { call } = routed
     if (waitedMs !== undefined) call = call.withContext({ batch, waitedMs })
     else if (batch && call.declaration.options.rules.size > 0) call = call.withContext({ batch })
-    if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
+    // Only `replaceNow` takes the caller's knowledge of the objects that it has assigned.
+    if (call.name === 'replace')
+      return owner.replaceNow(call.args[0] as string, call.args[1] as object, call.options, call.isAssigned)
+    if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.on(owner))
     // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
     if (isBarrier(call) && owner.isRouting) return call.withContext({ shard }).on(owner)
