@@ -35,7 +35,6 @@ export class Placement {
   outgoingMove: Move | undefined
   readonly #context: RegionContext
   readonly #onMoveStatus: (status: MoveStatus | undefined) => void
-  #previousMembership: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #closingMemberships = new WorkCounter()
@@ -174,12 +173,6 @@ export class Placement {
     return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
-  /** The membership that takes new calls. After a switch, they queue behind those that wait in the previous one. */
-  get callTarget(): Membership {
-    if (this.#previousMembership?.hasWaitingCalls === false) this.#previousMembership = undefined
-    return this.#previousMembership ?? this.current
-  }
-
   /** The status of a move. Undefined if no process wants to move, and this process has seen no move. */
   get move(): MoveStatus | undefined {
     return this.outgoingMove?.status ?? this.#oldLocation?.status
@@ -206,7 +199,8 @@ export class Placement {
       this.#reportMove()
       return
     }
-    this.#previousMembership = previous
+    next.previous = previous
+    previous.previous = undefined
     this.current = next
     this.#switchedAt = settings.clock.monotonic()
     this.#oldLocation = new OldLocation(this.#context, next, { arrivedBy, mustErase: true }, lastStatus?.total)

@@ -1,18 +1,60 @@
-/** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
-import type { AnyData, Lifetimes, Limits, Member, Roster, SessionKey } from '@sojourn/core/internal'
-import { checkOptions, DURATION_RULE, optionalDuration, optionTable, SojournError } from '@sojourn/core/internal'
-import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
-import { shardOf } from '@sojourn/wire'
+/**
+ * The object that `openRegion` returns: the whole session API, whichever process of the region runs a session.
+ *
+ * It wires the parts of a region, and starts each call. The public API follows, and then the members that only
+ * Sojourn's own servers, gateways and middleware use.
+ */
+import {
+  type AnyData,
+  blameClockOf,
+  Call,
+  checkOptions,
+  DURATION_RULE,
+  hasTracer,
+  type IsAssigned,
+  type Lifetimes,
+  type Limits,
+  type MaybePromise,
+  type Member,
+  optionalDuration,
+  optionTable,
+  type ReadOptions,
+  type ReplaceOptions,
+  type Roster,
+  type Session,
+  SessionCalls,
+  type SessionKey,
+  type SharedStorage,
+  SojournError,
+  type SyncSessionCalls,
+  sleep,
+  type TouchOptions,
+  traceCall,
+} from '@sojourn/core/internal'
+import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents, type ShardReport } from '@sojourn/replica'
+import { type Probe, shardOf } from '@sojourn/wire'
 import { ALL_DATA, type InspectedSession, inspectedSession } from './admin/inspected-session.js'
+import { joinStatuses } from './admin/joined-status.js'
 import { waitForReplication } from './admin/replication-wait.js'
 import { WholeRegion } from './admin/whole-region.js'
-import type { Health } from './health/health-check.js'
+import { DesiredSettings } from './desired.js'
+import { type Health, HealthCheck } from './health/health-check.js'
+import { type OwnerReport, OwnerReports } from './health/owner-reports.js'
+import { probeShards } from './health/probe-shards.js'
+import { ReadPacer } from './health/read-pacer.js'
+import { waitingReasons } from './health/reasons.js'
+import { RegionPhase } from './health/region-phase.js'
 import type { RegionHost } from './host.js'
+import { Keeping } from './keeper/keeping.js'
 import { proveKeys } from './key-proof.js'
+import type { Membership, RegionContext } from './membership.js'
+import { recordMigration } from './migration.js'
 import type { RegionSettings } from './options.js'
-import { OPEN_TIMEOUT_MS } from './placement.js'
-import type { RegionEventMap } from './region-events.js'
-import { RegionInternals } from './region-internals.js'
+import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
+import type { Probes } from './probes.js'
+import { type RegionEventMap, RegionEvents } from './region-events.js'
+import type { OwnShard } from './shards/own-shard.js'
+import { OwnerDelay } from './shards/owner-delay.js'
 import type { Shards } from './shards/shards.js'
 import { memoryStatus, type RegionStatus, recordTotals } from './status.js'
 
@@ -21,9 +63,27 @@ const INSPECT = Symbol.for('nodejs.util.inspect.custom')
 const REPLICATED_OPTIONS = optionTable({ timeout: DURATION_RULE })
 /** Twice the default of `links.maxReconnectDelay`, so that a peer has time to dial again after a partition. */
 const REPLICATED_TIMEOUT_MS = 10_000
+const HANDOVER_POLL_MS = 25
 
-export class Region<D extends object = AnyData> extends RegionInternals<D> implements AsyncDisposable {
+export class Region<D extends object = AnyData> extends SessionCalls<D> implements SyncSessionCalls, AsyncDisposable {
+  /** @internal */
+  readonly probes: Probes = { meter: undefined, onWrite: undefined, onFault: undefined, onClose: [] }
+  /** @internal */
+  readonly isKeeper: boolean
+  /** @internal */
+  readonly readiness: HealthCheck
+  /** These are private and have getters, so that logging a region prints no secret. */
+  readonly #settings: RegionSettings
+  readonly #placement: Placement
+  readonly #events: RegionEvents
+  readonly #desired: DesiredSettings
+  readonly #phase: RegionPhase
+  readonly #ownerReports: OwnerReports
+  readonly #keeping: Keeping | undefined
+  readonly #readPacer: ReadPacer
   #hasOpened = false
+  #isDraining = false
+  #closing: Promise<void> | undefined
 
   /** @internal Use `openRegion`. */
   static async open(
@@ -32,17 +92,17 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     prepare?: (region: Region) => void,
   ): Promise<Region> {
     const region = new Region(settings, host)
-    const { desired, placement, phase, ownerReports } = region.parts
+    const desired = region.#desired
     try {
       prepare?.(region)
       if (!host.isCommand) await desired.fetchKeys()
-      await placement.open()
+      await region.#placement.open()
       const { encryption } = desired.replicaOptions
       if (encryption && settings.processes.runsShards && !host.isCommand)
         await proveKeys(region.membership, encryption, settings.clock)
       region.#hasOpened = true
-      phase.watch()
-      await ownerReports.start()
+      region.#phase.watch()
+      await region.#ownerReports.start()
       region.keeping?.start()
       return region
     } catch (error) {
@@ -51,8 +111,141 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     }
   }
 
+  private constructor(settings: RegionSettings, host: RegionHost) {
+    super((call) => this.#observe(call))
+    this.#settings = settings
+    this.isKeeper = host.keeperId !== undefined
+    const events = new RegionEvents(settings, host, this.probes, () => this.#ownShards.map(({ replica }) => replica))
+    const desired = new DesiredSettings(settings, events.emitFault)
+    const phase = new RegionPhase(
+      {
+        settings,
+        host,
+        onError: events.emitFault,
+        peers: () => Object.keys(this.peers),
+        onReturn: () => this.#ownerReports.renew(),
+        warn: (text) => events.warn('SOJOURN_LINK', text),
+      },
+      () => this.membership,
+    )
+    const onShardOpened = (ownShard: OwnShard) => {
+      events.watch(ownShard.replica)
+      desired.apply(ownShard)
+      if (ownShard.syncTracker.isFilling) settings.clock.soon(phase.onShardChange)
+    }
+    const ownerDelay = new OwnerDelay(settings.clock, {
+      onSample: (seconds) => this.probes.onOwnerDelay?.(seconds),
+      onBusy: (text) => events.warn('SOJOURN_BUSY_OWNER', text),
+    })
+    this.probes.onClose.push(() => ownerDelay.close(), blameClockOf(settings.clock).watch())
+    this.#readPacer = new ReadPacer({
+      clock: settings.clock,
+      perform: (call) => this.#observe(call),
+      isNeeded: () => this.#shards.hasExpiringLeases || this.#shards.roster.members.length > 1,
+    })
+    this.#ownerReports = new OwnerReports(settings, () => this.membership, events.emitFault)
+    this.#events = events
+    this.#desired = desired
+    this.#phase = phase
+    const replicaOptions = () => desired.replicaOptions
+    const isDraining = () => this.#isDraining
+    const options = settings.location.isDirectory ? host.keeperOptions : undefined
+    this.#keeping =
+      options && new Keeping({ settings, options, desired, events, isDraining, membership: () => this.membership })
+    const context: RegionContext = {
+      settings,
+      host,
+      replicaOptions,
+      onShardOpened,
+      isDraining,
+      keeping: this.#keeping,
+      onError: events.emitFault,
+      warn: (code, message) => events.warn(code, message),
+      onCalled: ownerDelay.onCalled,
+      phase,
+    }
+    this.#placement = new Placement(context, (status) => events.emitMove(status))
+    this.readiness = this.#createHealthCheck(host)
+  }
+
+  #createHealthCheck(host: RegionHost): HealthCheck {
+    return new HealthCheck({
+      replica: () =>
+        joinStatuses(
+          this.#settings.region,
+          this.#shards.all.map(({ replica }) => replica.status()),
+        ),
+      catchUpReasons: () => [...new Set([...waitingReasons(this.#phase.waitingShards), ...this.#ownerReports.reasons])],
+      isRemoved: host.readiness?.isRemoved ?? (() => false),
+      isMember: () => !this.#shards.leases.isStorageAway,
+      openingError: () => this.#shards.storage.goneError ?? this.#shards.keyError ?? this.#lastingOpeningError,
+      storage: () => ({
+        isStorageBroken: this.#shards.all.some(({ store }) => store.isRefusingEssentials),
+        pausedPeers: this.#shards.all.map(({ syncTracker }) => syncTracker.pausedPeers),
+      }),
+      placement: () =>
+        this.#placement.movedAwayError ? { hasMovedAway: true } : { ownerFaults: this.membership.ownerHealth.reasons },
+    })
+  }
+
   get #shards(): Shards {
     return this.membership.shards
+  }
+
+  /** A region without peers stays healthy while it serves any shard, because its users have nowhere else to go. */
+  get #lastingOpeningError(): Error | undefined {
+    const { failures, roster } = this.#shards
+    const servesAny = roster.owners.some((owner, shard) => owner !== undefined && failures.countOf(shard) === 0)
+    return servesAny && Object.keys(this.peers).length === 0 ? undefined : failures.lastingError
+  }
+
+  /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
+  #observe(call: Call): unknown {
+    const { meter } = this.probes
+    if (hasTracer())
+      return traceCall(call, this.#settings.levels, () => (meter ? meter.time(call, this.#admit) : this.#admit(call)))
+    return meter ? meter.time(call, this.#admit) : this.#admit(call)
+  }
+
+  readonly #admit = (call: Call): unknown => {
+    this.#checkOpen()
+    const { goneError } = this.#shards.storage
+    if (goneError) throw goneError
+    const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
+    return this.#placement.current.perform(lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call)
+  }
+
+  #checkOpen(): void {
+    if (this.#closing)
+      throw new SojournError(
+        'REPLICA_CLOSED',
+        `the region ${JSON.stringify(this.#settings.region)} was closed. Close it only after the last request`,
+      )
+  }
+
+  /** @internal Like `get`, but may return synchronously. */
+  getNow<T extends object = AnyData>(
+    id: string,
+    options?: ReadOptions,
+    isAborted?: () => boolean,
+  ): MaybePromise<Session<T> | undefined> {
+    const call = new Call('get', [id, options], undefined, isAborted)
+    return this.#readPacer.read(call) as MaybePromise<Session<T> | undefined>
+  }
+
+  /** @internal Like `touch`, but may return synchronously. */
+  touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined> {
+    return this.#observe(new Call('touch', [id, options])) as MaybePromise<Session<T> | undefined>
+  }
+
+  /** @internal Like `replace`, but may return synchronously. */
+  replaceNow<T extends object = AnyData>(
+    id: string,
+    next: T,
+    options?: ReplaceOptions,
+    isAssigned?: IsAssigned,
+  ): MaybePromise<Session<T>> {
+    return this.#observe(new Call('replace', [id, next, options], isAssigned)) as MaybePromise<Session<T>>
   }
 
   override lifetimes(): Lifetimes {
@@ -85,7 +278,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
       const replica = own ?? this.keeping?.statusOf(number, process)
       return replica ? { number, process, replica } : { number, process }
     })
-    const { unauthenticated } = this.parts.placement.linkPort
+    const { unauthenticated } = this.#placement.linkPort
     const certificateExpiresAt = this.settings.links.certificates?.files.expiresAt
     const replicas = shards.flatMap(({ replica }) => replica ?? [])
     const ownReplicas = shards.flatMap(({ process, replica }) => (process === member.id && replica) || [])
@@ -122,7 +315,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    * reach. It stays true during a takeover.
    */
   isCaughtUp(): Promise<boolean> {
-    return this.parts.phase.isCaughtUp()
+    return this.#phase.isCaughtUp()
   }
 
   /**
@@ -157,7 +350,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   }
 
   #wholeRegion() {
-    this.checkOpen()
+    this.#checkOpen()
     return new WholeRegion(this, {})
   }
 
@@ -182,9 +375,9 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   }
 
   #setIsolated(isIsolated: boolean): void {
-    this.checkOpen()
-    this.parts.desired.isIsolated = isIsolated
-    for (const ownShard of this.ownShards) ownShard.setIsolated(isIsolated)
+    this.#checkOpen()
+    this.#desired.isIsolated = isIsolated
+    for (const ownShard of this.#ownShards) ownShard.setIsolated(isIsolated)
     this.keeping?.sendWishes()
   }
 
@@ -193,14 +386,14 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   /** Listens to the progress of a move or split, in every process. */
   on(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
   on<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
-    this.parts.events.on(name, listener)
+    this.#events.on(name, listener)
     return this
   }
 
   off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this
   off(name: 'move', listener: (...event: RegionEventMap['move']) => void): this
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): this {
-    this.parts.events.off(name, listener)
+    this.#events.off(name, listener)
     return this
   }
 
@@ -215,8 +408,8 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
    * })
    */
   drain(): void {
-    if (this.closing) return
-    this.isDraining = true
+    if (this.#closing) return
+    this.#isDraining = true
     this.readiness.stop('the process is stopping')
     this.keeping?.sendWishes()
     this.#shards.requestStep()
@@ -225,12 +418,12 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
   /** Answers the open calls, hands the shards of this process over to others, and closes its connections. */
   close(): Promise<void> {
     this.readiness.stop('the region was closed')
-    this.parts.phase.close()
-    this.parts.ownerReports.close()
-    this.parts.events.close()
+    this.#phase.close()
+    this.#ownerReports.close()
+    this.#events.close()
     this.keeping?.stop()
-    this.closing ??= this.#close()
-    return this.closing
+    this.#closing ??= this.#close()
+    return this.#closing
   }
 
   async #close(): Promise<void> {
@@ -240,8 +433,8 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
     // A region that failed to open has no shards to ask for.
     const replicas = this.#hasOpened ? [...this.replicas.values()] : []
     try {
-      await this.parts.placement.close()
-      await this.parts.events.warnOfUnsentLogouts(replicas)
+      await this.#placement.close()
+      await this.#events.warnOfUnsentLogouts(replicas)
     } finally {
       await this.keeping?.close()
       keepAlive.cancel()
@@ -275,7 +468,7 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
 
   /** The address of the link listener; undefined without `listen`. */
   get address(): Replica['address'] {
-    return this.parts.placement.linkPort.address
+    return this.#placement.linkPort.address
   }
 
   /** The replicas that this process runs, by the number of their shard. */
@@ -295,19 +488,19 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
 
   /** Adds a peer region, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
-    this.parts.desired.addPeer(region, url)
+    this.#desired.addPeer(region, url)
     this.#applyDesired()
   }
 
   /** Removes a peer region, as `Replica.removePeer` does. Call it in every process. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
-    const wasKnown = this.parts.desired.removePeer(region)
+    const wasKnown = this.#desired.removePeer(region)
     this.#applyDesired()
     return wasKnown
   }
 
   #applyDesired(): void {
-    for (const ownShard of this.#shards.all) if (!ownShard.isLeaving) this.parts.desired.apply(ownShard)
+    for (const ownShard of this.#shards.all) if (!ownShard.isLeaving) this.#desired.apply(ownShard)
     this.keeping?.sendWishes()
   }
 
@@ -321,14 +514,128 @@ export class Region<D extends object = AnyData> extends RegionInternals<D> imple
       'rekey() would change no key',
       'Call it where the shards run, or run `sojourn rekey` for servers',
     )
-    await this.parts.desired.setKeys(encryption)
+    await this.#desired.setKeys(encryption)
     this.#shards.failures.forgetKeyError()
-    await this.parts.placement.outgoingMove?.restartCopies()
+    await this.#placement.outgoingMove?.restartCopies()
     await this.keeping?.rekey(encryption)
-    await this.parts.desired.waitForRekey(() => {
-      this.checkOpen()
-      if (this.parts.placement.movedAwayError) throw this.parts.placement.movedAwayError
-      return this.parts.placement.current
+    await this.#desired.waitForRekey(() => {
+      this.#checkOpen()
+      if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
+      return this.#placement.current
     })
+  }
+
+  /** @internal The health and options of this process, for processes without shards. */
+  get ownReport(): OwnerReport {
+    const reasons = this.readiness.shardReasons()
+    // A process that has just got its first shard still gives the reasons that it adopted from the previous owner.
+    const ofStorage = [...this.readiness.storageReasons(), ...this.#ownerReports.storageReasons]
+    const storageReasons = reasons.filter((reason) => ofStorage.includes(reason))
+    return { reasons, options: this.#settings.ownerOptions, storageReasons, hasImpairedShard: this.#hasImpairedShard }
+  }
+
+  /** @internal The progress of a move, without the cost of {@link status}. */
+  get move(): RegionStatus['move'] {
+    return this.#placement.move
+  }
+
+  /** @internal Reads the roster, which may otherwise be a second old. @throws STORE_MOVED */
+  async refresh(): Promise<void> {
+    if (this.#closing) return
+    this.#shards.requestStep()
+    if (!this.#placement.movedAwayError) await this.#shards.nextChange()
+    if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
+  }
+
+  /** @internal */
+  get settings(): RegionSettings {
+    return this.#settings
+  }
+
+  /** @internal This process's membership in the region's current location. A move replaces it. */
+  get membership(): Membership {
+    return this.#placement.current
+  }
+
+  /** The shards that this process runs. It has none before it has joined the region. */
+  get #ownShards(): readonly OwnShard[] {
+    return (this.membership as Membership | undefined)?.shards.all ?? []
+  }
+
+  /** @internal Undefined unless this process is an app in a directory, and leaves the choice of owners to Sojourn. */
+  get keeping(): Keeping | undefined {
+    return this.#keeping
+  }
+
+  /** @internal Like `on`, but without the events of this process's keeper. */
+  onOwnShards<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
+    this.#events.on(name, listener as never, false)
+  }
+
+  /** @internal The other regions, with their addresses. */
+  get peers(): NonNullable<RegionSettings['replica']['peers']> {
+    return this.#desired.replicaOptions.peers ?? {}
+  }
+
+  /** @internal */
+  timeLockWait(wait: () => Promise<void>): Promise<void> {
+    return this.probes.meter?.timeLockWait(wait) ?? wait()
+  }
+
+  /** @internal */
+  unhealthyReasons(): string[] {
+    return this.readiness.reasons()
+  }
+
+  /** @internal True if clients should prefer another server. That can also be the case while this one is healthy. */
+  isImpaired(): boolean {
+    return this.unhealthyReasons().length > 0 || this.#hasImpairedShard || this.#ownerReports.hasImpairedShard
+  }
+
+  get #hasImpairedShard(): boolean {
+    return this.#shards.all.some(({ replica }) => replica.isImpaired())
+  }
+
+  /** @internal */
+  probeShards(probe: Probe, signal: AbortSignal): Promise<ShardReport[]> {
+    return probeShards(this.membership, probe, signal)
+  }
+
+  /**
+   * @internal Drains, and resolves when the shards have left, when no process could take them, or after `maxMs`. A drain
+   * frees shards only as fast as others open them, while `close` frees them all, and their calls wait.
+   */
+  async handOver(maxMs: number): Promise<void> {
+    const { clock } = this.settings
+    const deadline = clock.monotonic() + maxMs
+    this.drain()
+    const isWorthWaiting = () =>
+      this.#shards.all.length > 0 && this.membership.hasReplacement && !this.#shards.leases.isStorageAway
+    while (isWorthWaiting() && clock.monotonic() < deadline) await sleep(clock, HANDOVER_POLL_MS, true)
+  }
+
+  /** @internal True if this process runs the session and has caught up, so that its events report all changes. */
+  runs(key: SessionKey): boolean {
+    return this.membership.served.runs(key)
+  }
+
+  /** @internal The latest states of this process's sessions, for the caches of clients. */
+  get states(): Pick<Shards, 'latest'> {
+    return this.membership.shards
+  }
+
+  /** @internal */
+  get storage(): SharedStorage {
+    return this.#shards.storage
+  }
+
+  /** @internal Called at the first read of a previous store. */
+  async onMigration(syncsWithRedis: boolean): Promise<void> {
+    await recordMigration(this.storage, syncsWithRedis)
+  }
+
+  /** @internal Completes the waiting calls of a client that has disconnected. */
+  abandon(caller: object): void {
+    for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
 }
