@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { connect } from '@sojourn/client'
-import type { AnyData, SessionApi, SyncSessionCalls } from '@sojourn/core/internal'
+import { type AnyData, CALL_NAMES, Call, type SessionApi, type SyncSessionCalls } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -18,10 +18,10 @@ afterEach(() => opened.close())
 const options = { region: 'eu', location: ':memory:', subjectKey: 'a key for the subjects of tests' }
 
 const clientOver = async (protocol: string) => {
-  // The server's replica runs in this process, too. Without its own properties, it publishes nothing.
+  // The server's replica runs in this process, too. Through `perform`, it publishes nothing.
   const { replica, listener } = await opened.serve({ region: options })
-  for (const [name, { enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(replica)))
-    if (!enumerable) Reflect.deleteProperty(replica, name)
+  for (const name of CALL_NAMES)
+    Object.assign(replica, { [name]: (...args: unknown[]) => replica.perform(new Call(name, args)) })
   return opened.add(await connect({ url: `${protocol}://127.0.0.1:${listener.address.port}` }))
 }
 
