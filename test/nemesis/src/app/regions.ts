@@ -130,7 +130,7 @@ export class Regions {
 
   async stop(name: InstanceName, signal: StopSignal): Promise<void> {
     const exit = await this.#supervisors.get(name)!.release()?.stop(signal)
-    if (signal === 'SIGTERM' && exit) this.#options.violated(`[LIFE-1] the stop of ${name} ended with ${exit}`)
+    if (signal === 'SIGTERM' && exit) this.#options.violated(`the stop of ${name} ended with ${exit}`)
   }
 
   /** Adds a region with an empty store and one instance. */

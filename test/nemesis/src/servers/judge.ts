@@ -99,6 +99,6 @@ const strangeErrors = function* (operations: readonly Operation[], filled: Reado
     if (code === 'STORE_FAILED' && filled.has(region)) continue
     if (seen.has(`${region} ${code}`)) continue
     seen.add(`${region} ${code}`)
-    yield { rule: 'API-1', what: `${kind} in ${region} at ${invokedAt.toFixed(0)} ms failed with ${code}` }
+    yield { rule: 'NET-1', what: `${kind} in ${region} at ${invokedAt.toFixed(0)} ms failed with ${code}` }
   }
 }

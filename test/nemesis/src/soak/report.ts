@@ -64,7 +64,7 @@ export class Report implements Observer {
     } else if (status === 503 || typeof status === 'string') {
       countIn(this.#failures, `${status} during ${this.phase}`)
       countIn(this.#minute.failures, `${status} in ${region} during ${this.phase}`)
-    } else this.violated(`[WEB-2] ${method} ${path} in ${region} has status ${status}`)
+    } else this.violated(`${method} ${path} in ${region} has status ${status}`)
   }
 
   /** Measures, and prints the line of the minute that has passed. */
@@ -76,7 +76,8 @@ export class Report implements Observer {
     const lasting = LASTING.map((name) => regions.instance(name))
     const usages = await Promise.all(lasting.map((instance) => instance?.measure()))
     for (const { memory } of usages.filter((usage) => usage !== undefined))
-      if (memory.heldBytes > memory.budgetBytes) this.violated(`[MEMORY-3] an instance holds ${JSON.stringify(memory)}`)
+      if (memory.heldBytes > memory.budgetBytes)
+        this.violated(`an instance exceeds its budget, and holds ${JSON.stringify(memory)}`)
     const each = (figure: string, of: (usage: NonNullable<(typeof usages)[number]>, at: number) => number) =>
       usages.map((usage, at) => add(`${figure} of ${LASTING[at]}`, usage && of(usage, at))).join('/')
     const cpuShare = ({ cpuMs }: { readonly cpuMs: number }, at: number) => {
