@@ -13,8 +13,8 @@ import { ROOT } from '#support/sources.js'
 
 const TESTS = ['docs-snippets.ci', 'first-shop.ci'].map((name) => `test/processes/pages/${name}.test.ts`)
 
-/** Nest and `sojourn import` load these drivers, which no sample imports. */
-const DRIVERS = ['@nestjs/platform-express', 'ioredis']
+/** No sample of a page imports these, but Nest, `sojourn import` and examples/converges.mjs do. */
+const OTHERS = ['@nestjs/platform-express', 'ioredis', 'fast-check']
 
 /** The libraries that the samples import. test/processes/frameworks installs those of whole files (`file:`). */
 const importedLibraries = (): string[] => {
@@ -30,8 +30,8 @@ it.runIf(process.env.SOJOURN_PACKAGES === 'registry')(
     onTestFinished(() => rm(cwd, { recursive: true }), 120_000)
     await writeFile(join(cwd, 'package.json'), '{ "private": true }\n')
     const libraries = importedLibraries()
-    expect(libraries).toEqual(expect.arrayContaining(['express', 'fast-check', '@automerge/automerge']))
-    await output('npm', ['install', await pack(cwd), ...libraries, ...DRIVERS], { cwd })
+    expect(libraries).toEqual(expect.arrayContaining(['express', '@automerge/automerge']))
+    await output('npm', ['install', await pack(cwd), ...libraries, ...OTHERS], { cwd })
 
     const vitest = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--mode', 'built', ...TESTS]
     const env = { SNIPPET_MODULES: join(cwd, 'node_modules') }

@@ -63,7 +63,7 @@ describe('the demo', () => {
     expect(demo.output.trimEnd().split('\n')).toHaveLength(4)
     const [commands] = /\S+\.md/.exec(demo.output)!
     expect(readSource(commands).text).toContain('curl -c jar')
-    expect(await (await fetch(`${urls()[0]}/manual/demo.md`)).text()).toContain('try with curl')
+    expect(await (await fetch(`${urls()[0]}/manual/getting-started.md`)).text()).toContain('shops for curl')
   })
 
   it('[DEMO-1] the demo merges a cart across regions after a partition, and a logout reaches every region', async () => {

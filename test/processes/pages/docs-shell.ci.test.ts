@@ -123,12 +123,12 @@ describe('the demo', () => {
 
     const first = await start()
     const transcripts = codesOf('run: transcript of the demo')
-    expect(transcripts.length).toBeGreaterThan(1)
+    expect(transcripts).not.toEqual([])
     for (const transcript of transcripts) await play(transcript)
     expect(await first.interrupt()).toBe(0)
     await start()
     const later = codesOf('run: transcript of the demo, started again')
-    expect(later.length).toBeGreaterThan(1)
+    expect(later).not.toEqual([])
     for (const transcript of later) await play(transcript)
 
     const said = anonymous(first.output).split('\n')

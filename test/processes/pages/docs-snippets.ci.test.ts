@@ -37,6 +37,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: page': ['js'],
   'run: region': ['js', 'ts'],
   'run: app': ['js', 'ts'],
+  'run: lines for express-session': ['js'],
   'run: second region of the app': ['js'],
   'run: path of growth': ['js'],
   'run: login app': ['js'],
@@ -202,6 +203,34 @@ describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
     expect(await new Browser().json('GET', url)).toEqual({ views: 1 })
     expect(running.output()).toBe('')
   })
+})
+
+describe.each(marked('run: lines for express-session'))("the manual's lines %s", (_name, lines) => {
+  it("[README-1] the README's three lines give an app with express-session a store that needs no option", async () => {
+    const code = `import express from 'express'
+import session from 'express-session'
+const app = express()
+const yourOptions = { secret: 'as before', resave: false, saveUninitialized: false }
+${lines.code}
+app.get('/', (req, res) => res.json({ views: (req.session.views = (req.session.views ?? 0) + 1) }))
+app.post('/logout', (req, res) => req.session.destroy(() => res.json({})))
+app.get('/stored', async (_req, res) => res.json(await sessions.count()))
+app.listen(3000)`
+    await using running = await runSnippet({ code })
+    const url = `http://localhost:${await running.port(3000)}`
+    const browser = new Browser()
+    expect([await browser.json('GET', url), await browser.json('GET', url)]).toEqual([{ views: 1 }, { views: 2 }])
+    expect(await browser.json('GET', `${url}/stored`)).toBe(1)
+    const stolen = browser.copy()
+    await browser.json('POST', `${url}/logout`)
+    expect(await stolen.json('GET', url)).toEqual({ views: 1 })
+    expect(running.output()).toBe('')
+  })
+})
+
+describe('examples/converges.mjs', () => {
+  it("[README-1] the example of a property test finds that three regions agree on its handlers' results", () =>
+    expectScript({ code: readFileSync(join(ROOT, 'examples/converges.mjs'), 'utf8') }))
 })
 
 describe('the app on the demo page', () => {

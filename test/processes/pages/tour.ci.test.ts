@@ -1,4 +1,4 @@
-/** Follows docs/guide/tour.md line by line, in two shells. Only the ports differ from the page. */
+/** Follows the tour of docs/guide/getting-started.md line by line, in two shells. Only the ports differ from the page. */
 import { spawn } from 'node:child_process'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -36,7 +36,9 @@ const portsOf = (plan: readonly RegionPlan[]) => plan.flatMap(({ clients, admin 
 it('[README-1] each command of the tour prints what the page shows', { timeout: 300_000 }, async () => {
   const cwd = await emptyDirectory()
   onTestFinished(() => rm(cwd, { recursive: true }))
-  const [start, ...snippets] = snippetsOfPage('docs/guide/tour.md')
+  const [start, ...snippets] = snippetsOfPage('docs/guide/getting-started.md').filter(
+    ({ mark }) => mark === 'run: tour',
+  )
   const [portFlag, firstPort] = /--port (\d+)/.exec(start!.code)!
   const dev = openTerminal(start!.code.trim().replace(portFlag, ''), cwd)
   await dev.type('', /Ctrl-C/)

@@ -51,8 +51,8 @@ describe.runIf(hasChromium)("[DEMO-12] the manual's site", () => {
     await awaitAtTop(page, page.url().split('?id=')[1]!)
   })
 
-  it('the page "Demo" links to the running demo', async () => {
-    const page = await open(`${await servePages()}/manual/#/demo`)
+  it('the page "Getting started" links to the running demo', async () => {
+    const page = await open(`${await servePages()}/manual/#/getting-started`)
     await page.getByRole('link', { name: 'open the demo' }).click()
     await page.getByRole('heading', { name: 'Try to lose a write' }).waitFor()
   })

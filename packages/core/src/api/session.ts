@@ -180,6 +180,7 @@ export interface SessionApi<D extends object = AnyData> {
   get<T extends object = D>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
   /**
    * Changes a session's data with a draft function or a merge patch. Only the changed fields are written.
+   * The function may run later, as after a quorum read, so give it a copy of any variable that you change meanwhile.
    * @throws SESSION_NOT_FOUND, INVALID_DATA, SESSION_TOO_LARGE
    * @example
    * await sessions.update(id, (draft) => { draft.cart.tea = 1 })
