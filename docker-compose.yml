@@ -8,8 +8,12 @@
 # Each server publishes its client port and its admin port, which has the console. Docker picks free numbers for them, so
 # that several clusters can run side by side. `cat deploy/compose-ports.env >> .env` gives them fixed ones.
 #
-# docs/guide/cluster.md partitions a region, connects your own app, and changes a token. docker-compose 1.29 works, too.
-# Everything is published on this machine only, and nothing uses TLS. docs/guide/servers.md sets up TLS between machines.
+# To change a token, delete or replace its file in ./secrets, and delete secrets/tokens.txt, which has the hashes. Then run
+# `docker compose up -d`, which generates the missing files and copies them for the containers, and `docker compose restart`.
+# To give another app a token, add a line to tokens.txt, and run `docker compose up -d`.
+#
+# Everything is published on this machine only, and nothing uses TLS. docker-compose 1.29 works, too.
+# docs/operations/servers.md partitions a region, adds a fourth one, and sets up TLS between machines.
 
 x-after-secrets: &after-secrets
   secrets: { condition: service_completed_successfully }

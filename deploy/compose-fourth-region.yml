@@ -1,4 +1,4 @@
-# Adds the server of a fourth region, sa, to docker-compose.yml. docs/guide/cluster.md has the steps.
+# Adds the server of a fourth region, sa, to docker-compose.yml. docs/operations/servers.md has the steps.
 # It repeats the settings of the other servers, because YAML's anchors do not reach across files.
 
 services:

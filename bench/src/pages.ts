@@ -8,13 +8,7 @@ import { type Result, type Row, SUITE_NAMES, type SuiteName, savedResults } from
 import { showDiskSizing, showSizing } from './sizing.js'
 import { showTable } from './table.js'
 
-export const PAGES = [
-  'README.md',
-  'bench/README.md',
-  'bench/details.md',
-  'docs/reference/scaling.md',
-  'docs/guide/is-sojourn-for-me.md',
-]
+export const PAGES = ['README.md', 'bench/README.md', 'bench/details.md', 'docs/guide/is-sojourn-for-me.md']
 
 /** The suites that are divided between two pages. `figures: SUITE` shows these rows, and `SUITE/details` the others. */
 const MAIN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {

@@ -1,4 +1,4 @@
-/** The tables of "Sizing" in docs/reference/scaling.md. */
+/** The tables of "Sizing" in bench/README.md. */
 import { findRow, type Result, type SuiteName } from './results.js'
 import { digits, markdown, showValue } from './table.js'
 

@@ -1,4 +1,4 @@
-# The app of docs/integrations/postgres.md. All its pods are one region, whose sessions are in PostgreSQL.
+# The app of docs/operations/databases.md. All its pods are one region, whose sessions are in PostgreSQL.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

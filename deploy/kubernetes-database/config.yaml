@@ -1,4 +1,4 @@
-# The settings of all pods of a region; see docs/reference/server.md for others.
+# The settings of all pods of a region; see docs/reference/options.md for others.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# The servers of docs/integrations/fleet.md, which run the shards for the pods of kubernetes-app.
+# The servers of docs/operations/databases.md, which run the shards for the pods of kubernetes-app.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

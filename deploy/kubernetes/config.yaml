@@ -1,4 +1,4 @@
-# What every pod is configured with; see docs/reference/server.md for all settings. Each pod gets its region and peers by its name, in statefulset.yaml.
+# What every pod is configured with; see docs/reference/options.md for all settings. Each pod gets its region and peers by its name, in statefulset.yaml.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -57,7 +57,7 @@ export const checkSecrets = ({ secret = '', acceptedSecret = secret }: LinkSecre
     if (length < MIN_SECRET_CHARS)
       refuseOption(
         option,
-        `needs a secret of at least ${MIN_SECRET_CHARS} characters, but ${name} has ${length}. Make one with \`openssl rand -base64 32\`. To replace one, first follow "Rotating a secret" in docs/reference/security.md`,
+        `needs a secret of at least ${MIN_SECRET_CHARS} characters, but ${name} has ${length}. Make one with \`openssl rand -base64 32\`. To replace one, first follow "Rotate the secret" in docs/operations/security.md`,
       )
 }
 

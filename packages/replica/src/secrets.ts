@@ -24,6 +24,6 @@ export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Arra
 export const reportWeakSecret = ({ secret }: LinkOptions): void => {
   if (secret !== undefined && secret.length < STRONG_SECRET_CHARS)
     reportUnsafe(
-      `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotating a secret" in docs/reference/security.md`,
+      `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotate the secret" in docs/operations/security.md`,
     )
 }

@@ -1,4 +1,4 @@
-/** Follows docs/guide/cluster.md on a real engine, with each installed command of Compose. */
+/** Follows the Compose cluster of docs/operations/servers.md on a real engine, with each installed command of Compose. */
 import { cp, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -16,14 +16,68 @@ const TIMEOUT_MS = 1_200_000
 const RELEASE_0_5 = '7756aa81'
 const END_OF_STEP = '--- exit code'
 
-const PAGE = 'docs/guide/cluster.md'
-/** The ports that the page uses on this machine. */
+const PAGE = 'docs/operations/servers.md'
+/** The ports that the cluster and the app use on this machine. */
 const HOST_PORT = /\b(300[0-3]|75[1-4][12])\b/g
 
-const snippets = snippetsOfPage(PAGE)
-const consoleUrl = readSource(PAGE).text.match(/http:\S+\/console\//)![0]
-const steps = snippets
-  .flatMap(({ code }) => code.split(/^\$ /m).slice(1))
+/** An app on the host, which uses the published client ports. */
+const CLIENT_APP = `import { readFileSync } from 'node:fs'
+import express from 'express'
+import { connect } from 'sojourn'
+import { session } from 'sojourn/express'
+
+const sessions = await connect({
+  urls: ['ws://127.0.0.1:7511', 'ws://127.0.0.1:7521', 'ws://127.0.0.1:7531'],
+  token: readFileSync(process.env.TOKEN_FILE ?? 'shop_token', 'utf8'),
+})
+
+const app = express()
+app.use(session({ sessions }))
+app.get('/', (req, res) => {
+  req.session.views = (req.session.views ?? 0) + 1
+  res.json({ views: req.session.views, server: sessions.status().region })
+})
+app.listen(3000)
+`
+
+/** A benchmark, and a failover of that app. */
+const CLIENT_STEPS = `$ on eu sojourn bench --url ws://127.0.0.1:7401 --duration 5s --level local
+Level local, 32 at a time, 512 sessions of 1000 bytes
+…
+$ on eu sojourn bench --url ws://127.0.0.1:7401 --duration 5s --level majority
+Level majority, 32 at a time, 512 sessions of 1000 bytes
+…
+$ TOKEN_FILE=secrets/shop_token node ../shop/client.mjs & APP=$!
+$ until curl -s -c ../shop/cookies.txt localhost:3000; do sleep 1; done
+{"views":1,"server":"eu"}
+$ docker compose stop server-eu
+$ curl -s -b ../shop/cookies.txt localhost:3000
+{"views":2,"server":"us"}
+$ kill $APP
+$ docker compose up -d
+`
+
+/** The change of a token, as the comment in docker-compose.yml describes it. */
+const TOKEN_STEPS = `$ OLD=$(cat secrets/shop_token)
+$ rm -f secrets/shop_token secrets/tokens.txt
+$ docker compose up -d
+$ docker compose restart
+$ until curl -sf -b cookies.txt localhost:3001; do sleep 2; done
+{ "region": "eu", "user": "ada", …
+$ until on eu sojourn status --check; do sleep 2; done
+$ curl -s -X POST localhost:7511/calls -H "Authorization: Bearer $OLD"
+{"error":{…"code":"TOKEN_REFUSED"…
+`
+
+const transcripts = snippetsOfPage(PAGE).flatMap(({ mark, code }) =>
+  mark === 'run: transcript of the cluster' ? code : [],
+)
+// The page's last two transcripts add a fourth region, and stop the cluster.
+transcripts.splice(-2, 0, CLIENT_STEPS)
+transcripts.splice(-1, 0, TOKEN_STEPS)
+const consoleUrl = readSource(PAGE).text.match(/http:\S+:7512\/console\//)![0]
+const steps = transcripts
+  .flatMap((code) => code.split(/^\$ /m).slice(1))
   .map((step) => step.trim().split('\n'))
   .map(([command, ...lines]) => ({ command: command!, printed: lines.join('\n') }))
 // During the partition, check that only the larger side reaches a majority.
@@ -35,7 +89,7 @@ steps.splice(
   { command: createAt(7511), printed: '}\n200' },
   { command: createAt(7531), printed: 'QUORUM_UNMET…1 of the 2 regions needed answered' },
 )
-// Before the page's last command stops the cluster, check its prose about the console and about tokens.
+// Before the page's last command stops the cluster, check the console and the tokens.
 steps.splice(
   -1,
   0,
@@ -50,7 +104,7 @@ steps.splice(
 )
 
 /**
- * Copies the files that Compose needs besides the images, and puts the page's app beside them. `shell` runs commands of
+ * Copies the files that Compose needs besides the images, and puts an app beside them. `shell` runs commands of
  * the page there, on free ports.
  */
 const createClone = async (compose: string) => {
@@ -61,10 +115,11 @@ const createClone = async (compose: string) => {
   await mkdir(join(parent, 'shop'))
   const files = {
     'deploy/compose-ports.env': readSource('deploy/compose-ports.env').text,
-    '../shop/client.mjs': snippets.find(({ language }) => language === 'js')!.code,
+    '../shop/client.mjs': CLIENT_APP,
   }
   const ports: Record<string, string> = {}
-  for (const port of readSource(PAGE).text.match(HOST_PORT)!) ports[port] ??= String(await freePort())
+  for (const port of [...transcripts, ...Object.values(files)].join().match(HOST_PORT)!)
+    ports[port] ??= String(await freePort())
   const onFreePorts = (text: string) => text.replace(HOST_PORT, (port) => ports[port]!)
   for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), onFreePorts(text))
   const env = {

@@ -26,24 +26,22 @@ for (const name of passport ? ['passport', 'passport-local', 'passport-strategy'
 const errorsOf = async (files: Files, ...flags: string[]) =>
   (await compileAsNewProject(project, files, ...flags)).errors
 
-const snippets = PAGES.filter((page) => /^docs\/(guide|integrations|reference\/frameworks)\//.test(page)).flatMap(
-  snippetsOfPage,
-)
+const snippets = PAGES.filter((page) =>
+  /^docs\/(guide|operations|integrations|reference\/frameworks)\//.test(page),
+).flatMap(snippetsOfPage)
 
 it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' pages compile", async () => {
   const apps = snippets.filter(
     ({ mark = '', code }) => /^run: (framework|types only)/.test(mark) || /^import [\s\S]*app\.listen\(/.test(code),
   )
-  const production = apps.find(({ page }) => page.endsWith('production.md'))!.code
-  const diffs = snippets.filter(
-    ({ page, language }) => language === 'diff' && /postgres|second-region|fleet/.test(page),
-  )
-  // The other two pages build on the app with PostgreSQL.
-  const toPostgres = diffs.find(({ page }) => page.endsWith('postgres.md'))!
-  const onPostgres = applyDiff(production, toPostgres.code)
+  const production = apps.find(({ page }) => page.endsWith('one-machine.md'))!.code
+  const diffs = snippets.filter(({ page, language }) => language === 'diff' && /(regions|databases)\.md$/.test(page))
+  // The later changes in databases.md build on its first one.
+  const [toPostgres, ...afterPostgres] = diffs.filter(({ page }) => page.endsWith('databases.md'))
+  const onPostgres = applyDiff(production, toPostgres!.code)
   const grown = diffs.map((diff) => ({
     ...diff,
-    code: diff === toPostgres ? onPostgres : applyDiff(onPostgres, diff.code),
+    code: applyDiff(afterPostgres.includes(diff) ? onPostgres : production, diff.code),
   }))
   expect(apps.length + grown.length).toBeGreaterThan(13)
   const asFiles = (list: typeof apps): Files =>

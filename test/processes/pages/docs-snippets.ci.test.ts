@@ -35,11 +35,9 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: script': ['js', 'ts'],
   'run: script with a key': ['js'],
   'run: page': ['js'],
-  'run: region': ['js', 'ts'],
   'run: app': ['js', 'ts'],
   'run: lines for express-session': ['js'],
   'run: second region of the app': ['js'],
-  'run: path of growth': ['js'],
   'run: login app': ['js'],
   'run: routes of the login app': ['js'],
   'run: test of an app': ['js'],
@@ -48,7 +46,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: drafts': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
-  'run: production in three regions': ['sh', 'diff'],
+  'run: production in several regions': ['sh', 'diff'],
   'run: secret of the first shop': ['sh'],
   'run: first shop': ['js'],
   'run: transcript of the first shop': ['console'],
@@ -180,15 +178,6 @@ describe.each(marked('run: test of an app'))("the manual's test %s", (_name, { c
     const result = await run(process.execPath, [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run'], { cwd })
     await rm(cwd, { recursive: true })
     expect(result).toMatchObject({ code: 0, stderr: '' })
-  })
-})
-
-describe.each(marked('run: region'))("the manual's region snippet %s", (_name, snippet) => {
-  it("[README-1] the manual's region snippet listens for its peers, and keeps running while they are down", async () => {
-    await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET: 'a secret of the tests' } })
-    expect(await running.port(7101)).toBeGreaterThan(0)
-    await until(() => running.output().includes('us'), 'the links')
-    expect(running.output()).not.toMatch(/\bError\b|SojournError/)
   })
 })
 

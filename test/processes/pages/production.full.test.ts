@@ -1,11 +1,12 @@
-/** Follows docs/guide/production.md, with its app and its commands. */
+/** Follows docs/operations/one-machine.md and backup.md, with their app and their commands. */
 import { expect, it } from 'vitest'
-import { APPS, Machine, Network, ONE_MACHINE } from '#support/pages/regional-shop.js'
+import { APPS, BACKUP_PAGE, Machine, Network, ONE_MACHINE } from '#support/pages/regional-shop.js'
 import { commandOf } from '#support/pages/snippets.js'
 
 it('[README-1] on one machine, the app prints no warning, and a cart survives the stop of an instance, and the restore of a second backup', async () => {
   const machine = await Machine.create('eu', await Network.create())
-  const sojourn = (command: string) => machine.shell(commandOf(ONE_MACHINE, command))
+  const sojourn = (command: string) =>
+    machine.shell(commandOf(command === 'status' ? ONE_MACHINE : BACKUP_PAGE, command))
   await machine.install(APPS.oneMachine)
   await machine.start()
   await machine.keeper()

@@ -1,11 +1,10 @@
-/** Follows docs/guide/regions.md with its app and its commands, through a short version of the bad week. */
+/** Follows docs/operations/regions.md with its app and its commands, through a short version of the bad week. */
 import { expect, it } from 'vitest'
 import { BadWeek } from '#support/pages/bad-week.js'
 import { APPS, Network, SEVERAL_REGIONS } from '#support/pages/regional-shop.js'
 import { commandOf } from '#support/pages/snippets.js'
-import { until } from '#support/until.js'
 
-it('[README-1] [WEEK-1] three embedded regions link over TLS, and survive a hung handler, a deploy, and replaced and lost machines', {
+it('[README-1] [WEEK-1] two embedded regions link over TLS, take a third, and survive a hung handler, a deploy, and replaced and lost machines', {
   timeout: 1_200_000,
 }, async () => {
   const week = new BadWeek(await Network.create())
@@ -18,16 +17,21 @@ it('[README-1] [WEEK-1] three embedded regions link over TLS, and survive a hung
   await week.check('the first deploy')
 
   // Link the regions, and route users.
-  await eu.install(APPS.regional)
+  await eu.install(APPS.twoRegions)
   await eu.restart()
-  const us = await week.addMachine('us')
+  const us = await week.addMachine('us', { app: APPS.twoRegions })
   await us.start()
-  const status = commandOf(SEVERAL_REGIONS, 'status')
-  await until(async () => /us → eu +live/.test(await us.shell(status)), 'the first link')
+  await week.route([eu, us])
+  expect(await us.shell(commandOf(SEVERAL_REGIONS, 'status'))).toMatch(/us → eu +live/)
+  await week.check('the linking of two regions')
+
+  // Add a region.
+  for (const machine of [eu, us]) await machine.install(APPS.regional)
+  await Promise.all([eu.restart(), us.restart()])
   const ap = await week.addMachine('ap')
   await ap.start()
   await week.route([eu, us, ap])
-  await week.check('the linking of the regions')
+  await week.check('a third region')
 
   // This instance has had the shard and the link port.
   await week.hang("the keeper's parent", 'a hung handler')

@@ -1,11 +1,11 @@
-/** Follows docs/guide/servers.md with its commands, its settings and its app. All its machines share one folder. */
+/** Follows "Deploy a server in each region" in docs/operations/servers.md. All its machines share one folder. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
-import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { commandOf, emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { BARE_ENV } from '#support/processes/bare-env.js'
 import { has, output, run } from '#support/processes/program.js'
 import { until } from '#support/until.js'
@@ -13,7 +13,8 @@ import { until } from '#support/until.js'
 const REGIONS = ['eu', 'us', 'ap']
 const TIMEOUT_MS = 300_000
 
-const snippets = snippetsOfPage('docs/guide/servers.md')
+const PAGE = 'docs/operations/servers.md'
+const snippets = snippetsOfPage(PAGE).filter(({ mark }) => mark === 'run: servers in three regions')
 const ports = new Map<string, number>()
 
 /** The page's snippet that contains `text`, for a region, and with addresses of this machine. */
@@ -58,14 +59,15 @@ it.runIf(hasOpenSsl)(
       onTestFinished(() => stop('SIGKILL'))
       return stop
     }
-    const serve = (region: string) => start(snippetWith('sojourn serve', region))
+    const serve = (region: string) => start(commandOf(PAGE, 'serve').replace('eu.yaml', `${region}.yaml`))
     const succeeds = (script: string) =>
       until(
         async () => (await run('sh', ['-ec', script], { cwd })).code === 0,
         () => `${script} to succeed:\n${log}`,
       )
 
-    await shell(snippetWith('openssl rand') + snippetWith('openssl req'))
+    const secrets = snippetWith('openssl rand')
+    await shell(secrets)
     for (const region of REGIONS) for (const port of [7400, 7401, 7402]) ports.set(region + port, await freePort())
     for (const region of REGIONS) await writeFile(join(cwd, `${region}.yaml`), snippetWith('secretFile', region))
     const stops = REGIONS.map(serve)
@@ -88,7 +90,7 @@ it.runIf(hasOpenSsl)(
     const visit = async () => (await fetch(app, { headers: { ...headers, cookie } })).json()
 
     const certificate = await shell('cat eu.crt')
-    await shell(snippetWith('-key $region.key'))
+    await shell(secrets.slice(secrets.lastIndexOf('for region in')))
     expect(await shell('cat eu.crt')).not.toBe(certificate)
 
     // eu restarts with its renewed certificate, which the others and the command must trust.
@@ -103,7 +105,7 @@ it.runIf(hasOpenSsl)(
     await Promise.all(stops.map((stop) => stop()))
     await healthIs(503)
     await stopApp()
-    await shell(`rm -r data\ncp eu-*.backup eu.backup\n${snippetWith('sojourn restore')}`)
+    await shell(`rm -r data\ncp eu-*.backup eu.backup\n${commandOf(PAGE, 'restore')}`)
     serve('eu')
     await succeeds(`curl -sSf --cacert ca.crt https://localhost:${ports.get('eu7402')}/livez`)
     REGIONS.slice(1).forEach(serve)

@@ -1,4 +1,4 @@
-/** Workers with `runsShards: false` beside the primary of node:cluster, as docs/reference/operations.md shows them. */
+/** Workers with `runsShards: false` beside the primary of node:cluster. They stop as docs/operations/one-machine.md shows. */
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -51,13 +51,13 @@ const startPrimary = async () => {
   return { url: `http://localhost:${port}`, said, expectCleanStop }
 }
 
-it("[GUEST-4] [README-1] with the manual's primary as the owner, a frozen worker delays no other one", async () => {
+it('[GUEST-4] [README-1] with the primary as the owner, a frozen worker delays no other one', async () => {
   const { url, expectCleanStop } = await startPrimary()
   await expectFrozenWorkerDelaysNobody(url, 3)
   await expectCleanStop()
 })
 
-it("[README-1] the manual's primary replaces a killed worker, and saves a request that is open at its stop", async () => {
+it("[README-1] a killed worker is replaced, and the manual's stop saves a request that is still open", async () => {
   const { url, said, expectCleanStop } = await startPrimary()
   const visitor = new Visitor()
   const pids = new Set<number>()

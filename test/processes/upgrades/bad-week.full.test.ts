@@ -1,5 +1,5 @@
 /**
- * The three regions of docs/guide/regions.md through a whole bad week. `pages/regions.full.test.ts` has a short one.
+ * The three regions of docs/operations/regions.md through a whole bad week. `pages/regions.full.test.ts` has a short one.
  *
  * The week begins on the previous release in a private network, with `ws://`. A deploy that changes
  * no setting is rolled back. The next one brings the guide's app, on which everything else happens.
@@ -35,7 +35,7 @@ const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
   await week.deploy([[eu], [us, ap]], { app: APPS.plain })
   await week.deploy([[eu, us], [ap]], release)
 
-  // The steps of "Encrypt the links" in docs/reference/operations.md.
+  // The regions change to `wss://`, each once its peers accept TLS.
   await week.deploy([[eu]], dialingSecurely([]))
   await week.deploy([[us]], dialingSecurely(['eu']))
   await week.deploy([[ap], [eu, us]])

@@ -1,6 +1,6 @@
 /**
- * Follows docs/integrations/fleet.md with its app, its settings and its commands. The app gets counters, a lock and `follow`,
- * too. second-region.full.test.ts runs the page's second region through nginx.
+ * Follows "Add servers" in docs/operations/databases.md with its app, its settings and its commands. The app gets counters,
+ * a lock and `follow`, too. second-region.full.test.ts runs the page's second region through nginx.
  */
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
-import { withoutShards, yamlOfServers } from '#support/pages/fleet.js'
+import { DATABASES, withoutShards, yamlOfServers } from '#support/pages/fleet.js'
 import { output } from '#support/processes/program.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { readSource } from '#support/sources.js'
@@ -18,7 +18,7 @@ import { Deployment } from '../../nemesis/src/days/deployment.js'
 import { pause } from '../../nemesis/src/pause.js'
 import { openProxy } from '../../nemesis/src/proxy.js'
 
-const PAGE = readSource('docs/integrations/fleet.md').text
+const PAGE = readSource(DATABASES).text
 const TIMEOUT_MS = 600_000
 const USER_COUNT = 8
 /** The pause between two rounds of a user, and between two polls, which limits the load. */
@@ -46,7 +46,7 @@ const install = async (DATABASE_URL: string, options: object = { region: 'eu' })
     app,
     log,
     poll,
-    async addServer(yaml = yamlOfServers('The servers')) {
+    async addServer(yaml = yamlOfServers('Add servers')) {
       const [, flag, name] = /sojourn serve (\S+) (\S+)`/.exec(PAGE)!
       await writeFile(join(cwd, name!), yaml)
       return app.addServer([flag!, join(cwd, name!)])

@@ -1,4 +1,4 @@
-/** Follows docs/integrations/postgres.md, with its app and its commands. */
+/** Follows "Use PostgreSQL" in docs/operations/databases.md, with its app and its commands. */
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -13,8 +13,9 @@ import { ROOT } from '#support/sources.js'
 import { Instance, installApp, type Request } from '../../nemesis/src/app/instance.js'
 import { pause } from '../../nemesis/src/pause.js'
 
-const PAGE = 'docs/integrations/postgres.md'
-const GUIDE = 'docs/guide/production.md'
+const PAGE = 'docs/operations/databases.md'
+const GUIDE = 'docs/operations/one-machine.md'
+const BACKUP = 'docs/operations/backup.md'
 const USERS = ['ada', 'bob', 'cy', 'dee', 'eve', 'fay']
 /** The pause between two requests of a user, which limits the load. */
 const PACE_MS = EVERYTHING ? 10 : 400
@@ -49,17 +50,18 @@ const deploy = async (databaseUrl: string) => {
       expect(response.status, printed.join('\n')).toBe(200)
       return response
     },
-    /** Runs this `sojourn` command of the guide, with the page's `--location`. */
+    /** Runs this `sojourn` command of the manual, with the page's `--location`. */
     sojourn(command: string) {
-      const line = commandOf(GUIDE, command).replace(/--location \S+/, /--location ".*?"/.exec(read(PAGE))![0])
+      const page = command === 'status' ? GUIDE : BACKUP
+      const line = commandOf(page, command).replace(/--location \S+/, /--location ".*?"/.exec(read(PAGE))![0])
       const PATH = `${join(cwd, 'node_modules/.bin')}:${process.env.PATH}`
       return output('sh', ['-c', line], { cwd, env: { ...env, PATH, SOJOURN_PROCESSES_HOST: '127.0.0.1' } })
     },
   }
 }
 
-it('[README-1] the production app with the changes for PostgreSQL is examples/production', () => {
-  const app = read('examples/production/app.js')
+it('[README-1] the production app with the changes for PostgreSQL is examples/production without its metrics', () => {
+  const app = read('examples/production/app.js').replace(/^.*\bregister.*\n/gm, '')
   expect(applyDiff(snippetsOfPage(GUIDE)[0]!.code, snippetsOfPage(PAGE)[0]!.code)).toBe(
     app.slice(app.indexOf('import ')),
   )

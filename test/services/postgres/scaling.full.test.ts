@@ -1,6 +1,6 @@
 /**
- * Follows the steps of docs/reference/scaling.md literally, with the example app in real processes behind a load
- * balancer.
+ * Grows the example app from one process to two regions, in real processes behind a load balancer. It splits and moves
+ * as "Move or split a region" in docs/operations/databases.md describes.
  */
 
 import { spawn } from 'node:child_process'
@@ -11,16 +11,34 @@ import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { freePort } from '#support/free-port.js'
 import { copyExample, countingShop } from '#support/pages/example-shops.js'
-import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { emptyDirectory } from '#support/pages/snippets.js'
 import { BARE_ENV } from '#support/processes/bare-env.js'
 import { outputOf, withoutNotice } from '#support/processes/child-output.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { until } from '#support/until.js'
 
 const OPENING = /^.*openRegion\(.*\n/m
-const STEPS = snippetsOfPage('docs/reference/scaling.md')
-  .map(({ code }) => code)
-  .filter((code) => OPENING.test(code))
+const STEPS = [
+  // One process.
+  `const options = { region: 'eu', location: './data/eu', secret: process.env.SOJOURN_SECRET }
+const sessions = await openRegion(options)
+`,
+  // More shards.
+  `const sessions = await openRegion({ ...options, shards: 4 })
+`,
+  // PostgreSQL.
+  `const database = { ...options, location: process.env.DATABASE_URL, shards: 16 }
+const sessions = await openRegion({ ...database, movedFrom: './data/eu' })
+`,
+  // Two regions.
+  `const links = {
+  eu: { listen: { port: 7101 }, peers: { us: 'ws://127.0.0.1:7102' } },
+  us: { listen: { port: 7102 }, peers: { eu: 'ws://127.0.0.1:7101' } },
+}
+const region = process.env.REGION ?? 'eu'
+const sessions = await openRegion({ ...database, region, ...links[region] })
+`,
+]
 
 /** The example app, extended with routes for users and for the region's status. */
 const APP = `${countingShop()}
@@ -88,7 +106,7 @@ const ask = (worker: Worker, path: string, browser = new Browser(), method = 'GE
   browser.json(method, worker.url + path)
 
 it.skipIf(!(await hasPostgres()))(
-  "[README-1] a user stays logged in while the manual's app is scaled from one process to two regions",
+  '[README-1] a user stays logged in while the example app is scaled from one process to two regions',
   async () => {
     await using postgres = await PostgresServer.start()
     const directory = await emptyDirectory()
@@ -101,7 +119,6 @@ it.skipIf(!(await hasPostgres()))(
         appAt(step).replace(/710[12]/g, (port) => String(ports[port])),
       )
     const env = { SOJOURN_SECRET: 'a secret of the tests, at length', DATABASE_URL: postgres.url }
-    expect(STEPS).toHaveLength(4)
 
     await save(0)
     const workers = [await startWorker(directory, env)]

@@ -1,6 +1,6 @@
 /**
- * Follows docs/integrations/second-region.md with its app, its configuration of nginx and its commands. Only the names,
- * addresses and paths of the page are replaced, by those of this machine.
+ * Follows "Add a second region" in docs/operations/databases.md, with its app and its configuration of nginx. Only the
+ * names, addresses and paths are replaced, by those of this machine.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -9,25 +9,45 @@ import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
-import { withoutShards, yamlOfServers } from '#support/pages/fleet.js'
-import { applyDiff, emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { codeUnder, DATABASES, withoutShards, yamlOfServers } from '#support/pages/fleet.js'
+import { applyDiff, commandOf, emptyDirectory } from '#support/pages/snippets.js'
 import { has, output, run } from '#support/processes/program.js'
 import { CertificateDirectory, type TlsPaths } from '#support/regions/certificates.js'
 import { hasPostgres, PostgresServer } from '#support/services/postgres.js'
 import { readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
 
-const PAGE = 'docs/integrations/second-region.md'
 const REGIONS = ['eu', 'us'] as const
 /** The test starts about twenty programs, which takes minutes on a busy machine. */
 const TIMEOUT_MS = 900_000
 type RegionName = (typeof REGIONS)[number]
 
-const codeOf = (heading: string, language: string): string =>
-  snippetsOfPage(PAGE).find((snippet) => snippet.heading === heading && snippet.language === language)!.code
+/** Shell functions that send a request for the shop to one region, with the same cookies. */
+const FUNCTIONS = String.raw`ask() { curl -sS -b cookies -c cookies -H 'Sec-Fetch-Site: same-origin' -w '\n' "$@"; }
+eu() { ask --connect-to ::eu.shop.example:443 "$@"; }
+us() { ask --connect-to ::us.shop.example:443 "$@"; }
+`
+
+const TRANSCRIPTS = {
+  'in both regions': `$ eu https://shop.example/login --json '{"user":"ada"}'
+{"user":"ada","cart":[]}
+$ us https://shop.example/cart/tea -X POST
+{"user":"ada","cart":["tea"]}
+$ eu https://shop.example/cart/honey -X POST
+{"user":"ada","cart":["tea","honey"]}
+$ us https://shop.example/
+{"user":"ada","cart":["tea","honey"]}
+`,
+  'after a failover': `$ us https://shop.example/cart/milk -X POST
+{"user":"ada","cart":["tea","honey","milk"]}
+`,
+  'after a return': `$ eu https://shop.example/
+{"user":"ada","cart":["tea","honey","milk"]}
+`,
+}
 
 const PRODUCTION_APP = readSource('examples/production/app.js').text
-const APP = applyDiff(PRODUCTION_APP, codeOf('The app', 'diff'))
+const APP = applyDiff(PRODUCTION_APP, codeUnder('Add a second region', 'diff'))
 
 const canRun =
   (await hasPostgres()) &&
@@ -55,7 +75,6 @@ const startDatabase = async (): Promise<string> => {
 class Shop {
   /** The output of all instances. */
   printed = ''
-  /** The nginx `location` of the links. */
   readonly databaseUrls: Record<RegionName, string>
   readonly #cwd: string
   readonly #ports: Record<RegionName, Ports>
@@ -72,7 +91,9 @@ class Shop {
 
   /** Replaces the names of the page. It fails if one is left, so that no request leaves this machine. */
   #local(text: string): string {
+    const proxyPorts = JSON.stringify({ eu: this.#ports.eu.proxy, us: this.#ports.us.proxy })
     const local = text
+      .replace(/\$\{other\}\.shop\.example:443/, () => `127.0.0.1:\${${proxyPorts}[other]}`)
       .replace(/(eu|us)\.shop\.example:443/g, (_, region: RegionName) => `127.0.0.1:${this.#ports[region].proxy}`)
       .replace('eu.shop.example', '127.0.0.1')
       .replaceAll('shop.example', 'localhost')
@@ -101,8 +122,8 @@ class Shop {
 
   async startProxy(region: RegionName, tls = this.#tls): Promise<void> {
     const { proxy, instances } = this.#ports[region]
-    const site = codeOf('The proxy', 'nginx')
-      .replace(/10\.1\.0\.1([12]):(3000|7400)/g, (_, number: string, port: string) => {
+    const site = readSource('examples/production/nginx.conf')
+      .text.replace(/10\.1\.0\.1([12]):(3000|7400)/g, (_, number: string, port: string) => {
         const { http, links } = instances[Number(number) - 1]!
         return `127.0.0.1:${port === '3000' ? http : links}`
       })
@@ -136,10 +157,10 @@ class Shop {
     }, `${region} to be healthy`)
   }
 
-  /** Starts the two servers of docs/integrations/fleet.md at the ports of the links, and then an instance that uses them. */
+  /** Starts the two servers of "Add servers" at the ports of the links, and then an instance that uses them. */
   async startFleet(region: RegionName): Promise<void> {
     const names = { eu: region, us: region === 'eu' ? 'us' : 'eu' }
-    const yaml = `${yamlOfServers('The servers')}\n${yamlOfServers('Servers in two regions')}`.replace(
+    const yaml = `${yamlOfServers('Add servers')}\n${yamlOfServers('Add a second region')}`.replace(
       /\b(eu|us)\b/g,
       (name) => names[name as RegionName],
     )
@@ -162,7 +183,7 @@ class Shop {
     await Promise.all(names.map((name) => this.stop(name, 'SIGKILL')))
   }
 
-  /** Starts both instances, and waits as the page says: for the health check at the proxy, and for a live link. */
+  /** Starts both instances, and waits for the health check at the proxy, and for a live link. */
   async startRegion(region: RegionName): Promise<void> {
     await Promise.all([this.start(region, 0), this.start(region, 1)])
     await this.awaitHealth(region)
@@ -175,9 +196,9 @@ class Shop {
   }
 
   async awaitLink(region: RegionName): Promise<void> {
-    const [, command] = /`(\S+\/sojourn status [^`]+)`/.exec(readSource(PAGE).text)!
+    const command = commandOf(DATABASES, 'status')
     const expected = new RegExp(`^${region} +ready [^]*^${region} → \\w+ +live `, 'm')
-    const status = () => run('sh', ['-c', command!], { cwd: this.#cwd, env: this.#envOf(region) })
+    const status = () => run('sh', ['-c', command], { cwd: this.#cwd, env: this.#envOf(region) })
     await this.#poll(async () => expected.test((await status()).stdout), `the link of ${region}`)
   }
 
@@ -220,17 +241,17 @@ class Shop {
     return child.exitCode
   }
 
-  /** Runs a command in the shell of a user who has defined the functions of the page. Each user has their own cookies. */
+  /** Runs a command in the shell of a user who has defined `FUNCTIONS`. Each user has their own cookies. */
   async type(command: string, user = 'ada'): Promise<string> {
     const cwd = join(this.#cwd, user)
     await mkdir(cwd, { recursive: true })
     const env = { CURL_CA_BUNDLE: this.#tls.caFile, NO_PROXY: '*', no_proxy: '*' }
-    return output('sh', ['-ec', this.#local(codeOf('See that it works', 'sh') + command)], { cwd, env })
+    return output('sh', ['-ec', this.#local(FUNCTIONS + command)], { cwd, env })
   }
 
-  /** Types the commands of the transcript under this heading. Each must print what the page shows. */
-  async play(heading: string): Promise<void> {
-    const steps = [...codeOf(heading, 'console').matchAll(/^\$ (.*)\n(.*)$/gm)]
+  /** Types the commands of a transcript. Each must print the line below it. */
+  async play(name: keyof typeof TRANSCRIPTS): Promise<void> {
+    const steps = [...TRANSCRIPTS[name].matchAll(/^\$ (.*)\n(.*)$/gm)]
     expect(steps).not.toEqual([])
     for (const [, command, printed] of steps) expect(await this.type(command!), command).toBe(printed)
   }
@@ -272,18 +293,18 @@ it.skipIf(!canRun)(
     await shop.startRegion('us')
     await shop.awaitLink('eu')
     expect(await userAt('us', 'bob')).toBe('bob')
-    await shop.play('See that it works')
+    await shop.play('in both regions')
     for (const path of ['metrics', 'Metrics/'])
       expect(await shop.type(`eu https://shop.example/${path}`)).toContain('403 Forbidden')
 
     await shop.crash('eu')
-    await shop.play('Fail over')
+    await shop.play('after a failover')
     // Cy logs out, but the cookie of the login is kept, as a thief would keep it.
     await shop.type('cp cookies stolen; us https://shop.example/logout -X POST; mv stolen cookies', 'cy')
 
     const expectReturn = async () => {
       await shop.startRegion('eu')
-      await shop.play('Return')
+      await shop.play('after a return')
       expect([await userAt('eu', 'bob'), await userAt('eu', 'cy')]).toEqual(['bob', null])
     }
     await expectReturn()
@@ -305,11 +326,11 @@ it.skipIf(!canRun)(
     for (const region of REGIONS) await shop.startProxy(region)
     for (const region of REGIONS) await shop.startFleet(region)
     for (const region of REGIONS) await shop.awaitLink(region)
-    await shop.play('See that it works')
+    await shop.play('in both regions')
     await shop.crash('eu')
-    await shop.play('Fail over')
+    await shop.play('after a failover')
     await shop.startRegion('eu')
-    await shop.play('Return')
+    await shop.play('after a return')
     expect(shop.printed).not.toMatch(/SOJOURN_UNSAFE|OPTIONS_DIFFER/)
   },
   TIMEOUT_MS,
@@ -322,7 +343,7 @@ it.skipIf(!canRun)(
     const shop = await openShop(certificates)
     for (const region of REGIONS) await shop.startProxy(region)
     await Promise.all([shop.startRegion('eu'), shop.start('us', 0)])
-    await shop.play('See that it works')
+    await shop.play('in both regions')
     const restartUs = (env = {}) => shop.stop('us 0', 'SIGTERM').then(() => shop.start('us', 0, 'app.mjs', env))
     const slowClock = encodeURIComponent('const { now } = Date; Date.now = () => now() - 8000')
     const faults = {

@@ -5,7 +5,7 @@
 import { expect, onTestFinished } from 'vitest'
 import type { SmallDisk } from '../stores/small-disk.js'
 import { until } from '../until.js'
-import { APPS, Machine, type Network, ONE_MACHINE, SLOTS } from './regional-shop.js'
+import { APPS, BACKUP_PAGE, Machine, type Network, ONE_MACHINE, SLOTS } from './regional-shop.js'
 import type { Hang, ShopInstance, Shopper } from './shop-instance.js'
 import { missingAt, Traffic, type Visit, type Write } from './shop-traffic.js'
 import { commandOf } from './snippets.js'
@@ -16,7 +16,7 @@ const LIVENESS_MS = 30_000
 const SAMPLE_SIZE = 20
 
 const STATUS = commandOf(ONE_MACHINE, 'status')
-const BACKUP = commandOf(ONE_MACHINE, 'backup')
+const BACKUP = commandOf(BACKUP_PAGE, 'backup')
 
 export const ROLES = ["the keeper's parent", 'the other instance'] as const
 type Role = (typeof ROLES)[number]
@@ -156,7 +156,7 @@ export class BadWeek {
     const spare = await Machine.create(machine.region, this.#network)
     await spare.install(APPS.oneMachine)
     await spare.shell(`cp "$(ls ${machine.folder}/eu-*.backup | tail -1)" eu.backup`)
-    await spare.shell(commandOf(ONE_MACHINE, 'restore'))
+    await spare.shell(commandOf(BACKUP_PAGE, 'restore'))
     const restored = await spare.launch(0)
     await restored.healthy()
     expect((await missingAt(restored, earlier)).map(textOf), 'the writes that the backup lacks').toEqual([])
@@ -180,7 +180,7 @@ export class BadWeek {
     await this.#restartMissing('a planned replacement')
   }
 
-  /** The steps of "Replace a lost machine". */
+  /** The steps of "When a region fails". */
   async lose(lost: Machine, { keepsDisk = false } = {}): Promise<void> {
     await lost.kill()
     this.#evacuate(lost)

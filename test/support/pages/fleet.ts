@@ -1,11 +1,15 @@
-/** The code of docs/integrations/fleet.md, for the tests that follow it. */
+/** The code of docs/operations/databases.md, for the tests that follow it. */
 import { applyDiff, snippetsOfPage } from './snippets.js'
 
-const codeOf = (heading: string): string =>
-  snippetsOfPage('docs/integrations/fleet.md').find((snippet) => snippet.heading === heading)!.code
+export const DATABASES = 'docs/operations/databases.md'
+
+type Heading = 'Use PostgreSQL' | 'Add servers' | 'Add a second region'
+
+export const codeUnder = (heading: Heading, language: 'diff' | 'yaml'): string =>
+  snippetsOfPage(DATABASES).find((snippet) => snippet.heading === heading && snippet.language === language)!.code
 
 /** Returns the `sojourn.yaml` under a heading. */
-export const yamlOfServers: (heading: 'The servers' | 'Servers in two regions') => string = codeOf
+export const yamlOfServers = (heading: Heading): string => codeUnder(heading, 'yaml')
 
-/** Applies the page's change to the source of an app. */
-export const withoutShards = (app: string): string => applyDiff(app, codeOf('The app'))
+/** Applies the change of "Add servers" to the source of an app. */
+export const withoutShards = (app: string): string => applyDiff(app, codeUnder('Add servers', 'diff'))

@@ -11,8 +11,9 @@ import { until } from '../until.js'
 import { ShopInstance } from './shop-instance.js'
 import { applyDiff, commandOf, emptyDirectory, snippetsOfPage } from './snippets.js'
 
-export const ONE_MACHINE = 'docs/guide/production.md'
-export const SEVERAL_REGIONS = 'docs/guide/regions.md'
+export const ONE_MACHINE = 'docs/operations/one-machine.md'
+export const SEVERAL_REGIONS = 'docs/operations/regions.md'
+export const BACKUP_PAGE = 'docs/operations/backup.md'
 export const REGIONS = ['eu', 'us', 'ap']
 
 /** A machine's instances. */
@@ -22,16 +23,23 @@ const snippetWith = (page: string, text: string): string =>
   snippetsOfPage(page).find(({ code }) => code.includes(text))!.code
 
 const firstApp = snippetWith(ONE_MACHINE, 'app.listen')
-const regionalApp = applyDiff(firstApp, snippetWith(SEVERAL_REGIONS, 'REGION'))
+const twoRegionsApp = applyDiff(firstApp, snippetWith(SEVERAL_REGIONS, 'REGION'))
+
+const METRICS = `import { register } from 'prom-client'
+import { registerMetrics } from 'sojourn/metrics'
+registerMetrics(sessions, register)
+app.get('/metrics', async (_req, res) => res.send(await register.metrics()))
+`
+
+/** The app after "Add a region", with the metrics that the bad week reads. */
+const regionalApp = twoRegionsApp.replace("'us']", "'us', 'ap']").replace("app.get('/health'", `${METRICS}$&`)
 
 export const APPS = {
   oneMachine: firstApp,
+  twoRegions: twoRegionsApp,
   regional: regionalApp,
   /** For a private network. It also runs on 0.10.0, which signs cookies only on request. */
-  plain: regionalApp
-    .replace(/^ *tls: .*\n/m, '')
-    .replace('wss://', 'ws://')
-    .replace('session({ sessions,', '$& signed: true,'),
+  plain: regionalApp.replace('wss://', 'ws://').replace('session({ sessions,', '$& signed: true,'),
 }
 
 /** A handler that never returns. It uses no processor time, unlike an endless loop. */

@@ -9,7 +9,7 @@ import { BARE_ENV } from '../processes/bare-env.js'
 import { withoutNotice } from '../processes/child-output.js'
 import { until } from '../until.js'
 
-/** The checks of the guide's HAProxy: `timeout check 5s`, and `inter 1s fall 3`. */
+/** The guide's load balancer checks every second, and removes an instance after three failures. */
 const CHECK_TIMEOUT_MS = 5_000
 const CHECK_EVERY_MS = 1_000
 const CHECKS_TO_FALL = 3

@@ -1,4 +1,4 @@
-/** The access that a stolen disk, cookie or token gives. These tests back the table in docs/reference/security.md. */
+/** The access that a stolen disk, cookie or token gives. These tests back the table in docs/operations/security.md. */
 import { generateKeyPairSync } from 'node:crypto'
 import { cp } from 'node:fs/promises'
 import { resolveId } from '@sojourn/core/internal'

@@ -64,7 +64,7 @@ export class OwnerDelay {
     if (share <= BUSY_SHARE || this.#hasWarned) return
     this.#hasWarned = true
     this.#hooks.onBusy(
-      `this process runs shards, and is so busy that ${Math.round(100 * share)} % of the other processes' calls wait over ${LONG_WAIT_MS} ms for it. If it serves web requests, set processes.runsShards to false, and let \`sojourn serve\` run the shards (docs/integrations/fleet.md). Otherwise, give it more CPU`,
+      `this process runs shards, and is so busy that ${Math.round(100 * share)} % of the other processes' calls wait over ${LONG_WAIT_MS} ms for it. If it serves web requests, set processes.runsShards to false, and let \`sojourn serve\` run the shards ("Add servers" in docs/operations/databases.md). Otherwise, give it more CPU`,
     )
   }
 

@@ -1,5 +1,5 @@
 /**
- * Follows the procedures of operations.md and security.md as written, and with each step left out. The ledger of logins
+ * Follows the procedures of docs/operations as written, and with each step left out. The ledger of logins
  * and logouts must stay clean in every case, and a slip that matters must be named.
  */
 import { randomBytes } from 'node:crypto'

@@ -375,7 +375,7 @@ describe('[CFG-3] secrets', () => {
 })
 
 it('[CFG-4] the manual documents every setting, except the listener limits that `sojourn settings` prints', () => {
-  const pages = ['docs/reference/server.md', 'docs/reference/options.md', 'docs/reference/events.md'].map((path) =>
+  const pages = ['docs/reference/options.md', 'docs/reference/events.md'].map((path) =>
     readFileSync(join(ROOT, path), 'utf8'),
   )
   const settings = settingsTable().matchAll(/^\| `([\w.]+)`/gm)

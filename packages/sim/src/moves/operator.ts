@@ -1,5 +1,5 @@
 /**
- * The simulated operator, who moves or splits a region as docs/reference/scaling.md prescribes:
+ * The simulated operator, who moves or splits a region as docs/operations/databases.md prescribes:
  * 1. Restart the region's processes one by one with new options. This is a *rollout*.
  * 2. Wait until every process reports that the move is done.
  * 3. Release the old location, if the region is keeping it in case of a failover.

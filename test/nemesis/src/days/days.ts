@@ -6,7 +6,7 @@ import type { TcpProxy } from '../proxy.js'
 import type { DayDatabase } from './database.js'
 import type { Deployment } from './deployment.js'
 
-/** The instances run the shards, as in docs/integrations/postgres.md, or two servers do, as in docs/integrations/fleet.md. */
+/** The instances run the shards, or two servers do. docs/operations/databases.md has both set-ups. */
 export const SETUPS = ['embedded', 'servers'] as const
 export type Setup = (typeof SETUPS)[number]
 

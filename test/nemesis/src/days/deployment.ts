@@ -1,6 +1,6 @@
 /**
- * The instances of one app behind a load balancer, which checks their health as docs/guide/production.md advises, and
- * the servers of docs/integrations/fleet.md, if it has any. No supervisor replaces a process, because each day decides that.
+ * The instances of one app behind a load balancer, which checks their health as docs/operations/one-machine.md advises, and
+ * the servers that run its shards, if it has any. No supervisor replaces a process, because each day decides that.
  */
 
 import { Instance, type Request, type Response } from '../app/instance.js'

@@ -22,7 +22,7 @@ A run fails if an answer broke a promise of the specification. A request that fa
   npm run nemesis -- soak --days 120 --plot months.svg
 
 With --days, two regions live through that time on a clock that skips: in directories, and then in PostgreSQL and Redis.
-A run fails unless memory, storage, idle traffic and the cost of a start level off, within the bounds of docs/reference/scaling.md.
+A run fails unless memory, storage, idle traffic and the cost of a start level off, within their bounds.
 
   TMPDIR=/dev/shm npm run nemesis -- soak --tables 100000
 

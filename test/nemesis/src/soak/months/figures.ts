@@ -1,4 +1,4 @@
-/** The figures of a run, the bounds that docs/reference/scaling.md gives them, and the verdict. */
+/** The figures of a run, their bounds, and the verdict. */
 import { MB, median } from '../../numbers.js'
 import type { StorageKind } from './storages.js'
 import { RATES } from './visitors.js'
@@ -25,7 +25,7 @@ export interface Figure {
   readonly unit: number
   /** A rise of this much is noise. */
   readonly noise: number
-  /** The most that the manual allows, given its number of tombstones, and the first sample as the fixed cost. */
+  /** The most that is allowed, given the number of tombstones, and the first sample as the fixed cost. */
   readonly bound: (tombstones: number, first: Sample) => number
 }
 
@@ -76,6 +76,8 @@ const MAX_RISE = 1.1
 /** Returns a sentence for each figure of one region that has not levelled off, or exceeds its bound. */
 export const violationsIn = (samples: readonly Sample[], lifetimeDays: number): string[] => {
   const first = samples[0]!
+  // The number of tombstones stops growing after two lifetimes. Until then, each day adds up to two for each end, one
+  // for each login with an identity provider's `sid`, and one in each shard for each logout of a subject.
   // A day's tombstones are garbage-collected at the next deploy.
   const tombstones = (lifetimeDays + 1) * (2 * RATES.ends + RATES.loginsWithSid + first.shards * RATES.subjectLogouts)
   return FIGURES.flatMap(({ name, title, unit, noise, bound }) => {
@@ -84,7 +86,7 @@ export const violationsIn = (samples: readonly Sample[], lifetimeDays: number): 
     const allowed = bound(tombstones, first)
     const text = (problem: string, other: number) =>
       `${first.kind}: ${title} is ${(last / unit).toFixed(1)}, ${problem} ${(other / unit).toFixed(1)}`
-    if (last > allowed) return text('but docs/reference/scaling.md allows', allowed)
+    if (last > allowed) return text('but its bound is', allowed)
     return last > MAX_RISE * earlier + noise ? text('and has risen from', earlier) : []
   })
 }

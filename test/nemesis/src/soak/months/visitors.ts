@@ -18,7 +18,7 @@ const LOGOUTS: readonly ((region: Region, login: Login) => Promise<unknown>)[] =
   (region, { subject, sid }) => region.endSubject(subject, { sid }),
 ]
 
-/** The daily rates that the formula of docs/reference/scaling.md asks for. */
+/** The daily rates from which figures.ts calculates the number of tombstones. */
 export const RATES = {
   ends: LOGOUTS.length * LOGINS_PER_KIND + REGULARS,
   loginsWithSid: LOGOUTS.length * LOGINS_PER_KIND,
