@@ -1,8 +1,8 @@
 /**
- * The manual's recipe for drafts runs in three regions. Devices edit one text and one list, sync with each other, and
+ * The drafts of examples/recipes run in three regions. Devices edit one text and one list, sync with each other, and
  * upload to any region, while links break and heal. The oracle is the library's own merge of all uploads.
  */
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:http'
 import * as A from '@automerge/automerge'
 import type { AnyData, SessionApi } from '@sojourn/core'
@@ -11,20 +11,18 @@ import fc from 'fast-check'
 import { session } from 'sojourn/express'
 import { expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { importRecipe } from '#support/pages/recipes.js'
 import { openRegions } from '#support/regions/region.js'
 import { runs } from '#support/runs.js'
 
-const RECIPE = snippetsOfPage('docs/reference/automerge.md').find(({ mark }) => mark === 'run: drafts')!.code
+const recipe = await importRecipe('drafts')
 
 type Draft = A.Doc<AnyData>
 
 /** Starts an app with the recipe and a login. */
 const startApp = async (sessions: SessionApi) => {
   const app = express().set('env', 'test')
-  const scope = { ...A, createHash, app, express, session, sessions }
-  const names = Object.keys(scope).filter((name) => name !== 'default')
-  new Function(`{ ${names} }`, RECIPE.replace(/^import .*/gm, ''))(scope)
+  app.use(session({ sessions, ...recipe.options }), recipe.router)
   app.post('/login', (req, res) => res.json(Object.assign(req.session, { user: 'ada' }).id))
   app.delete('/draft', (req, res) => res.json(Reflect.deleteProperty(req.session, 'draft')))
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
@@ -63,7 +61,7 @@ const NAMES = ['eu', 'us', 'ap'] as const
 const ACTIONS = ['edit', 'save', 'save', 'save', 'upload two', 'download', 'sync', 'cut', 'heal'] as const
 const step = fc.record({ action: fc.constantFrom(...ACTIONS), device: fc.nat(2), at: fc.nat(2), pick: fc.nat(50) })
 
-it("[README-1] the manual's recipe for drafts gives every region the library's merge of all uploads", async () => {
+it("[README-1] the recipe for drafts gives every region the library's merge of all uploads", async () => {
   await using regions = await openRegions(NAMES, { links: { maxReconnectDelay: 5 } })
   const apps = await Promise.all(regions.all.map(startApp))
   const heal = () => {
@@ -101,7 +99,7 @@ it("[README-1] the manual's recipe for drafts gives every region the library's m
   await fc.assert(property, { numRuns: runs(24), unbiased: true })
 })
 
-it("[README-1] the manual's recipe for drafts refuses strangers, other bytes, and a draft beyond its limit", async () => {
+it('[README-1] the recipe for drafts refuses strangers, other bytes, and a draft beyond its limit', async () => {
   await using regions = await openRegions(['eu'])
   const app = await startApp(regions.eu)
   const cookie = await app.logIn()

@@ -1,8 +1,6 @@
-/** The manual's complete cart. Each pair of its handlers overlaps, and the page's table must have the results. */
+/** The cart of examples/recipes. Each pair of its handlers overlaps, in one region and in two. */
 import { EventEmitter, once } from 'node:events'
-import { readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
-import { join } from 'node:path'
 import type { SessionApi } from '@sojourn/core'
 import express, { type RequestHandler } from 'express'
 import expressSession from 'express-session'
@@ -12,14 +10,22 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { snippetsOfPage } from '#support/pages/snippets.js'
+import { importRecipe } from '#support/pages/recipes.js'
 import { openRegions, steppedClock } from '#support/regions/region.js'
-import { ROOT } from '#support/sources.js'
 
-const PAGE = 'docs/reference/cart.md'
-const RECIPE = snippetsOfPage(PAGE).find(({ mark }) => mark === 'run: cart')!.code
+const recipe = await importRecipe('cart')
 
-type Mount = (options: { sessions: SessionApi; counters: string[] }) => RequestHandler
+/** The cart holds 3 tea, and two requests overlap. Where a cell has two results, the later request decides. */
+const RESULTS = `| | add tea | add jam | set tea to 1 | set tea to 7 | remove tea | empty |
+|---|---|---|---|---|---|---|
+| **add tea** | 5 tea | 4 tea, 1 jam | 1 tea | 7 tea | empty | empty |
+| **add jam** | 4 tea, 1 jam | 3 tea, 2 jam | 1 tea, 1 jam | 7 tea, 1 jam | 1 jam | empty |
+| **set tea to 1** | 1 tea | 1 tea, 1 jam | 1 tea | 1 tea or 7 tea | 1 tea or empty (in two regions: 1 tea) | empty |
+| **set tea to 7** | 7 tea | 7 tea, 1 jam | 1 tea or 7 tea | 7 tea | 7 tea or empty (in two regions: 7 tea) | empty |
+| **remove tea** | empty | 1 jam | 1 tea or empty (in two regions: 1 tea) | 7 tea or empty (in two regions: 7 tea) | empty | empty |
+| **empty** | empty | empty | empty | empty | empty | empty |`
+
+type Mount = (options: { sessions: SessionApi; counters?: string[] }) => RequestHandler
 
 const MOUNTS: Record<string, Mount> = {
   "Sojourn's middleware": session,
@@ -52,9 +58,7 @@ const startShop = async (mount: Mount, sessions: SessionApi) => {
     if (req.headers['x-held']) gate.emit('held', next)
     else next()
   }
-  const app = express()
-  const sessionOfRecipe = (options: Parameters<Mount>[0]) => [mount(options), hold]
-  new Function('app', 'express', 'session', 'sessions', RECIPE)(app, express, sessionOfRecipe, sessions)
+  const app = express().use(mount({ sessions, ...recipe.options }), hold, recipe.router)
   const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
   onTestFinished(async () => void (await stop()))
 
@@ -143,16 +147,12 @@ const tableOf = (inOneRegion: readonly string[], inTwoRegions: readonly string[]
   return [`| | ${NAMES.join(' | ')} |`, `|---|${'---|'.repeat(NAMES.length)}`, ...rows].join('\n')
 }
 
-describe.each(Object.entries(MOUNTS))("[README-1] the manual's cart with %s", (_, mount) => {
+describe.each(Object.entries(MOUNTS))('[README-1] the recipe for a cart with %s', (_, mount) => {
   const shopOfTest = async () => startShop(mount, (await regionOfTest()).sessions)
 
-  it('[MATRIX-2] gives the results of its table for each pair of requests, in both orders', async () => {
+  it('[MATRIX-2] gives the expected results for each pair of requests, in both orders', async () => {
     const table = tableOf(await resultsInOneRegion(await shopOfTest()), await resultsInTwoRegions(mount))
-    const file = join(ROOT, PAGE)
-    const page = await readFile(file, 'utf8')
-    const marked = /(?<=<!-- cart -->\n).*(?=<!-- \/cart -->)/s
-    if (process.env.UPDATE_DOCS) await writeFile(file, page.replace(marked, `${table}\n`))
-    else expect(marked.exec(page)?.[0], 'out of date: UPDATE_DOCS=1 npx vitest run cart-recipe').toBe(`${table}\n`)
+    expect(table).toBe(RESULTS)
   })
 
   it('counts a double click that creates the cart, and computes the total', async () => {

@@ -85,11 +85,11 @@ const cookieOf = (response: Response): string => response.headers.getSetCookie()
 
 /** What each example must do, by its page and heading. */
 const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
-  'docs/reference/frameworks.md, The session': async ({ send, data }) => {
+  'docs/guide/handlers.md, Read and write': async ({ send, data }) => {
     await send('POST /settings', { theme: 'dark' })
     expect(await data()).toEqual({ settings: { theme: 'dark' } })
   },
-  'docs/reference/frameworks.md, Log in and out': async ({ send, store, data, browser }) => {
+  'docs/guide/handlers.md, Log in and out': async ({ send, store, data, browser }) => {
     await store({ cart: ['tea'] })
     const visitor = browser.copy()
     await send('POST /login', { user: 'ada' })
@@ -101,18 +101,18 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await (await send('POST /logout')).json()).toEqual({ goodbye: 'bob' })
     expect(await data(user)).toEqual({})
   },
-  'docs/reference/frameworks.md, Remember me': async ({ send }) => {
+  'docs/guide/handlers.md, Remember me': async ({ send }) => {
     const logIn = async (rememberMe: boolean) =>
       cookieOf(await send('POST /login', { user: 'ada', rememberMe }, {}, new Browser()))
     expect(Number(/Max-Age=(\d+)/.exec(await logIn(true))?.[1])).toBeGreaterThan(29 * 86_400)
     expect(await logIn(false)).toMatch(/^sid=(?!.*Max-Age)/)
   },
-  'docs/reference/frameworks.md, Flash messages': async ({ url, browser }) => {
+  'docs/guide/handlers.md, Flash messages': async ({ url, browser }) => {
     await browser.request('POST', `${url}/order`, undefined, {}, 'manual')
     expect(await browser.json('GET', url)).toEqual({ messages: ['Your order is on its way'] })
     expect(await browser.json('GET', url)).toEqual({ messages: [] })
   },
-  'docs/reference/frameworks.md, Posts from other sites': async ({ send, store }) => {
+  'docs/guide/handlers.md, Posts from other sites': async ({ send, store }) => {
     await store({ user: 'ada' })
     const statusOf = async (line: string, origin: string, from?: Browser) =>
       (await send(line, {}, { origin, 'sec-fetch-site': 'same-site' }, from)).status
@@ -121,29 +121,29 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await statusOf('POST /data', 'https://admin.shop.example')).toBe(200)
     expect(await statusOf('POST /saml/callback', 'null')).toBe(200)
   },
-  'docs/reference/frameworks.md, Locking': async ({ send, store }) => {
+  'docs/guide/handlers.md, Locking': async ({ send, store }) => {
     await store({ user: 'ada' })
     const responses = await Promise.all([send('POST /coupon/a'), send('POST /coupon/b')])
     expect(responses.map(({ status }) => status).sort()).toEqual([204, 409])
   },
-  'docs/reference/frameworks.md, Streams': async ({ send, data }) => {
+  'docs/guide/handlers.md, Streams': async ({ send, data }) => {
     expect(await (await send('POST /chat')).text()).toBe('Hello')
     expect(await data()).toEqual({ chat: ['Hello'] })
   },
-  'docs/reference/frameworks.md, While the store is unavailable': async ({ store, data, sessions }) => {
+  'docs/guide/handlers.md, Handle failures': async ({ store, data, sessions }) => {
     await store({ user: 'ada' })
     await sessions.close()
     expect(await data()).toEqual({})
   },
 
-  'docs/reference/conflicts.md, Count': async ({ send, overlap, data }) => {
+  'docs/guide/conflicts.md, Count': async ({ send, overlap, data }) => {
     await send('POST /view')
     await overlap(['POST /view'], ['POST /view'])
     expect(await data()).toEqual({ views: 3 })
     await overlap(['POST /reset'], ['POST /reset'])
     expect(await data()).toEqual({})
   },
-  'docs/reference/conflicts.md, Objects and arrays': async ({ store, overlap, data }) => {
+  'docs/guide/conflicts.md, Objects and arrays': async ({ store, overlap, data }) => {
     await store({ user: 'ada' })
     await overlap(['POST /cart/tea'], ['POST /cart/honey'])
     await overlap(['DELETE /cart/tea'], ['POST /cart/milk'])
@@ -172,25 +172,25 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect(await pay(lagging)).toBe(409)
   },
 
-  'docs/reference/logins.md, CSRF': async ({ send }) => {
+  'docs/guide/logins.md, CSRF tokens': async ({ send }) => {
     const { csrf } = (await (await send('GET /form')).json()) as { csrf: string }
     const statusOf = async (body: object, from?: Browser) => (await send('POST /form', body, {}, from)).status
     expect(await statusOf({ csrf })).toBe(200)
     expect([await statusOf({}), await statusOf({ csrf: 'wrong' })]).toEqual([403, 403])
     expect(await statusOf({ csrf }, new Browser())).toBe(403)
   },
-  'docs/reference/logins.md, Devices': async ({ send, store }) => {
+  'docs/guide/logins.md, Devices': async ({ send, store }) => {
     await send('POST /data', { user: 'ada' }, { 'user-agent': 'A phone' }, new Browser())
     await store({ user: 'ada' })
     expect(await (await send('GET /devices')).text()).toContain('A phone')
   },
-  'docs/reference/logins.md, Log out everywhere': async ({ send, store, data }) => {
+  'docs/guide/logins.md, Log out everywhere': async ({ send, store, data }) => {
     const phone = new Browser()
     await Promise.all([store({ user: 'ada' }), store({ user: 'ada' }, phone)])
     expect(await (await send('POST /logout-everywhere')).json()).toEqual({ ended: 2, regions: { eu: 'held' } })
     expect([await data(), await data(phone)]).toEqual([{}, {}])
   },
-  'docs/reference/logins.md, Back-channel logout': async ({ url, store, data }) => {
+  'docs/guide/logins.md, Back-channel logout': async ({ url, store, data }) => {
     await store({ user: 'ada' })
     const events = { 'http://schemas.openid.net/event/backchannel-logout': {} }
     const token = await new SignJWT({ iss: 'https://login.example', aud: 'shop', sub: 'ada', jti: 'first', events })
@@ -201,7 +201,7 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect((await fetch(`${url}/backchannel-logout`, { method: 'POST', body })).status).toBe(200)
     expect(await data()).toEqual({})
   },
-  'docs/reference/logins.md, Cookies': async ({ store }) => {
+  'docs/guide/handlers.md, The cookie': async ({ store }) => {
     expect(cookieOf(await store({ user: 'ada' }))).toMatch(/^__Secure-sid=.*Domain=shop\.example/)
   },
 }

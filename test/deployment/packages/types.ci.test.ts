@@ -46,8 +46,8 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
   expect(apps.length + grown.length).toBeGreaterThan(13)
   const asFiles = (list: typeof apps): Files =>
     Object.fromEntries(list.map(({ page, line, code }) => [`${basename(page)}-${line}.ts`, annotated(code)]))
-  const options = annotated(filesOf('docs/reference/frameworks.md')['session.mjs']!)
-  const others = asFiles([...apps.filter(({ page }) => !page.endsWith('moving.md')), ...grown])
+  const options = annotated(filesOf('docs/guide/frameworks.md')['session.mjs']!)
+  const others = asFiles([...apps.filter(({ page }) => !page.endsWith('express-session.md')), ...grown])
   // As with express-session, an app declares its fields. The apps of the guides to servers count views.
   const fields =
     "import 'express-session'\ndeclare module 'express-session' { interface SessionData { views: number } }"
@@ -56,10 +56,8 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
     '',
   )
 
-  // The app that moves keeps express-session, and has its own type of user.
-  const moving = asFiles(apps.filter(({ code }) => /syncWith|SessionData/.test(code)))
-  const user = 'declare global { namespace Express { interface User { id: string; username: string } } }'
-  expect(await errorsOf({ ...moving, 'user.ts': user })).toBe('')
+  // This app keeps express-session, so it must compile without the types of our middleware.
+  expect(await errorsOf(asFiles(apps.filter(({ code }) => /SojournStore|SessionData/.test(code))))).toBe('')
 })
 
 it("[README-2] the guide and the frameworks' pages need no cast", () => {

@@ -1,6 +1,6 @@
-/** The real express-openid-connect, with the recipe of docs/reference/logins.md. */
+/** The real express-openid-connect, with the stores of examples/recipes. */
 import { randomUUID } from 'node:crypto'
-import { rm, writeFile } from 'node:fs/promises'
+import { copyFile, rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -13,7 +13,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { install } from '#support/adapters/project.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
+import { emptyDirectory } from '#support/pages/snippets.js'
+import { ROOT } from '#support/sources.js'
 
 const installed = await install('login-libraries', { 'express-openid-connect': '3.4.0' })
 
@@ -82,14 +83,11 @@ const startApp = async (stores: object) => {
 }
 
 describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
-  it('express-openid-connect applies every back-channel logout of a user with the stores from the manual', async () => {
+  it('express-openid-connect applies every back-channel logout of a user with the stores of the recipe', async () => {
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true }))
     const file = join(directory, 'openid-stores.mjs')
-    await writeFile(
-      file,
-      snippetsOfPage('docs/reference/logins.md').find(({ mark }) => mark === 'file: openid-stores.mjs')!.code,
-    )
+    await copyFile(join(ROOT, 'examples/recipes/openid-stores.js'), file)
     const { stores } = await import(pathToFileURL(file).href)
     const round = await startApp(stores((await regionOfTest()).sessions))
     for (let count = 0; count < 3; count++) expect(await round()).toEqual(['ada', null])

@@ -1,9 +1,9 @@
-/** The guard of docs/reference/frameworks/next.md, in the development server of Next.js with Turbopack. */
+/** The route guard of docs/guide/frameworks.md, in the development server of Next.js with Turbopack. */
 import { expect, it, onTestFinished } from 'vitest'
 import { buildProject, startProject } from '#support/adapters/project.js'
 import { snippetsOfPage } from '#support/pages/snippets.js'
 
-const { code: typedGuard } = snippetsOfPage('docs/reference/frameworks/next.md').find(({ code }) =>
+const { code: typedGuard } = snippetsOfPage('docs/guide/frameworks.md').find(({ code }) =>
   code.includes('function guard'),
 )!
 /** The example into which it goes is JavaScript. */

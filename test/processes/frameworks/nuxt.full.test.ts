@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { emptyProject, NODE_24, startProject } from '#support/adapters/project.js'
 import { writeFiles } from '#support/files.js'
-import { filesOf } from '#support/pages/snippets.js'
+import { frameworkFiles } from '#support/pages/framework-files.js'
 import { output } from '#support/processes/program.js'
 
 /** Nuxt uses Nitro 3 if the app depends on `nitro`. */
@@ -28,7 +28,7 @@ describe.skipIf(!project)('[README-1] Nuxt with Nitro 3', () => {
     'with %s, a user logs in, and useFetch has their session',
     { timeout: 300_000 },
     async (_, config, from, exported) => {
-      const page = filesOf('docs/reference/frameworks/nuxt.md')
+      const page = frameworkFiles('Nuxt and Nitro')
       const login = `${page['server/routes/login.ts']}`
       await writeFiles(project!, {
         ...APP,

@@ -1,16 +1,18 @@
 /**
- * Follows the pages of the frameworks that must be installed: their files go unchanged into an empty project, and the
- * secret only into `.env`.
+ * Follows the manual for the frameworks that must be installed: the files of each section go unchanged into an empty
+ * project, and the secret only into `.env`.
  */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { emptyProject, NODE_24, startProject, type Versions } from '#support/adapters/project.js'
 import { type Files, writeFiles } from '#support/files.js'
 import { compileAsNewProject } from '#support/pages/compiled.js'
-import { filesOf } from '#support/pages/snippets.js'
+import { frameworkFiles } from '#support/pages/framework-files.js'
 import { until } from '#support/until.js'
 
 interface Scaffold {
+  /** The framework's heading in the manual. */
+  readonly section: string
   readonly versions: Versions
   readonly start: string
   /** The files that the framework's generator would write. */
@@ -23,6 +25,7 @@ const BUNDLER = ['--module', 'esnext', '--moduleResolution', 'bundler']
 
 const SCAFFOLDS: Record<string, Scaffold> = {
   sveltekit: {
+    section: 'SvelteKit',
     versions: {
       '@sveltejs/kit': '3.5.3',
       '@sveltejs/vite-plugin-svelte': '7',
@@ -37,10 +40,12 @@ const SCAFFOLDS: Record<string, Scaffold> = {
     },
   },
   next: {
+    section: 'Next.js',
     versions: { next: '16.5.2', react: '19.2.0', 'react-dom': '19.2.0', '@types/react': '19.2.0', typescript: '6' },
     start: 'next dev --hostname localhost',
   },
   'react-router': {
+    section: 'React Router',
     versions: {
       'react-router': '8.5.5',
       '@react-router/dev': '8.5.5',
@@ -57,8 +62,9 @@ const SCAFFOLDS: Record<string, Scaffold> = {
         "import { reactRouter } from '@react-router/dev/vite'\nexport default { plugins: [reactRouter()] }",
     },
   },
-  astro: { versions: { astro: '7.5.1' }, start: 'astro dev --port $PORT' },
+  astro: { section: 'Astro and unstorage', versions: { astro: '7.5.1' }, start: 'astro dev --port $PORT' },
   'better-auth': {
+    section: 'Better Auth',
     versions: { 'better-auth': '1.7.30' },
     start: 'BETTER_AUTH_URL=http://localhost:$PORT node --env-file=.env --experimental-strip-types server.js',
     files: {
@@ -69,6 +75,7 @@ createServer(toNodeHandler(auth)).listen(process.env.PORT, process.env.HOST)`,
     },
   },
   nuxt: {
+    section: 'Nuxt and Nitro',
     versions: { nuxt: '4' },
     start: 'nuxt dev --no-fork',
     files: { 'nuxt.config.ts': "export default { compatibilityDate: '2026-01-01', devtools: { enabled: false } }" },
@@ -104,15 +111,14 @@ const expectSignUp = async (url: string): Promise<void> => {
   expect(await browser.json('GET', `${url}/api/auth/get-session`)).toBeNull()
 }
 
-for (const [name, { versions, start, files }] of Object.entries(SCAFFOLDS)) {
-  const page = `docs/reference/frameworks/${name}.md`
+for (const [name, { section, versions, start, files }] of Object.entries(SCAFFOLDS)) {
   const project = await emptyProject(`${name}-page`, { ...versions, ...NODE })
 
-  describe.skipIf(!project)(page, () => {
-    it("[README-1] the page's files log a user in, with the secret from .env", { timeout: 300_000 }, async () => {
+  describe.skipIf(!project)(`the manual's section ${section}`, () => {
+    it('[README-1] its files log a user in, with the secret from .env', { timeout: 300_000 }, async () => {
       await writeFiles(project!, {
         ...files,
-        ...filesOf(page),
+        ...frameworkFiles(section),
         'package.json': JSON.stringify({ type: 'module', scripts: { start }, dependencies: versions }),
         '.env': 'SOJOURN_SECRET=the-secret-of-the-tests-at-its-full-length\n',
       })
@@ -121,8 +127,8 @@ for (const [name, { versions, start, files }] of Object.entries(SCAFFOLDS)) {
       await (name === 'better-auth' ? expectSignUp(url) : expectLogin(url))
     })
 
-    it("[README-2] the page's files compile against the tarball with the settings of tsc --init", async () => {
-      expect((await compileAsNewProject(project!, filesOf(page), ...BUNDLER)).errors).toBe('')
+    it('[README-2] its files compile against the tarball with the settings of tsc --init', async () => {
+      expect((await compileAsNewProject(project!, frameworkFiles(section), ...BUNDLER)).errors).toBe('')
     })
   })
 }

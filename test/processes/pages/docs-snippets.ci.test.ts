@@ -42,8 +42,6 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: routes of the login app': ['js'],
   'run: test of an app': ['js'],
   'run: task': ['js'],
-  'run: cart': ['js'],
-  'run: drafts': ['js'],
   'run: tour': ['sh', 'console', ''],
   'run: production app': ['js'],
   'run: production in several regions': ['sh', 'diff'],
@@ -54,7 +52,6 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: transcript of the HTTP API': ['console'],
   'run: service in another language': ['python', 'go', 'java'],
   'run: client': ['js', 'ts'],
-  'run: app from redis': ['js'],
   'run: types only, for the module declares and does nothing': ['ts'],
   'run: import from redis': ['sh'],
   'run: server': ['sh'],
@@ -261,53 +258,45 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
   })
 })
 
+/** Finds the request's own session in the user's list, as the page describes it. */
+const DEVICES_ROUTE = `import { sessionKey } from 'sojourn'
+app.get('/devices', async (req, res) => {
+  const devices = []
+  for await (const { handle } of sessions.sessionsOf(req.session.user))
+    devices.push({ isThis: handle === sessionKey(req.sessionID) })
+  res.json(devices)
+})
+`
+
 describe.each(marked('run: login app'))("the manual's app %s", (_name, app) => {
   const routes = codeOf(app.page, 'run: routes of the login app')
-  const snippet = { code: app.code.replace('app.listen(', () => `${routes}app.listen(`) }
+  const snippet = { code: app.code.replace('app.listen(', () => `${routes}${DEVICES_ROUTE}app.listen(`) }
   const secrets = { SOJOURN_SECRET, COOKIE_SECRET: 'another secret of the tests, at length' }
 
-  it("[README-1] the manual's app logs a visitor in under a new id, and keeps the visitor's cart", async () => {
+  it("[README-1] the manual's app logs each user in under a new id, and logs them out on one device or all", async () => {
     await using running = await runSnippet(snippet, { env: secrets })
     const url = `http://localhost:${await running.port(3000)}`
+    const userOf = async (browser: Browser) => (await browser.json('GET', url)).user
     const browser = new Browser()
-    await browser.json('GET', url)
-    const guest = browser.copy()
-    await browser.json('POST', `${url}/login/ada`)
-    expect(await browser.json('GET', url)).toEqual({ user: 'ada', cart: { tea: 1 } })
-    expect((await guest.json('GET', url)).user).toBe(null)
-    expect(await browser.json('GET', `${url}/devices`)).toEqual([expect.objectContaining({ isThis: true })])
     await browser.json('POST', `${url}/login/bob`)
-    expect(await browser.json('GET', url)).toEqual({ user: 'bob', cart: {} })
+    const bob = browser.copy()
+    await browser.json('POST', `${url}/login/ada`)
+    expect([await userOf(browser), await userOf(bob)]).toEqual(['ada', null])
+    expect(await browser.json('GET', `${url}/devices`)).toEqual([{ isThis: true }])
     const old = browser.copy()
     await browser.json('POST', `${url}/logout`)
-    expect((await old.json('GET', url)).user).toBe(null)
+    expect(await userOf(old)).toBe(null)
     const phone = new Browser()
-    await phone.json('POST', `${url}/login/ada`)
-    expect(await phone.json('POST', `${url}/logout-everywhere`)).toMatchObject({ ended: 1 })
-    expect((await phone.json('GET', url)).user).toBe(null)
+    await Promise.all([phone, browser].map((device) => device.json('POST', `${url}/login/ada`)))
+    expect(await phone.json('POST', `${url}/logout-everywhere`)).toMatchObject({ ended: 2 })
+    expect([await userOf(phone), await userOf(browser)]).toEqual([null, null])
     expect(running.output()).toBe('')
-  })
-
-  it("[README-1] the manual's app sets a Secure cookie in production, and only over HTTPS", async () => {
-    await using running = await runSnippet(snippet, {
-      env: { ...secrets, NODE_ENV: 'production', SOJOURN_LOCATION: ':memory:' },
-    })
-    const url = `http://localhost:${await running.port(3000)}`
-    // The cookie is set only over HTTPS, which the proxy in front reports.
-    const sessionCookiesOf = ({ headers }: Response) =>
-      headers.getSetCookie().filter((line) => !line.startsWith('sojourn.follow='))
-    expect(sessionCookiesOf(await fetch(url))).toEqual([])
-    const response = await fetch(url, { headers: { 'x-forwarded-proto': 'https' } })
-    expect([response.status, sessionCookiesOf(response)]).toEqual([200, [expect.stringContaining('; Secure;')]])
-    await using secretless = await runSnippet(snippet, { env: { SOJOURN_SECRET, NODE_ENV: 'production' } })
-    expect(await secretless.ended()).toBe(1)
-    expect(secretless.output()).toContain('Set COOKIE_SECRET')
   })
 })
 
 describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
   it("[README-1] the manual's app logs a user in under a new id, and recognizes the user in later requests", async () => {
-    const files = filesOf('docs/reference/frameworks.md')
+    const files = filesOf('docs/guide/frameworks.md', 'The options')
     await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET }, files })
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
@@ -334,6 +323,29 @@ describe.each(marked('run: client'))("the manual's client snippet %s", (_name, s
 
 // Moving from Redis.
 
+/** An app that moves in one deploy, as the page describes it. */
+const ADOPTING_APP = `import { RedisStore } from 'connect-redis'
+import express from 'express'
+import session from 'express-session'
+import { createClient } from 'redis'
+import { openRegion, SojournStore } from 'sojourn'
+
+const client = await createClient({ url: 'redis://127.0.0.1:6379' }).connect()
+const sessions = () => openRegion({ region: 'eu', location: './data/eu' })
+const store = new SojournStore({ sessions, adoptFrom: new RedisStore({ client }), counters: ['/views'] })
+
+const app = express()
+app.use(session({ store, secret: process.env.COOKIE_SECRET, resave: false, saveUninitialized: false }))
+app.get('/', (req, res) => {
+  req.session.views = (req.session.views ?? 0) + 1
+  res.json({ views: req.session.views })
+})
+app.post('/logout', (req, res, next) => {
+  req.session.destroy((error) => (error ? next(error) : res.json({})))
+})
+app.listen(3000)
+`
+
 /** The session as connect-redis stores it, under its id. */
 const oldSession = (views: number) =>
   JSON.stringify({
@@ -349,21 +361,19 @@ const cookieOf = (sid: string): string => {
 }
 
 describe.runIf(hasRedis)("[README-1] the manual's migration from Redis", () => {
-  const [, app] = marked('run: app from redis')[0]!
   const [, command] = marked('run: import from redis')[0]!
-
-  it("sessions from Redis that have no maxAge get connect-redis's default idle timeout of one day", () => {
-    expect(app.code).toContain("session: { idleTimeout: '1d',")
-  })
 
   it('sessions from Redis keep working in the app, and stay ended after a logout', async () => {
     await using redis = await startRedis()
     const { client } = redis
     await client.set('sess:ada', oldSession(7))
-    await using running = await runSnippet(javaScriptOf(app), {
-      env: { COOKIE_SECRET: 'as before' },
-      ports: { 6379: redis.port },
-    })
+    await using running = await runSnippet(
+      { code: ADOPTING_APP },
+      {
+        env: { COOKIE_SECRET: 'as before' },
+        ports: { 6379: redis.port },
+      },
+    )
     const url = `http://localhost:${await running.port(3000)}`
     /** The app's answer, and whether the session is `ada`'s: true as long as no cookie names another. */
     const ask = async (method: string, path = '/') => {

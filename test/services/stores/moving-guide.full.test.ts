@@ -1,4 +1,4 @@
-/** Follows docs/integrations/moving.md with its own code and commands: forwards, backwards, and forwards again. */
+/** Follows docs/guide/express-session.md with its own code and commands: forwards, backwards, and forwards again. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -13,21 +13,74 @@ import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const codeUnder = (title: string) =>
-  snippetsOfPage('docs/integrations/moving.md')
+  snippetsOfPage('docs/guide/express-session.md')
     .filter(({ heading }) => heading.endsWith(title))
     .map(({ code }) => code)
 
-/** The reader's own shutdown code, with the two calls that the page adds to it. */
-const SHUTDOWN = `let isStopping = false
+const MIDDLEWARE = 'app.use(session({ store, secret, resave: false, saveUninitialized: false }))\n'
+
+/** The reader's app around the lines that make its `store`, with the page's two calls in its shutdown code. */
+const appWith = (storeLines: string): string => `import express from 'express'
+import session from 'express-session'
+import passport from 'passport'
+import { register } from 'prom-client'
+import { openRegion, SojournStore } from 'sojourn'
+import { registerSyncMetrics } from 'sojourn/metrics'
+
+const { COOKIE_SECRET: secret, PREVIOUS_URL, HOST, PORT } = process.env
+${storeLines}
+if (sessions) registerSyncMetrics(store, register)
+
+const app = express()
+app.get('/health', (_req, res) => res.sendStatus(sessions?.health().isHealthy === false ? 503 : 200))
+app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
+${MIDDLEWARE}
+app.use(express.json(), passport.session())
+passport.serializeUser(({ id, username }, done) => done(null, { id, username }))
+passport.deserializeUser((user, done) => done(null, user))
+
+const show = (req, res) => res.json({ user: req.user?.username ?? null, cart: req.session.cart ?? [] })
+app.get('/', show)
+app.post('/login', (req, _res, next) => req.login(req.body, { session: true, keepSessionInfo: true }, next), show)
+app.post('/logout', (req, _res, next) => req.logout(next), show)
+app.post('/cart/:item', (req, res) => {
+  req.session.cart ??= []
+  req.session.cart.push(req.params.item)
+  show(req, res)
+})
+
+const server = app.listen({ port: PORT, host: HOST })
 process.once('SIGTERM', () => {
-  isStopping = true
   sessions?.drain()
   server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
   setTimeout(() => server.close(() => Promise.resolve(sessions?.close()).then(() => process.exit())), 5000)
 })
 `
-const REDIS_APP = codeUnder('The app')[0]!.replace('sessions?.health()', 'isStopping || $&') + SHUTDOWN
-const POSTGRES_APP = REDIS_APP.replace(/^const openPrevious.*\n/m, codeUnder('From other stores')[0]!)
+
+/** The page's lines. The test's instances listen for each other only on the loopback address. */
+const BOTH_STORES = codeUnder('Deploy with both stores')[0]!.replace(' location:', ' processes: { host: HOST },$&')
+const PREVIOUS_LINE = /^const previous.*\n/
+
+/** The app before the move, during it, and after it. */
+const appsWith = (previous: string) => ({
+  previous: appWith(`${previous}const sessions = undefined\nconst store = previous`),
+  both: appWith(BOTH_STORES.replace(PREVIOUS_LINE, previous)),
+  sojourn: appWith(BOTH_STORES.replace(PREVIOUS_LINE, '').replace('syncWith: previous, ', '')),
+})
+
+const REDIS_APPS = appsWith(`import { RedisStore } from 'connect-redis'
+import { createClient } from 'redis'
+const client = await createClient({ url: PREVIOUS_URL }).on('error', console.error).connect()
+${PREVIOUS_LINE.exec(BOTH_STORES)}`)
+
+const POSTGRES_APPS = appsWith(`import connectPg from 'connect-pg-simple'
+const previous = new (connectPg(session))({ conString: PREVIOUS_URL })
+`)
+
+/** The options that link a region to its peer. */
+const LINKED_REGION = `region: process.env.REGION,
+  listen: { host: HOST, port: Number(process.env.LINKS_PORT) },
+  peers: { [process.env.PEER]: process.env.PEER_URL },`
 
 const startPostgres = async () => {
   const server = await PostgresServer.start()
@@ -45,9 +98,9 @@ const pathTo = async (url: string) => {
 }
 
 describe.each([
-  ['redis', await hasService('redis'), () => startService('redis'), REDIS_APP, '--prefix'],
-  ['postgres', await hasPostgres(), startPostgres, POSTGRES_APP, '--table'],
-] as const)('the guide, from a store in %s', (source, isInstalled, startDatabase, app, placeFlag) => {
+  ['redis', await hasService('redis'), () => startService('redis'), REDIS_APPS, '--prefix'],
+  ['postgres', await hasPostgres(), startPostgres, POSTGRES_APPS, '--table'],
+] as const)('the guide, from a store in %s', (source, isInstalled, startDatabase, apps, placeFlag) => {
   const setUp = async () => {
     const database = await startDatabase()
     onTestFinished(() => database[Symbol.asyncDispose]())
@@ -81,13 +134,13 @@ describe.each([
       await Promise.all(shoppers.slice(-6).map(shop))
       return step
     }
-    const deploy = async (STORE: string) => {
-      for (const place of [0, 1]) await during(fleet.deploy(place, app, { ...env, STORE }))
+    const deploy = async (app: string) => {
+      for (const place of [0, 1]) await during(fleet.deploy(place, app, env))
     }
-    await fleet.deploy(0, app, { ...env, STORE: 'previous' })
-    await during(fleet.deploy(1, app, { ...env, STORE: 'previous' }))
+    await fleet.deploy(0, apps.previous, env)
+    await during(fleet.deploy(1, apps.previous, env))
     expect(await command(codeUnder('Prepare')[0]!)).toMatchObject({ code: 0 })
-    for (const mode of ['both', 'previous', 'both']) await deploy(mode)
+    for (const app of [apps.both, apps.previous, apps.both]) await deploy(app)
 
     const [dryRun, finish] = codeUnder('Finish the sync')[0]!.split('\n') as [string, string]
     expect((await command(finish, placeFlag, 'other')).stderr).toContain('Nothing was written')
@@ -97,16 +150,16 @@ describe.each([
     const changed = await fleet.metric('sojourn_sync_changed_total')
     await during(Promise.resolve())
     expect([changed > 0, await fleet.metric('sojourn_sync_changed_total')]).toEqual([true, changed])
-    await deploy('sojourn')
+    await deploy(apps.sojourn)
     await Promise.all(shoppers.map((shopper) => shopper.check()))
 
     // The previous store plays no part in the last step, so one run of it is enough.
     if (source !== 'redis') return
-    const [options, middleware] = codeUnder('Add a second region') as [string, string]
-    const linkedApp = app.replace("region: 'eu',", options).replace('app.use(withSession)', middleware)
+    const [following] = codeUnder('Add a second region') as [string]
+    const linkedApp = apps.sojourn.replace("region: 'eu',", LINKED_REGION).replace(MIDDLEWARE, following)
     const [euPort, otherEuPort, usPort] = [await freePort(), await freePort(), await freePort()]
     await using second = await startDatabase()
-    const eu = { ...env, STORE: 'sojourn', REGION: 'eu', PEER: 'us', PEER_URL: `ws://127.0.0.1:${usPort}` }
+    const eu = { ...env, REGION: 'eu', PEER: 'us', PEER_URL: `ws://127.0.0.1:${usPort}` }
     const us = { ...eu, REGION: 'us', PEER: 'eu', PEER_URL: `ws://127.0.0.1:${euPort}`, SESSIONS_URL: second.url }
     await during(fleet.deploy(0, linkedApp, { ...eu, LINKS_PORT: String(euPort) }))
     await during(fleet.deploy(1, linkedApp, { ...eu, LINKS_PORT: String(otherEuPort) }))
@@ -117,7 +170,7 @@ describe.each([
   it.runIf(isInstalled)('[EXPR-18] an outage of either store fails requests, and logs nobody out', async () => {
     const { paths, env } = await setUp()
     await using fleet = new Fleet()
-    await fleet.deploy(0, app, { ...env, STORE: 'both' })
+    await fleet.deploy(0, apps.both, env)
     const shopper = new Shopper(fleet, 1)
     await shopper.logIn()
     const { browser } = shopper

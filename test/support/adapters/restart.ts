@@ -1,4 +1,4 @@
-/** Follows "Going to production" in docs/reference/frameworks.md with the production build of a shop. */
+/** Follows "Going to production" in docs/guide/frameworks.md with the production build of a shop. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * The results of all pairs of operations on one session in two regions at the same time. The tables in
- * docs/internals/merges.md are generated from it.
+ * The results of all pairs of operations on one session in two regions at the same time. The table in
+ * docs/guide/conflicts.md is generated from it.
  */
 import type { Replica } from '@sojourn/replica'
 import { expect } from 'vitest'

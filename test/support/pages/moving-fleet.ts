@@ -1,4 +1,4 @@
-/** Processes of the app in docs/integrations/moving.md behind a load balancer, and browsers that know what they must see. */
+/** Processes of an app that moves to Sojourn, behind a load balancer, and browsers that know what they must see. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'

@@ -206,10 +206,10 @@ export const SIGNATURES: readonly (readonly [page: string, call: string, options
     const all: Options = write === undefined ? { ...options, timeout: timeout! } : options
     return ['docs/reference/api.md', call, all] as const
   }),
-  ['docs/reference/logins.md', 'serialize', identity.SERIALIZE_OPTIONS],
-  ['docs/reference/logins.md', 'checkOrigin', identity.ORIGIN_OPTIONS],
-  ['docs/reference/logins.md', 'csrfToken', identity.CSRF_TOKEN_OPTIONS],
-  ['docs/reference/logins.md', 'tokens.refresh', identity.REFRESH_OPTIONS],
+  ['docs/guide/logins.md', 'serialize', identity.SERIALIZE_OPTIONS],
+  ['docs/guide/logins.md', 'checkOrigin', identity.ORIGIN_OPTIONS],
+  ['docs/guide/logins.md', 'csrfToken', identity.CSRF_TOKEN_OPTIONS],
+  ['docs/guide/logins.md', 'tokens.refresh', identity.REFRESH_OPTIONS],
 ]
 
 const MARKS = /(<!-- options: ([\w ]+) -->\n)[\s\S]*?(<!-- \/options -->)/g

@@ -51,11 +51,13 @@ const blocksOf = (markdown: string): Snippet[] =>
 export const snippetsOfPage = (page: string): PageSnippet[] =>
   blocksOf(readFileSync(join(ROOT, page), 'utf8')).map((snippet) => ({ ...snippet, page }))
 
-/** The files that a page tells its reader to save, by path. */
-export const filesOf = (page: string): Record<string, string> =>
+/** The files that a page, or one of its sections, tells its reader to save, by path. */
+export const filesOf = (page: string, section?: string): Record<string, string> =>
   Object.fromEntries(
-    snippetsOfPage(page).flatMap(({ mark, code }) =>
-      mark?.startsWith('file: ') ? [[mark.slice('file: '.length), code]] : [],
+    snippetsOfPage(page).flatMap(({ mark, code, heading }) =>
+      mark?.startsWith('file: ') && (section === undefined || section === heading)
+        ? [[mark.slice('file: '.length), code]]
+        : [],
     ),
   )
 

@@ -1,4 +1,7 @@
-/** The results that docs/internals/merges.md says differ between one region and two. */
+/**
+ * The results that differ between one region and two. A region applies overlapping writes one after the other, each to
+ * the session as it is by then. Two regions each apply their own write first, and merge later. Both results are valid.
+ */
 import { expect, it } from 'vitest'
 import { type Change, type Draft, listRegions, meet } from '#support/documents/list-world.js'
 

@@ -26,8 +26,8 @@ import { until } from '#support/until.js'
 
 /**
  * The session is changed concurrently: the links are cut, eu does the first operation and us the second, and the links
- * heal. All three regions must then agree on the result in the table below, from which the tables of docs/internals/merges.md
- * are generated.
+ * heal. All three regions must then agree on the result in the table below, from which the table of
+ * docs/guide/conflicts.md is generated.
  */
 
 const FULL_LIFETIME = 12 * 60 * MINUTE
@@ -265,7 +265,7 @@ describe('expiry across regions', () => {
 
 // The documentation page.
 
-const PAGE = new URL('../../../../docs/internals/merges.md', import.meta.url)
+const PAGE = new URL('../../../../docs/guide/conflicts.md', import.meta.url)
 
 const DATA = OPS.slice(OPS.indexOf('set a field'), OPS.indexOf('increment'))
 const CALLS = ['end', 'rotate', 'elevate', 'idle expiry', 'absolute expiry'] as const
@@ -284,29 +284,20 @@ const table = (rows: readonly (readonly string[])[]): string => {
   return [lines[0], `|${'---|'.repeat(rows[0]!.length)}`, ...lines.slice(1)].join('\n')
 }
 
-const TABLES: { readonly [mark: string]: () => string } = {
-  data: () => table([['', ...DATA], ...DATA.map((x) => [`**${x}**`, ...DATA.map((y) => cellOf(x, y))])]),
-  calls: () =>
-    table([
-      ['', ...CALLS],
-      ['**any change of data**', ...CALLS.map(besideChange)],
-      ...['touch' as const, ...CALLS].map((x) => [`**${x}**`, ...CALLS.map((y) => cellOf(x, y))]),
-    ]),
-}
-
-it('[MATRIX-2] the tables of docs/internals/merges.md match the tested outcomes', async () => {
-  // Statements of the page outside its tables.
+it('[MATRIX-1] all changes of data give the same result beside a call or an expiry', () => {
+  expect(CALLS.map(besideChange)).toEqual(['ended', 'new id, edit kept', 'new id, edit kept', 'alive', 'gone'])
   for (const x of [...DATA, 'touch' as const])
     expect([cellOf(x, 'increment'), cellOf(x, 'touch')]).toEqual(['both stay', 'both stay'])
   for (const x of OPS) expect(cellOf(x, 'end the subject'), x).toBe(cellOf(x, 'end'))
   for (const x of [...DATA, 'increment', 'touch', 'rotate', 'elevate'] as const)
     expect(cellOf(x, 'create')).toBe('not found; created')
+})
+
+it('[MATRIX-2] the table of docs/guide/conflicts.md matches the tested outcomes', async () => {
+  const data = table([['', ...DATA], ...DATA.map((x) => [`**${x}**`, ...DATA.map((y) => cellOf(x, y))])])
   const text = await readFile(PAGE, 'utf8')
-  let right = text
-  for (const [mark, make] of Object.entries(TABLES)) {
-    expect(text).toContain(`<!-- ${mark} -->`)
-    right = right.replace(new RegExp(`(<!-- ${mark} -->\\n)[\\s\\S]*(<!-- /${mark} -->)`), `$1${make()}\n$2`)
-  }
+  expect(text).toContain('<!-- data -->')
+  const right = text.replace(/(?<=<!-- data -->\n).*(?=<!-- \/data -->)/s, `${data}\n`)
   if (process.env.UPDATE_DOCS) await writeFile(PAGE, right)
   expect(await readFile(PAGE, 'utf8'), 'out of date: UPDATE_DOCS=1 npx vitest run conflict-matrix').toBe(right)
 })
