@@ -1,6 +1,9 @@
 /**
  * A cart that keeps the edits of overlapping requests without a lock. It has the products as keys, declares their
  * quantities as counters, and stores no total. Mount it with `app.use(session({ sessions, ...options }), router)`.
+ *
+ * If a request replaces or removes a line that another one changes, the process warns of a lost edit. For this cart,
+ * that is intended.
  */
 import express from 'express'
 
