@@ -308,12 +308,18 @@ class LoginWorld {
       this.#reportViolation('CUT-1', `${region} ended the session that ended the others`)
   }
 
+  /** A session that ends during the check, as when a peer's logout arrives, was rightly listed. */
   async #checkListedAreLive(region: string, replica: Replica, subject: string): Promise<void> {
     const listedSessions = await collectSorted(replica.sessionsOf(subject))
     this.#log(`${region} lists ${listedSessions.length} sessions of ${subject}`)
-    for (const { handle } of listedSessions)
-      if (!(await replica.isLive(handle)))
-        this.#reportViolation('SUBJ-1', `${region} lists ${handle}, which does not live there`)
+    const endedSince = new Set<string>()
+    const onEnded = ({ handle }: { readonly handle: string }) => void endedSince.add(handle)
+    replica.on('ended', onEnded)
+    const deadHandles: string[] = []
+    for (const { handle } of listedSessions) if (!(await replica.isLive(handle))) deadHandles.push(handle)
+    replica.off('ended', onEnded)
+    for (const handle of deadHandles.filter((dead) => !endedSince.has(dead)))
+      this.#reportViolation('SUBJ-1', `${region} lists ${handle}, which does not live there`)
   }
 
   /** Checks the state after all regions have converged. */
