@@ -1,5 +1,6 @@
 /** A session and its cookie last as long as the app has asked, on every way to the store. */
 import type { AnyData } from '@sojourn/core'
+import { withContext } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { createSojournSessionStorage } from 'sojourn/react-router'
@@ -32,7 +33,9 @@ const ROUTES: Record<string, Handler> = {
     if (query.days) session.cookie.maxAge = query.days * DAY_MS
   },
   '/logout': ({ session }) => new Promise((resolve) => session.destroy(() => resolve(null))),
+  '/items': ({ session }) => session.cart ?? null,
   '/remember': (req) => {
+    if (req.query.edit) req.session.remembers = true
     req.session.cookie.maxAge = 60 * DAY_MS
     return req.sessionID
   },
@@ -60,8 +63,6 @@ describe.each([
         : await sessionApp(routes, { sessions, clock, subject: undefined, ...options })
     const browser = new Browser()
     const get = (path: string) => browser.json('GET', url + path)
-    const navigate = async (path: string): Promise<AnyData> =>
-      (await browser.request('GET', url + path, undefined, { accept: 'text/html' })).json()
     /** Visits every ten days, and returns the day of the first visit without a user. */
     const dayOfLogout = async (limit: number) => {
       for (let day = 10; day <= limit; day += 10) {
@@ -70,7 +71,7 @@ describe.each([
       }
       return undefined
     }
-    return { get, navigate, dayOfLogout, clock, replica, beforeSave }
+    return { get, dayOfLogout, clock, replica, beforeSave }
   }
 
   it.each([
@@ -84,8 +85,11 @@ describe.each([
     expect(await dayOfLogout(70)).toBe(end)
   })
 
-  it.each([{ subject }, {}])('[WEB-86] a stored session that asks for 60 days gets one successor', async (options) => {
-    const { get, navigate, dayOfLogout, clock, replica } = await visitor({}, options)
+  it.each([
+    ['/remember', { subject }],
+    ['/remember?edit=1', {}],
+  ])('[WEB-86] a stored session that asks for 60 days at %s keeps its id and its login', async (path, options) => {
+    const { get, dayOfLogout, clock, replica } = await visitor({}, options)
     const logins = async () => {
       const auths = []
       for await (const { auth } of replica.sessionsOf('ada')) auths.push(auth)
@@ -94,44 +98,26 @@ describe.each([
     await get('/login')
     const before = await logins()
     clock.advance(MINUTE_MS)
-    const id = await navigate('/remember')
-    expect(await navigate('/remember')).toBe(id)
-    expect(await replica.get(id)).toBeDefined()
+    const [id, parallelId] = await Promise.all([get(path), get(path)])
+    expect(parallelId).toBe(id)
     expect(await logins()).toEqual(before)
-    expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 1 })
-    expect(await dayOfLogout(40)).toBeUndefined()
-  })
-
-  it('[WEB-86] a logout during the request that asks for 60 days is not undone', async () => {
-    const { get, navigate, replica, beforeSave } = await visitor({}, {})
-    await get('/login')
-    beforeSave.run = () => replica.endAll()
-    await navigate('/remember')
-    expect(await replica.count()).toBe(0)
-  })
-
-  it("[WEB-86] a page's parallel reads keep their session, and the next navigation gets the successor", async () => {
-    const { get, navigate, dayOfLogout, replica } = await visitor()
-    await get('/login')
-    const ids = await Promise.all([get('/remember'), get('/remember')])
-    expect([...ids, await get('/remember')]).toEqual(Array(3).fill(ids[0]))
-    expect(await replica.get(ids[0])).toBeDefined()
-    expect(await navigate('/remember')).not.toBe(ids[0])
-    expect(await dayOfLogout(40)).toBeUndefined()
+    expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 0 })
+    expect(await dayOfLogout(70)).toBeUndefined()
   })
 
   it.each([
-    ['/logout', { subject }, 0],
-    ['/remember', {}, 1],
-  ])('[WEB-86] %s leaves no second session if another request gets a successor first', async (path, options, count) => {
-    const { get, navigate, replica, beforeSave } = await visitor({}, options)
+    ['/remember', '/logout', '/', null],
+    ['/logout', '/remember', '/', null],
+    ['/cart', '/remember', '/items', 1],
+  ])('[WEB-86] %s and %s both take effect if they overlap', async (slowPath, fastPath, path, result) => {
+    const { get, replica, beforeSave } = await visitor({}, {})
     await get('/login')
     beforeSave.run = () => {
       beforeSave.run = () => undefined
-      return navigate('/remember')
+      return get(fastPath)
     }
-    await navigate(path)
-    expect([await replica.count(), await get('/')]).toEqual([count, count ? 'ada' : null])
+    await get(slowPath)
+    expect([await replica.count(), await get(path)]).toEqual([result ? 1 : 0, result])
   })
 
   it.each([
@@ -236,6 +222,45 @@ describe('a logout everywhere', () => {
       regions.healAll()
       await regions.settled()
       expect(await regions.ap.get(id)).toBeUndefined()
+    })
+  })
+})
+
+describe('[WEB-86] a session that is prolonged during a partition', () => {
+  const prolonging = withContext({ idleTimeout: '60d' } as const, { prolongs: true })
+
+  it.each([{ subject: 'ada' }, {}])('keeps the edits of other regions, and is no login, with %j', async (login) => {
+    const clock = steppedClock()
+    await withRegions(['eu', 'us'], { seed: 1, ports: { clock } }, async (regions) => {
+      const { id } = await regions.eu.create({}, login)
+      await regions.settled()
+      const events: string[] = []
+      for (const name of ['elevated', 'rotated'] as const) regions.us.on(name, () => events.push(name))
+      await regions.cutAll()
+      await regions.eu.touch(id, prolonging)
+      await regions.us.update(id, { cart: 1 }, { touch: false })
+      regions.healAll()
+      await regions.settled()
+      clock.advance(50 * DAY_MS)
+      for (const region of [regions.eu, regions.us])
+        expect((await region.get(id, { read: 'local' }))?.data).toEqual({ cart: 1 })
+      expect(events).toEqual([])
+    })
+  })
+
+  it.each(['end', 'endSubject'] as const)('ends with an earlier %s in another region', async (call) => {
+    const clock = steppedClock()
+    await withRegions(['eu', 'us'], { seed: 1, ports: { clock } }, async (regions) => {
+      const { id } = await regions.eu.create({}, { subject: 'ada' })
+      await regions.settled()
+      await regions.cutAll()
+      clock.advance(MINUTE_MS)
+      await regions.us[call](call === 'end' ? id : 'ada')
+      clock.advance(MINUTE_MS)
+      expect(await regions.eu.touch(id, prolonging)).toBeDefined()
+      regions.healAll()
+      await regions.settled()
+      expect(await regions.eu.get(id)).toBeUndefined()
     })
   })
 })

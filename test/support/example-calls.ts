@@ -72,6 +72,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   isRefresh: true,
   firstHandle: HANDLE,
   reopens: true,
+  prolongs: true,
   keptForMs: 60_000,
   renewsExpired: true,
   batch: 'a batch',

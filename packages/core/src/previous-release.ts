@@ -20,7 +20,7 @@ export const FOR_PREVIOUS_RELEASE = {
    * 0.10.0 refuses these parts of a call's context. A server that takes them names the capability in its handshake, and
    * in the first line of an HTTP answer. For any other server, a client leaves them out.
    */
-  waitFields: { capability: 'waits', names: ['isVisitor', 'awaitsLinks', 'skipsPeers', 'isRefresh'] },
+  waitFields: { capability: 'waits', names: ['isVisitor', 'awaitsLinks', 'skipsPeers', 'isRefresh', 'prolongs'] },
 
   /** The same as `clientCapabilities`, between the processes of a region. */
   processCapabilities: ['batches'],

@@ -37,6 +37,10 @@ export const longestLifetimeMs = ({ maxLifetimeMs, hasDefaultLifetime }: Lifetim
 export const lifetimeMsFor = (lifetimes: Lifetimes, idleTimeoutMs = 0): number =>
   idleTimeoutMs > lifetimes.maxLifetimeMs ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
 
+/** True if a session with the stored idle timeout may not last for the requested one, unless it is prolonged. */
+export const needsLongerLife = (lifetimes: Lifetimes, storedMs: number | undefined, requestedMs: number): boolean =>
+  storedMs !== undefined && lifetimeMsFor(lifetimes, requestedMs) > lifetimeMsFor(lifetimes, storedMs)
+
 /** Returns the idle timeout of a session of express-session or its like, if its cookie has no lifetime. */
 export const storeIdleTimeoutMs = ({ idleTimeoutMs, maxLifetimeMs, hasDefaultIdleTimeout }: Lifetimes): number =>
   hasDefaultIdleTimeout ? Math.min(ONE_DAY_MS, maxLifetimeMs) : idleTimeoutMs

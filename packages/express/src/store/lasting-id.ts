@@ -1,6 +1,5 @@
 /**
- * Makes `req.sessionID` and `req.session.id` show the id that lasts, as soon as the app has set a new user, or a `maxAge`
- * for which the session needs a successor.
+ * Makes `req.sessionID` and `req.session.id` show the id that lasts, as soon as the app has set a new user.
  *
  * Apps record the id at a login, to end that session later. But a login changes the id when it is saved, which is after
  * the handler has read it. Saving at the read would store half a login, perhaps without its "second factor pending". So

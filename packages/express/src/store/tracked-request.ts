@@ -17,9 +17,7 @@ import {
   sameValue,
 } from '@sojourn/core/internal'
 import {
-  type IncomingRequest,
   inspecting,
-  isInBackground,
   isReauthenticated,
   isUnchanged,
   NO_DATA,
@@ -32,10 +30,9 @@ import {
 } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import type { StoreSettings } from '../options.js'
-import { requestedLifetimeMs } from './cookie.js'
 import { omitCookie } from './cookie-hooks.js'
 import { changeRequestId, generateId, type NewRequestId, type PendingIds } from './id-changes.js'
-import { idleTimeoutFor, knownLifetimes } from './lifetimes.js'
+import { knownLifetimes } from './lifetimes.js'
 import { requestOf, userAgentOf } from './requests.js'
 import { snapshotOf, withoutCookie } from './snapshot.js'
 
@@ -62,8 +59,6 @@ export class TrackedRequest implements SaverContext {
   /** True once the response has begun to wait for the save. No id is promised after that. */
   isSettling = false
   awaitsLinks = false
-  /** It is decided only when the app asks for a longer lifetime. */
-  isInBackground = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -99,14 +94,6 @@ export class TrackedRequest implements SaverContext {
     return knownLifetimes(this.settings)
   }
 
-  /**
-   * The lifetime of the stored cookie. An import stores a shorter idle timeout than that. Its next request must not change
-   * the id, because the browser may send several at once.
-   */
-  get previousIdleTimeoutMs(): number | undefined {
-    return requestedLifetimeMs(this.data?.cookie, this.settings.clock.now())
-  }
-
   /** The data that the request has read or last written. Undefined while the session is not stored. */
   get data(): Data | undefined {
     return this.saver.base === NO_DATA ? undefined : this.saver.base.data
@@ -135,50 +122,17 @@ export class TrackedRequest implements SaverContext {
     throw new SojournError('SESSION_EXISTS', message, { state, cause: error })
   }
 
-  /** Returns the id that the session will get, if an unsaved login or lifetime changes its id (`lasting-id.ts`). */
+  /** Returns the id that the session will get, if an unsaved login changes its id (`lasting-id.ts`). */
   promiseId(session: object): string | undefined {
-    if (this.isAbandoned || this.#hasUnusedId) return undefined
-    if (!this.#hasUnsavedLogin(session) && !this.#hasUnsavedExtension(session)) return undefined
+    if (this.isAbandoned || this.#hasUnusedId || !this.#hasUnsavedLogin(session)) return undefined
     this.#promisedId ??= generateId(session)
     if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
     return this.#promisedId
   }
 
-  /** Returns true if the app has given a stored session a longer cookie than its lifetime allows, which takes a new id. */
-  needsLongerLife(session: { readonly cookie?: unknown }): boolean {
-    if (this.data === undefined || this.isAbandoned) return false
-    const { saver } = this
-    saver.idleTimeout = idleTimeoutFor(this.settings, session.cookie, undefined, this.data)
-    if (!saver.isCutShort) return false
-    const { req } = session as { readonly req?: IncomingRequest }
-    const hasChanges = () => this.latestSaveData !== undefined || hasUnsavedChanges(session, this)
-    this.isInBackground = req?.headers !== undefined && isInBackground(req, hasChanges)
-    return saver.needsLongerLife
-  }
-
-  /**
-   * Shortens a cookie whose lifetime needs a new id, if this request must not change the id. The stored cookie then shows
-   * a later request that the session still needs its successor.
-   */
-  postponeExtension(session: SessionData): void {
-    if (!('req' in session) || this.needsLongerLife(session) || !this.isInBackground || this.saver.ids.hasReserved)
-      return
-    const maxAge = this.#hasUnsavedLogin(session) ? undefined : this.saver.capIdleTimeout()
-    if (maxAge !== undefined) Object.assign(session.cookie, { maxAge })
-  }
-
   /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */
   get #hasUnusedId(): boolean {
     return this.saver.state.name === 'guest' && !this.saver.ids.hasReserved
-  }
-
-  /**
-   * Counts only a lifetime that the handler has set. A default one applies before express-session first reads the id, so
-   * it would see no change of id, and send no cookie.
-   */
-  #hasUnsavedExtension(session: { readonly cookie?: unknown }): boolean {
-    if (this.data?.cookie === undefined || this.saver.ids.hasReserved) return false
-    return requestedLifetimeMs(session.cookie, this.settings.clock.now()) !== undefined && this.needsLongerLife(session)
   }
 
   /** A logout does not count, because an app then reads the id to forget it. */
@@ -238,12 +192,7 @@ export class TrackedRequest implements SaverContext {
     }
     if (!this.#hasUnusedId) {
       const newId = changeRequestId(session, this.sid, this.#promisedId)
-      if (newId === undefined) {
-        const { needsLongerLife, idleTimeout } = this.saver
-        if (needsLongerLife)
-          this.settings.warnings.emitOnce('SOJOURN_COOKIE_CUT', Number(idleTimeout), this.lifetimes!.maxLifetimeMs)
-        return
-      }
+      if (newId === undefined) return
       this.owner.pendingIds.promised.take(newId.id)
       this.#promisedId = undefined
       this.#newId = newId

@@ -32,7 +32,6 @@ import { writeUnderLock } from '../locks/locked-write.js'
 import { RequestLock } from '../locks/request-lock.js'
 import type { MiddlewareSettings } from '../options.js'
 import { withStatus } from '../responses/error-status.js'
-import { isInBackground } from '../saving/background-requests.js'
 import { reportDrop } from '../saving/drops.js'
 import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
@@ -281,10 +280,6 @@ export class RequestSession implements SessionOwner, SaverContext {
     return typeof end === 'number' ? end : undefined
   }
 
-  get isInBackground(): boolean {
-    return isInBackground(this.request, () => this.#saver.hasWritten || this.hasChanges)
-  }
-
   endAt(deadline: number): void {
     const now = this.settings.clock.now()
     const end = Math.floor(Math.min(deadline, now + LONG_LIFETIME_MS))
@@ -484,8 +479,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const saver = this.#saver
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
-    const needsSuccessor = !isLate && saver.needsLongerLife
-    const mayOnlyRenew = this.queue.isIdle && !quorum && !needsSuccessor
+    const mayOnlyRenew = this.queue.isIdle && !quorum
     if (mayOnlyRenew && !saver.ids.hasReserved && hasSameData(sessionObject, saver.base.data))
       return this.queue.run(renew)
     const next = refusingLosses(() => snapshotOf(sessionObject, undefined, saver.base))
@@ -495,7 +489,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const id = saver.ids.takeReserved(next.data)
     const write = () => {
       // Compare again when this save's turn comes, because the saves before it may have stored the same data.
-      const isStored = !id && !needsSuccessor && (isLate || !mayOnlyRenew) && hasSameData(next.data, saver.base.data)
+      const isStored = !id && (isLate || !mayOnlyRenew) && hasSameData(next.data, saver.base.data)
       if (isStored) return quorum ? saver.confirm() : renew()
       const isLogout = this.#options.unusedCookie && saver.loginChangeTo(next.data) === 'logout'
       const written = this.#writeUnderLock(saver, next.data, () => saver.write(next, id, isLate))

@@ -33,7 +33,6 @@ interface ReservedId {
 interface SavedSession {
   readonly state: RequestSessionState
   readonly base: Snapshot
-  readonly needsLongerLife: boolean
 }
 
 type IdSettings = LoginOptions & { readonly random: Random }
@@ -80,7 +79,7 @@ export class NewIds {
     const { state, base } = this.#session
     if (state.name === 'live') {
       const change = loginChangeBetween(base.data, data, this.#settings, state.stored)
-      return change === 'none' && !this.#session.needsLongerLife ? state.stored.id : undefined
+      return change === 'none' ? state.stored.id : undefined
     }
     if (state.name !== 'displaced') return undefined
     // The session has ended. A step-up (the same user logs in again) is then dropped, so it needs no id either.

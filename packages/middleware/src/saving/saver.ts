@@ -18,13 +18,12 @@ import {
   isThenable,
   LazySession,
   type Lifetimes,
-  lifetimeMsFor,
   type MaybePromise,
+  needsLongerLife,
   type Random,
   type Session,
   SojournError,
   sameInOrder,
-  warnOnce,
   withContext,
 } from '@sojourn/core/internal'
 import { refreshFields } from '../snapshots/refresh.js'
@@ -48,7 +47,7 @@ import { isSmall } from './small-data.js'
 import { type LoginOptions, loginIn, refuseMissedLogin } from './subject.js'
 import { ownSuccessor, successorOf } from './successor.js'
 import { changeTracked, createTracked, type Tracked, writeTracked } from './tracked-writes.js'
-import { chooseWrite, type IdChange, type SessionChange } from './write-choice.js'
+import { chooseWrite, type IdChange } from './write-choice.js'
 
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
@@ -80,10 +79,6 @@ export interface SaverContext {
   readonly awaitsLinks?: boolean
   /** The time at which the session must end even if it is in use, if the app has set one. */
   readonly deadline?: number | undefined
-  /** The idle timeout that the app has asked for until now, if the stored one may differ from it. */
-  readonly previousIdleTimeoutMs?: number | undefined
-  /** True if the browser has probably sent other requests with this one (`background-requests.ts`). */
-  readonly isInBackground: boolean
   /** The store's default timeouts. Undefined while it is being opened. */
   readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
@@ -192,38 +187,26 @@ export class Saver {
     return this.pinnedId !== undefined && this.pinnedId === this.live?.id
   }
 
-  /**
-   * True if the data must move to a successor for the idle timeout that the app has asked for. Other regions may forget a
-   * session after its lifetime, so that cannot be extended.
-   */
-  get needsLongerLife(): boolean {
-    if (!this.isCutShort || this.#isPinned) return false
-    // No other request can have an id that this one has created.
-    return this.live!.id === this.#createdId || !this.#context.isInBackground
-  }
-
-  /** True if the app has asked for an idle timeout that the stored session's lifetime would cut short. */
-  get isCutShort(): boolean {
+  /** True if the app has asked for an idle timeout that the stored session's lifetime may cut short. */
+  get #needsLongerLife(): boolean {
     const { live, idleTimeout } = this
-    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession)) return false
-    const previousMs = this.#context.previousIdleTimeoutMs ?? live.idleTimeoutMs
-    if (previousMs === undefined || idleTimeout <= previousMs) return false
+    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession) || idleTimeout === live.idleTimeoutMs)
+      return false
     const { lifetimes } = this.#context
-    return lifetimes !== undefined && lifetimeMsFor(lifetimes, idleTimeout) > lifetimeMsFor(lifetimes, previousMs)
+    return lifetimes !== undefined && needsLongerLife(lifetimes, live.idleTimeoutMs, idleTimeout)
   }
 
-  /**
-   * Returns the idle timeout to store instead of one that is cut short, while the session keeps its id. A later request that asks
-   * for the long one then still finds that it needs a successor.
-   */
-  capIdleTimeout(): number | undefined {
-    if (!this.isCutShort) return undefined
-    if (this.#context.isInBackground)
-      warnOnce(
-        'SOJOURN_COOKIE_CUT',
-        "a page's background request has asked for more than 30 days, but its session keeps that limit for now, because a new id could log the user out. Ask at the login, or set session.maxLifetime in all regions",
-      )
-    return this.#context.lifetimes!.maxLifetimeMs
+  /** Runs a write that stores the requested idle timeout. If the session needs a longer lifetime, it gets that first. */
+  withLifetime<T>(write: () => MaybePromise<T>): MaybePromise<T> {
+    if (!this.#needsLongerLife) return write()
+    const { id } = this.live!
+    const options = withContext({ idleTimeout: this.idleTimeout as number, write: 'local' } as const, {
+      prolongs: true,
+    })
+    return andThen(
+      andThen(this.#context.sessions(), (sessions) => touchSession(sessions, id, options)),
+      write,
+    )
   }
 
   userIn(data: Data): string | undefined {
@@ -242,7 +225,7 @@ export class Saver {
   renew(mustConfirm: boolean): MaybePromise<void> {
     const { live: stored } = this
     if (stored === undefined) return
-    const idleTimeout = this.capIdleTimeout() ?? this.idleTimeout
+    const { idleTimeout } = this
     const { clock } = this.#context.settings
     // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
     const isRenewed =
@@ -261,10 +244,10 @@ export class Saver {
 
   /** A new idle timeout is an ordinary write, and any other renewal is local. */
   #touch(sessions: ResilientSessions, stored: Session): MaybePromise<Session | undefined> {
-    const idleTimeout = this.capIdleTimeout() ?? this.#idleTimeoutMs(sessions)
+    const idleTimeout = this.#idleTimeoutMs(sessions)
     return idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
       ? renewLocally(sessions, stored.id, idleTimeout)
-      : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout }))
+      : this.withLifetime(() => touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout })))
   }
 
   /**
@@ -280,11 +263,8 @@ export class Saver {
     const { live } = this
     if (live === undefined) return
     const sessions = await this.#context.sessions()
-    const stored = await touchSession(
-      sessions,
-      live.id,
-      this.#addReadAt({ idleTimeout: this.capIdleTimeout() ?? this.#idleTimeoutMs(sessions) }),
-    )
+    const options = this.#addReadAt({ idleTimeout: this.#idleTimeoutMs(sessions) })
+    const stored = await this.withLifetime(() => touchSession(sessions, live.id, options))
     this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
   }
 
@@ -321,8 +301,7 @@ export class Saver {
    */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     refuseMissedLogin(next.data, this.base.data, this.#context.settings)
-    const loginChange = this.loginChangeTo(next.data)
-    const change = loginChange === 'none' && this.needsLongerLife ? 'extension' : loginChange
+    const change = this.loginChangeTo(next.data)
     if (change === 'login' && this.#isPinned) this.#hasRefusedLogin = true
     if (isLate && this.live && change === 'login') this.#hasLateLogin = true
     const write = chooseWrite(this.state, change, this.#idChangeFor(next.data, change, id, isLate))
@@ -341,7 +320,7 @@ export class Saver {
       case 'bind':
         return queue.asOneWrite(() => this.#bind(this.live!, next))
       case 'copy':
-        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up' || change === 'extension'))
+        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up'))
       case 'log out':
         return queue.asOneWrite(() => this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate)))
       case 'drop':
@@ -356,7 +335,7 @@ export class Saver {
   }
 
   /** Returns the way in which this save can change the session's id. */
-  #idChangeFor(data: Data, change: SessionChange, id: string | undefined, isLate: boolean): IdChange {
+  #idChangeFor(data: Data, change: LoginChange, id: string | undefined, isLate: boolean): IdChange {
     if (isLate || this.#hasRefusedLogin || (change === 'step-up' && this.#isPinned)) return 'too late'
     // `elevate` keeps the first half of the present id, so it cannot give the session an id that is already chosen.
     if (id !== undefined && id !== idIn(this.state)) return 'new session'
@@ -371,9 +350,12 @@ export class Saver {
 
   /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. */
   #change(id: string, next: Snapshot, prevails = this.isLocked): MaybePromise<void> {
+    return this.withLifetime(() => this.#writeChanges(id, next, prevails))
+  }
+
+  #writeChanges(id: string, next: Snapshot, prevails: boolean): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
-      options.idleTimeout = this.capIdleTimeout() ?? options.idleTimeout
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
       return changeTracked(sessions, this.#tracked, id, next, options, prevails, this.#context.rebuiltPointer)
     })
@@ -393,8 +375,7 @@ export class Saver {
     first = ownSuccessor(next),
     predecessor?: Session,
   ): Promise<void> {
-    const isExtension = predecessor !== undefined && this.needsLongerLife && this.loginChangeTo(next.data) === 'none'
-    const login = isExtension ? this.#sameLoginAs(predecessor, next) : this.#loginOptionsFor(next)
+    const login = this.#loginOptionsFor(next)
     // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
     const id = chosenId ?? (login && this.ids.forNewSession())
     // An open store is called at once, so that a `destroy` which the app calls next cannot overtake the creation.
@@ -490,8 +471,8 @@ export class Saver {
 
   /**
    * Logs in to a new session, the successor, and only then ends the previous one. So a login that fails loses nothing.
-   * @param isDependent true for a step-up, in which the same user logs in again, and for an extension. It rests on the
-   * earlier login, so a logout of that ends the successor, too
+   * @param isDependent true for a step-up, in which the same user logs in again. It rests on the earlier login,
+   * so a logout of that ends the successor, too
    */
   async #copy(next: Snapshot, id: string | undefined, isDependent: boolean): Promise<void> {
     const { sessions, settings, queue } = this.#context
@@ -557,12 +538,6 @@ export class Saver {
   #loginOptionsFor({ data }: Snapshot) {
     const login = loginIn(data, this.#context.settings, this.#previous)
     return login && { ...login, device: this.#context.device() ?? null }
-  }
-
-  /** Like {@link #loginOptionsFor}, for a successor that is no new login, and so must not look like a recent one. */
-  #sameLoginAs({ auth, device }: Session, next: Snapshot) {
-    const login = this.#loginOptionsFor(next)
-    return login && { ...login, auth: { ...login.auth, ...auth }, device: device ?? login.device }
   }
 
   /** Returns the options of a write. Empty lists are left out, so that they are neither checked nor sent. */

@@ -23,8 +23,8 @@ export const ownSuccessor = (next: Snapshot): FirstState => ({ data: next.data, 
 
 /**
  * Combines the data of a login with the changes that other requests have made to the predecessor.
- * @param isDependent true for a step-up or an extension
- * @returns undefined for one of those whose predecessor has ended, because it must not undo a logout
+ * @param isDependent true for a step-up
+ * @returns undefined for a step-up whose predecessor has ended, because it must not undo a logout
  */
 export const successorOf = async (
   sessions: ResilientSessions,

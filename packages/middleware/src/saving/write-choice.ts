@@ -8,9 +8,6 @@
 import type { LoginChange } from './login-change.js'
 import type { RequestSessionState } from './session-state.js'
 
-/** The change of the session's user. In an *extension*, the user stays, but the session needs a longer lifetime. */
-export type SessionChange = LoginChange | 'extension'
-
 /** The way in which the session can get a new id, if this save needs one. These are the columns of the table. */
 export type IdChange =
   /** The session can keep its handle, and only the secret half of its id is replaced. */
@@ -55,12 +52,11 @@ type Row = readonly [
 const COLUMN = { 'new secret': 0, 'new session': 1, 'too late': 2, 'same id': 3, 'own id': 4 } as const
 
 // biome-ignore format: the columns are aligned.
-const IN_LIVE_SESSION: Record<SessionChange, Row> = {
+const IN_LIVE_SESSION: Record<LoginChange, Row> = {
   //          new secret  new session  too late     same id   own id
   none:      ['change',   'change',    'change',    'change', 'change'],
   login:     ['elevate',  'copy',      'drop late', 'refuse', 'bind'],
   'step-up': ['elevate',  'copy',      'change',    'change', 'change'],
-  extension: ['copy',     'copy',      'change',    'change', 'change'],
   // Another user inherits the data, but not the handle or the lifetime. If it is too late, the first one still leaves.
   switch:    ['copy',     'copy',      'log out',   'refuse', 'refuse'],
   logout:    ['log out',  'log out',   'log out',   'change', 'change'],
@@ -75,7 +71,7 @@ const LOGIN_WHILE_AWAY: Row = ['copy', 'copy', 'drop late', 'refuse', 'refuse']
 /** No other write may bring a session back, or replace one that could not be read. */
 const DROPPED: Row = ['drop', 'drop', 'drop', 'drop', 'drop']
 
-const rowOf = (state: RequestSessionState['name'], change: SessionChange): Row => {
+const rowOf = (state: RequestSessionState['name'], change: LoginChange): Row => {
   const hasNewUser = change === 'login' || change === 'switch'
   switch (state) {
     case 'live':
@@ -90,5 +86,5 @@ const rowOf = (state: RequestSessionState['name'], change: SessionChange): Row =
   }
 }
 
-export const chooseWrite = (state: RequestSessionState, change: SessionChange, idChange: IdChange): SessionWrite =>
+export const chooseWrite = (state: RequestSessionState, change: LoginChange, idChange: IdChange): SessionWrite =>
   rowOf(state.name, change)[COLUMN[idChange]]

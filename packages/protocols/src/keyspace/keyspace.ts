@@ -11,6 +11,7 @@
 import {
   type Clock,
   isThenable,
+  type Lifetimes,
   type MaybePromise,
   type Random,
   readOptions,
@@ -49,7 +50,7 @@ export class Keyspace {
   readonly clock: Clock
   readonly peerCount: () => number
   readonly onDropped: () => void
-  readonly maxLifetimeMs: number
+  readonly lifetimes: Lifetimes
   readonly keyOrder = new KeyOrder()
   readonly generations: KeyGenerations
   readonly reads: KeyReads
@@ -69,7 +70,7 @@ export class Keyspace {
     this.clock = clock
     this.peerCount = options.peers
     this.onDropped = options.dropped ?? (() => {})
-    this.maxLifetimeMs = sessions.lifetimes().maxLifetimeMs
+    this.lifetimes = sessions.lifetimes()
     this.reads = new KeyReads(settings, clock)
     this.listing = new Listing(sessions, settings)
     this.locks = createLockStore(ask, settings.maxLocks)

@@ -15,7 +15,10 @@ import {
   isPlainObject,
   isSojournError,
   isThenable,
+  type Lifetimes,
+  longestLifetimeMs,
   type MaybePromise,
+  needsLongerLife,
   rejectOnThrow,
   SojournError,
   sameValue,
@@ -53,12 +56,12 @@ const baseCouplingFlags = (read: StoredKey, next: StoredKey) => ({
 class SessionEntry implements KeyEntry {
   readonly session: KeySession
   readonly handle: string
-  readonly #maxLifetimeMs: number
+  readonly #lifetimes: Lifetimes
 
-  constructor(session: KeySession, maxLifetimeMs: number) {
+  constructor(session: KeySession, lifetimes: Lifetimes) {
     this.session = session
     this.handle = session.handle
-    this.#maxLifetimeMs = maxLifetimeMs
+    this.#lifetimes = lifetimes
   }
 
   get value(): ByteString | Hash {
@@ -72,7 +75,9 @@ class SessionEntry implements KeyEntry {
   /** Capped at the idle timeout: a renewal adds some slack, but clients expect at most the TTL that they set. */
   get ttlMs(): number {
     const { idleTimeoutMs = FOREVER, livesForMs = FOREVER } = this.session
-    return idleTimeoutMs >= this.#maxLifetimeMs ? FOREVER : Math.max(1, Math.round(Math.min(idleTimeoutMs, livesForMs)))
+    const lifetimes = this.#lifetimes
+    const hasNoExpiry = idleTimeoutMs === lifetimes.maxLifetimeMs || idleTimeoutMs >= longestLifetimeMs(lifetimes)
+    return hasNoExpiry ? FOREVER : Math.max(1, Math.round(Math.min(idleTimeoutMs, livesForMs)))
   }
 
   get version(): string {
@@ -101,9 +106,9 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
-    const { generations, reads, maxLifetimeMs } = this.#keyspace
+    const { generations, reads, lifetimes } = this.#keyspace
     return andThen(purpose === 'change' ? generations.find(key) : generations.findForRead(key), (session) => {
-      const entry = session && new SessionEntry(session, maxLifetimeMs)
+      const entry = session && new SessionEntry(session, lifetimes)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)
       return entry
@@ -149,11 +154,21 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
       write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
     if (isUnchanged && write.ttlMs !== undefined)
       return andThen(this.#renew(entry, write.ttlMs), (isLive) => isLive || this.#dropIfDeleted(entry))
-    return this.#write(key, entry, write, base, this.#keyspace.isMerged(key.name))
+    const store = () => this.#write(key, entry, write, base, this.#keyspace.isMerged(key.name))
+    // Only a renewal can prolong a session, so one comes first.
+    return entry && this.#outlasts(write.ttlMs, entry) ? andThen(this.#renew(entry, write.ttlMs!), store) : store()
   }
 
-  #renew({ session }: SessionEntry, ttlMs: number): MaybePromise<boolean> {
+  /** True if the key's session needs a longer lifetime for this time to live. */
+  #outlasts(ttlMs: number | undefined, { session }: SessionEntry): boolean {
+    if (ttlMs === undefined || ttlMs === FOREVER) return false
+    return needsLongerLife(this.#keyspace.lifetimes, session.idleTimeoutMs, ttlMs)
+  }
+
+  #renew(entry: SessionEntry, ttlMs: number): MaybePromise<boolean> {
+    const { session } = entry
     const options = addContext({ idleTimeout: this.#toIdleTimeout(ttlMs) }, { readAt: session.written })
+    if (this.#outlasts(ttlMs, entry)) addContext(options, { prolongs: true })
     const touched = this.#keyspace.sessions.touchNow(session.id, options)
     return andThen(touched, (renewed) => renewed !== undefined && this.#recordWrite(renewed))
   }
@@ -240,9 +255,12 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     return sessions.update(id, swap, { touch, idleTimeout })
   }
 
-  /** The maximum lifetime stands for a key without expiry. */
+  /** `session.maxLifetime` stands for a key without expiry, so no time to live may equal it. */
   #toIdleTimeout(ttlMs: number): Duration {
-    const { maxLifetimeMs } = this.#keyspace
-    return exactDuration(ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1))
+    const { lifetimes } = this.#keyspace
+    if (ttlMs === FOREVER) return exactDuration(lifetimes.maxLifetimeMs)
+    return exactDuration(
+      Math.min(ttlMs === lifetimes.maxLifetimeMs ? ttlMs - 1 : ttlMs, longestLifetimeMs(lifetimes) - 1),
+    )
   }
 }

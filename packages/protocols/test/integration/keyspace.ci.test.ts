@@ -485,3 +485,26 @@ it('[KEYS-5] connect-redis can count, list and clear its sessions over the Redis
   await store.clear()
   expect([await store.length(), await a.call('GET', 'other')]).toEqual([0, ADA])
 })
+
+it('[EXP-7] a key lasts for a time to live above 30 days, also if it gets that later', async () => {
+  const { server, a, clock } = await oneServer()
+  const daySeconds = 86_400
+  const seconds = 90 * daySeconds
+  for (const key of ['set again', 'expired', 'reused']) await a.call('SET', key, 'short', 'EX', 60)
+  await a.call('DEL', 'reused')
+  await a.call('SET', 'reused', 'short', 'EX', 60)
+  await a.call('HSET', 'hash', 'field', 'value')
+  for (const key of ['new', 'set again', 'reused']) await a.call('SET', key, 'long', 'EX', seconds)
+  for (const key of ['expired', 'hash']) await a.call('EXPIRE', key, seconds)
+  await (await memcachedOf(server)).say(`set item 0 ${Math.ceil(clock.now() / 1_000) + seconds} 1`, 'x')
+  await a.call('SET', 'a month', 'value', 'EX', 30 * daySeconds)
+  await a.call('SET', 'no expiry', 'value')
+  const keys = ['new', 'set again', 'reused', 'expired', 'hash', 'item']
+  const daysLeft = async (key: string) => Math.round(Number(String(await a.call('TTL', key)).slice(1)) / daySeconds)
+  expect(await Promise.all([...keys, 'a month'].map(daysLeft))).toEqual([...keys.map(() => 90), 30])
+  expect(await a.call('TTL', 'no expiry')).toBe(':-1')
+  clock.advance(89 * daySeconds * 1_000)
+  expect(await a.call('EXISTS', ...keys)).toBe(`:${keys.length}`)
+  clock.advance(6 * daySeconds * 1_000)
+  expect(await a.call('EXISTS', ...keys)).toBe(':0')
+})

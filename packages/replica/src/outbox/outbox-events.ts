@@ -12,9 +12,9 @@ import type {
   SubjectHash,
 } from '@sojourn/core/internal'
 import {
-  compareAuthentications,
   encryptedSubjectIn,
   expiresAt,
+  hasNewLogin,
   newHeads,
   newSecrets,
   providerSubjectOf,
@@ -171,7 +171,7 @@ export const transitionEvents = (
 
 const identityEvents = (key: SessionKey, before: LiveRecord, after: LiveRecord): OutboxEvent[] => {
   const login = after.identity?.authentication
-  if (login && compareAuthentications(before.identity?.authentication, login) !== 0) {
+  if (login && hasNewLogin(before, after)) {
     const { timestamp } = login
     return [withAuthor(eventOf('elevated', key, timestampText(timestamp), after, timestamp.time), timestamp.actor)]
   }

@@ -173,10 +173,11 @@ export const joinIdentities = (a: Identity | undefined, b: Identity | undefined)
   return { authentication: a?.authentication, credentials }
 }
 
+export const sameCredentials = (a: Identity | undefined, b: Identity | undefined): boolean =>
+  Buffer.compare(a?.credentials ?? NO_BYTES, b?.credentials ?? NO_BYTES) === 0
+
 export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): boolean =>
-  a === b ||
-  (compareAuthentications(a?.authentication, b?.authentication) === 0 &&
-    Buffer.compare(a?.credentials ?? NO_BYTES, b?.credentials ?? NO_BYTES) === 0)
+  a === b || (compareAuthentications(a?.authentication, b?.authentication) === 0 && sameCredentials(a, b))
 
 const toHex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO_BYTES).toString('hex')
 

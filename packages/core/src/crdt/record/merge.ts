@@ -23,11 +23,12 @@ import {
   withOrderPart,
 } from './compact-record.js'
 import { type Decision, type Transition, UNCHANGED } from './decide.js'
-import { compareAuthentications, sameIdentity } from './identity.js'
+import { sameCredentials } from './identity.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
 import { orderOf } from './order-part.js'
+import { hasNewLogin } from './prolong.js'
 import { providerSubjectOf } from './provider-session.js'
 import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
 import type { Timestamp } from './timestamp.js'
@@ -109,12 +110,9 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }
-  const identityBefore = before.identity
-  const identityAfter = after.identity
-  if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
-    return { name: 'elevated' }
+  if (hasNewLogin(before, after)) return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return UPDATED
-  if (!sameIdentity(identityBefore, identityAfter)) return { name: 'rotated' }
+  if (!sameCredentials(before.identity, after.identity)) return { name: 'rotated' }
   return before.others === after.others || orderOf(before).text === orderOf(after).text ? undefined : UPDATED
 }
 
