@@ -7,13 +7,14 @@ import { filesBelow, ROOT } from '#support/sources.js'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
-const PAGES = ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('packages', 'README.md')]
+const PAGE = 'docs/reference/options.md'
 
 describe('[OPT-4] documented options', () => {
-  it.each(PAGES)('the option tables of %s match the declared options', (path) => {
-    const text = withTables(read(path))
-    if (process.env.UPDATE_DOCS) writeFileSync(join(ROOT, path), text)
-    expect(read(path), `${path} is out of date: npm run docs:options`).toBe(text)
+  it('the tables of options match the declared options', () => {
+    const text = withTables(read(PAGE))
+    if (process.env.UPDATE_DOCS) writeFileSync(join(ROOT, PAGE), text)
+    expect(read(PAGE), `${PAGE} is out of date: npm run docs:options`).toBe(text)
+    expect(Object.keys(TABLES).filter((name) => !text.includes(`<!-- options: ${name} -->`))).toEqual([])
   })
 
   it.each(SIGNATURES)('the signature that %s shows for %s matches the declared options', (page, call, options) => {
@@ -27,8 +28,11 @@ describe('[OPT-4] documented options', () => {
     expect(named.sort()).toEqual(declared.sort())
   })
 
-  it('every group of options has a table in the manual', () => {
-    const pages = PAGES.map(read).join('\n')
-    expect(Object.keys(TABLES).filter((name) => !pages.includes(`<!-- options: ${name} -->`))).toEqual([])
+  it('every option has a docstring in its type, because the page shows only the common ones', () => {
+    const types = filesBelow('packages', 'options.generated.ts').map(read).join('\n')
+    expect(types).toContain('readonly maxPendingCommits')
+    const undocumented = types.match(/(?<!\*\/)\n *readonly .*/g) ?? []
+    // A group, such as `session`, is explained by its members.
+    expect(undocumented.filter((line) => !/: (?:\{$|Partial<)/.test(line))).toEqual([])
   })
 })

@@ -59,7 +59,7 @@ export const EVENT_OPTIONS = {
 export const EVENTS_TABLE = { sinks: option(SINKS_RULE, [], 'The destinations of events'), ...EVENT_OPTIONS }
 const EVENTS_GROUP = optionalGroup(
   EVENTS_TABLE,
-  'Durable events: an array of sinks, or an object with `sinks` and the options in docs/reference/events.md',
+  'Durable events: an array of sinks, or an object with `sinks` and further options',
   'none are recorded',
 )
 

@@ -374,22 +374,14 @@ describe('[CFG-3] secrets', () => {
   })
 })
 
-it('[CFG-4] the manual documents every setting, except the listener limits that `sojourn settings` prints', () => {
-  const pages = ['docs/reference/options.md', 'docs/reference/events.md'].map((path) =>
-    readFileSync(join(ROOT, path), 'utf8'),
+it('[CFG-4] `sojourn settings` prints every setting and limit with its description, and the manual points to it', () => {
+  const rows = settingsTable().split('\n').slice(2)
+  expect(SETTINGS.map(({ path }) => path)).toEqual(
+    expect.arrayContaining(['limits.maxPendingCommits', 'clients.limits.maxInFlight', 'events.retainFor']),
   )
-  const settings = settingsTable().matchAll(/^\| `([\w.]+)`/gm)
-  const paths = [...settings].map(([, path]) => path!).filter((path) => !path.startsWith('SOJOURN_'))
-  expect(paths.length).toBeGreaterThan(70)
-  const namesOf = (path: string) =>
-    [/^(?:limits|events)\./, /^\w+\.(?=tls\.)/]
-      .map((prefix) => path.replace(prefix, ''))
-      .concat(path.replace(/^\w+/, '*'))
-  const missing = paths.filter(
-    (path) => !namesOf(path).some((name) => pages.some((page) => page.includes(`\`${name}\``))),
-  )
-  expect(missing.filter((path) => !/^(?:clients|admin|identity|redis|memcached)\.limits\./.test(path))).toEqual([])
-  expect(pages[0]).toContain('`sojourn settings`')
+  expect(SETTINGS.filter(({ about }) => about === '')).toEqual([])
+  expect(SETTINGS.filter(({ env }, index) => !rows[index]?.includes(`\`${env}\``))).toEqual([])
+  expect(readFileSync(join(ROOT, 'docs/reference/options.md'), 'utf8')).toContain('`sojourn settings`')
 })
 
 describe('[TOKEN-1] tokens', () => {
