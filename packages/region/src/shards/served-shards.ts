@@ -28,7 +28,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
   /**
-   * The batches (`shard-order.ts`) of which a call was refused, oldest first. Their other calls are refused, too. A
+   * The batches (`router.ts`) of which a call was refused, oldest first. Their other calls are refused, too. A
    * shard can take calls again after a pause, and those would otherwise overtake the refused one.
    */
   readonly #refusedBatches = new Set<string | undefined>()

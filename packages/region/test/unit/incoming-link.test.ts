@@ -1,9 +1,8 @@
 /** Links that a process relays to the owner of their shard. */
-import type { Connection, ConnectionHandler } from '@sojourn/core'
-import { systemClock } from '@sojourn/core'
+import { type Connection, type ConnectionHandler, systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
-import { decodeHeader, IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
+import { decodeHeader, IncomingLink, type IncomingLinkHost } from '../../src/links/region-links.js'
 
 const FIRST_FRAME = encodeMessage({
   type: 'greet',

@@ -2,7 +2,7 @@
 import { Call } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 // Internal to its package.
-import { type CallPosition, ShardOrder } from '../../src/shards/shard-order.js'
+import { type CallPosition, ShardOrder } from '../../src/shards/router.js'
 
 const [OLD, NEW] = [{}, {}]
 const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
