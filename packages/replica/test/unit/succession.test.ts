@@ -1,8 +1,7 @@
 /** Tests how a restarted replica confirms with its peers that its store was not rolled back or copied. */
-import type { Ancestor, VectorEntry } from '@sojourn/core/internal'
-import { systemClock } from '@sojourn/core/internal'
+import { type Ancestor, systemClock, type VectorEntry } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import { Succession } from '../../src/peering/connecting/succession.js'
+import { Succession } from '../../src/actors.js'
 
 const [OWN, LAST, LOST, US, AP] = ['a0', 'a1', 'a2', 'b0', 'c0'].map((byte) => byte.repeat(16)) as [
   string,

@@ -51,13 +51,6 @@ class Idle {
 /** The demo's rows stay whole. */
 export const Sweeper = { open: async () => undefined }
 
-/** Memory refuses no write. */
-export class RefusedLogouts {
-  watch = (...args: unknown[]) => (args.at(-1) as () => unknown)()
-  forget(): void {}
-  refusalOf(): void {}
-}
-
 export const checkAndHideMoveMarker = async (storage: ReturnType<typeof completeStorage>) => ({
   hadMarker: false,
   stateRow: await storage.rows.get(STATE_KEY),
@@ -66,14 +59,6 @@ export const checkAndHideMoveMarker = async (storage: ReturnType<typeof complete
 
 export class SplitGate {
   sendState(): void {}
-}
-
-/** Its links have no limit of bandwidth. */
-export class Spacing {
-  readonly waitMs = 0
-  keepFor(): void {}
-  depart(): void {}
-  arrive(): void {}
 }
 
 /** The demo finds lost writes by reading, so it needs no reports. */
