@@ -18,7 +18,7 @@ const UPGRADE_TIMEOUT_MS = 5_000
 export const CLIENTS_NOTICE = 'This port takes Sojourn clients (WebSocket).\n'
 const CALLS_NOTICE = `It also takes calls over HTTP: POST ${CALLS_PATH}/<name>, with Authorization: Bearer <token> and the arguments as JSON.
 The calls are ${PUBLIC_CALLS.join(', ')}. GET ${OPENAPI_PATH} describes them.
-See "HTTP API" in the manual, at /manual/ of the admin port.
+See "Other languages" in the manual, at /manual/ of the admin port.
 `
 
 export interface ClientListener {

@@ -54,7 +54,7 @@ const mistakeIn = async (id: string, sessions: SessionApi): Promise<string | und
   if (hasHandleForm(id) && (await sessions.isLive(id)))
     return 'is the handle of a session, not its id. With a handle, call endHandle, updateHandle or isLive'
   if (await isCookie(id, sessions))
-    return `is a cookie, not the id in it. Check its signature if it has one, and send only the id, which in Sojourn's cookie is the value up to the first "!". See "The app's cookie" in "HTTP API" of the manual`
+    return `is a cookie, not the id in it. Check its signature if it has one, and send only the id, which in Sojourn's cookie is the value up to the first "!". See "The app's cookie" in "Other languages" of the manual`
   return undefined
 }
 

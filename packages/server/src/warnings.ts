@@ -17,10 +17,14 @@ export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | '
     if (port !== undefined && tls.certFile === undefined && !isLoopback(host))
       log.warn(
         { listener: name },
-        'listens beyond this machine without TLS, so anyone on the network can read the traffic',
+        'listens beyond this machine without TLS, so anyone on the network can read the traffic. Set its tls, unless a proxy in a private network ends TLS',
       )
   for (const [name, { dangerouslyAllowAnyone }] of Object.entries({ clients, admin, redis, memcached }))
-    if (dangerouslyAllowAnyone) log.warn({ listener: name }, 'accepts anyone without a token')
+    if (dangerouslyAllowAnyone)
+      log.warn(
+        { listener: name },
+        'accepts anyone without a token. Give the clients tokens, and remove dangerouslyAllowAnyone',
+      )
   if ([clients, redis, memcached].every(({ port }) => port === undefined))
     log.info(
       {},
@@ -35,8 +39,14 @@ export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | '
         'has spaces or quotes around it, which count as part of it. Give it in the same way everywhere, or leave them out everywhere',
       )
   for (const option of findExposedKeyFiles(settings))
-    log.warn({ option }, 'is a file of secret keys that other users of this machine can open')
-  if (restoredDangerouslyServeAtOnce) log.warn('serves a restored backup at once, so ended sessions may show again')
+    log.warn(
+      { option },
+      'is a file of secret keys that other users of this machine can open. Restrict its mode to 600, or mount it read-only',
+    )
+  if (restoredDangerouslyServeAtOnce)
+    log.warn(
+      'serves a restored backup at once, so ended sessions may show again. Remove restoredDangerouslyServeAtOnce after this start',
+    )
 }
 
 /** Explains why a store that was just restored from a backup accepts no clients yet. */
@@ -47,7 +57,7 @@ export const warnIfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>):
     { peers },
     peers.length === 0
       ? `accepts no clients yet: ${RESTORED_WITHOUT_PEERS}`
-      : 'accepts no clients yet: restored from a backup, and every peer must first report what ended since',
+      : 'accepts no clients yet: restored from a backup, and every peer must first report what ended since. Start the peers, or remove those that are gone',
   )
 }
 

@@ -22,7 +22,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
   process.prependListener('uncaughtException', crash)
   process.on('unhandledRejection', crash)
   for (const name of unknownVariables(input.env, NON_SETTING_VARIABLES))
-    log.warn({ name }, 'no setting has this variable')
+    log.warn({ name }, 'no setting has this variable. Correct its name, or unset it')
 
   let isStopRequested = false
   let runningServer: RunningServer | undefined

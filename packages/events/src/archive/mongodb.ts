@@ -1,4 +1,4 @@
-/** Stores the archive in MongoDB. docs/reference/events.md describes the collections. */
+/** Stores the archive in MongoDB. docs/operations/events.md describes its entries. */
 import { SojournError } from '@sojourn/core/internal'
 import { sharedLookup } from '@sojourn/net'
 import type * as Mongo from 'mongodb'

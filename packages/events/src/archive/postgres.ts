@@ -1,4 +1,4 @@
-/** Stores the archive in PostgreSQL. docs/reference/events.md describes the tables. */
+/** Stores the archive in PostgreSQL. docs/operations/events.md describes its entries. */
 import type { Destination } from '../sinks/destination.js'
 import { type ArchiveStore, DELETE_BATCH_SIZE, type ErasureRecord, entryOfRow } from './store.js'
 

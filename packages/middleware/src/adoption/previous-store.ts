@@ -138,7 +138,7 @@ export class PreviousStore {
     this.#counts.failed++
     warnOnce(
       'SOJOURN_NOT_ADOPTED',
-      `a session of ${this.#option} could not be taken over (${reasonOf(error)}), and its request went on without it. \`failed\` counts these`,
+      `a session of ${this.#option} could not be taken over (${reasonOf(error)}), and its request went on without it, so its user must log in again. If it is too large, raise limits.maxSessionBytes. \`failed\` counts these`,
     )
   }
 

@@ -149,5 +149,5 @@ export const makePrivate = (headers: ResponseHeaders, cacheControl?: CacheContro
 export const warnCachedRoute = (): void =>
   warnOnce(
     'SOJOURN_CACHED_ROUTE',
-    'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved',
+    'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved. Use the session only in uncached routes',
   )

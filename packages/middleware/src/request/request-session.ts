@@ -51,7 +51,8 @@ import {
 import type { ReloadOptions } from './method-options.js'
 import { ReplacedSession } from './replaced-session.js'
 
-const CLOSED_TEXT = 'changes were dropped: a handler was still running when the sessions were closed'
+const CLOSED_TEXT =
+  'changes were dropped: a handler was still running when the sessions were closed. Call sessions.close() only after the HTTP server has closed'
 
 /**
  * How many replaced session objects a request checks for changes, as a WebSocket can gather many. Older ones still

@@ -2,13 +2,14 @@
 import { warnOnce } from '@sojourn/core/internal'
 
 const DROP_MESSAGES = {
-  ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
-  away: "a request wrote as a visitor, because the browser's session was away: it had not arrived from another region, or the store did not answer (guestsWhenAway)",
+  ended:
+    'a request changed a session that had expired, or that a logout or a login had ended since it was read. That keeps a logout final, so single cases need no remedy',
+  away: "a request wrote as a visitor, because the browser's session was away: it had not arrived from another region, or the store did not answer (guestsWhenAway). Check the links and the store with `sojourn status`",
   displaced:
     "a request without the browser's session, such as a post from another site, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
   late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a visitor. Change the session before the response begins',
   logout:
-    'a request replaced a cookie that no reachable region knows, and its logout was not stored (limits.maxUnknownEndsPerDay). Its session may live on in another region',
+    'a request replaced a cookie that no reachable region knows, and its logout was not stored (limits.maxUnknownEndsPerDay). Its session may live on in another region. Repair the link to that region, or raise the limit',
 } as const
 
 /** The reason why the changes of a request were dropped although it got a response. */

@@ -83,6 +83,10 @@ export class ActivityPart implements Part {
   }
 
   readonly #logFailure = (error: unknown): void => {
-    this.#server.throttle.warn('history', { why: String(error) }, 'the history of session figures has a gap')
+    this.#server.throttle.warn(
+      'history',
+      { why: String(error) },
+      "the history of session figures has a gap, which affects only the console's charts. Check the storage",
+    )
   }
 }

@@ -45,7 +45,11 @@ export class IdentityPart implements Part {
       sessions: () => server.opened.region,
       onFetchError(file, error) {
         metrics.countReload(file, error)
-        throttle.warn(file, { file, why: error.message }, 'keys of the issuer are not available')
+        throttle.warn(
+          file,
+          { file, why: error.message },
+          'keys of the issuer are not available. Check identity.keysFile, and the keysFile or keysUrl of identity.logout',
+        )
       },
     })
   }

@@ -64,7 +64,7 @@ export const migrateDirectory = async (directory: string, report: (migration: Mi
 export const warnOfMigration = ({ directory, state, records, corrupt }: Migration): void => {
   if (state !== 'done') return
   process.emitWarning(
-    `${directory} was written by version 0.1.0, and is converted. Records: ${records}, of which are corrupt: ${corrupt}. Version 0.1.0 cannot open it again`,
+    `${directory} was written by version 0.1.0, and is converted. Records: ${records}, of which are corrupt: ${corrupt}.${corrupt > 0 ? ' Let peers supply those, or restore a backup.' : ''} Version 0.1.0 cannot open it again`,
     { type: 'SojournWarning', code: 'SOJOURN_STORE_CONVERTED' },
   )
 }
