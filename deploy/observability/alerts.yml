@@ -1,4 +1,4 @@
-# What somebody should be alerted to; docs/reference/monitoring.md says what to do about each.
+# What somebody should be alerted to; docs/operations/monitoring.md says what to do about each.
 groups:
   - name: sojourn
     rules:

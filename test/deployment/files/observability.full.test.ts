@@ -87,20 +87,19 @@ describe('[DEPLOY-4] monitoring', () => {
     for (const [title, expr] of shown) expect(expr, title).not.toMatch(/\[\d+\w\]/)
   })
 
-  it('the monitoring page documents every metric and alert, and no others', async () => {
-    const page = readSource('docs/reference/monitoring.md').text
-    const documented = new Set([...page.matchAll(/`(sojourn_[a-z_]+)/g)].map((match) => match[1]!))
-    const names = [...(await exposed())].filter((name) => name.startsWith('sojourn_'))
-    const whole = names.filter((name) => !/_(bucket|count|sum)$/.test(name))
-    expect(whole.filter((name) => !documented.has(name))).toEqual([])
-    expect([...documented].filter((name) => !names.includes(name))).toEqual([])
+  it('the monitoring page names every alert, and only metrics that a server reports', async () => {
+    const page = readSource('docs/operations/monitoring.md').text
+    const named = [...page.matchAll(/`(sojourn_[a-z_]+)/g)].map(([, name]) => name!)
+    const names = await exposed()
+    expect(named).toContain('sojourn_request_seconds')
+    expect(named.filter((name) => !names.has(name))).toEqual([])
     for (const [alert] of alerts) expect(page, alert).toContain(`\`${alert}\``)
   })
 
   it('the monitoring page lists the labels of each metric correctly', async () => {
     const text = await (await servers.get('eu').ask('/metrics', { token: TOKENS.read })).text()
     const wrong = [
-      ...readSource('docs/reference/monitoring.md').text.matchAll(/`(sojourn_\w+)(?:\{([\w,]+)\})?`/g),
+      ...readSource('docs/operations/monitoring.md').text.matchAll(/`(sojourn_\w+)(?:\{([\w,]+)\})?`/g),
     ].filter(([, name, labels = '']) => {
       const sample = text.match(new RegExp(`^${name}(?:_count)?\\{(.*)\\} `, 'm'))?.[1]
       const has = [...(sample ?? '').matchAll(/(\w+)="/g)].map(([, label]) => label!)

@@ -50,7 +50,6 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: transcript of the first shop': ['console'],
   'run: framework': ['js', 'ts'],
   'run: transcript of the HTTP API': ['console'],
-  'run: service in another language': ['python', 'go', 'java'],
   'run: client': ['js', 'ts'],
   'run: types only, for the module declares and does nothing': ['ts'],
   'run: import from redis': ['sh'],

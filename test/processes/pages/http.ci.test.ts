@@ -1,4 +1,4 @@
-/** The curl lines of docs/reference/http.md, against the cluster of `sojourn dev`. */
+/** The curl lines of docs/guide/languages.md, against the cluster of `sojourn dev`. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ it('[EDGE-5] the curl lines of the manual print what it shows, and the admin por
   await until(() => tryParseJson(printed) !== undefined, 'the cluster to start')
   const { regions, tokens } = JSON.parse(printed)
 
-  const transcripts = snippetsOfPage('docs/reference/http.md').filter(({ language }) => language === 'console')
+  const transcripts = snippetsOfPage('docs/guide/languages.md').filter(({ language }) => language === 'console')
   const lines = transcripts.flatMap(({ code }) => code.trim().split('\n'))
   const script = lines.flatMap((line) => (line.startsWith('$ ') ? line.slice(2) : [])).join('\n')
   const shown = lines.filter((line) => !line.startsWith('$ '))

@@ -1,4 +1,4 @@
-/** The subscriber of docs/reference/monitoring.md, with the SDK of OpenTelemetry. */
+/** The subscriber of docs/operations/monitoring.md, with the SDK of OpenTelemetry. */
 import { expect, it } from 'vitest'
 import { runSnippet, snippetsOfPage } from '#support/pages/snippets.js'
 
@@ -39,7 +39,7 @@ app.listen(3000, '127.0.0.1')
 `
 
 it('[TRACE-1] [README-1] each OpenTelemetry span of a session call has its own request as parent, even among concurrent requests', async () => {
-  const subscriber = snippetsOfPage('docs/reference/monitoring.md').find(({ mark }) => mark === 'file: traces.mjs')
+  const subscriber = snippetsOfPage('docs/operations/monitoring.md').find(({ mark }) => mark === 'file: traces.mjs')
   await using app = await runSnippet({ code: APP }, { files: { 'traces.mjs': subscriber!.code } })
   const url = `http://127.0.0.1:${await app.port(3000)}`
   const expected: Record<string, string[]> = {}

@@ -31,8 +31,8 @@ const between = (text: string, mark: string, content: string): string =>
     (_, begin, end) => `${begin}${content}\n${end}`,
   )
 
-it('[README-4] docs/reference/events.md has a table row for every in-process event', async () => {
-  const named = (await readFile(join(ROOT, 'docs/reference/events.md'), 'utf8')).split('## In your process')[1]!
+it('[README-4] docs/operations/events.md has a table row for every in-process event', async () => {
+  const named = (await readFile(join(ROOT, 'docs/operations/events.md'), 'utf8')).split(/^## /m)[1]!
   const rows = named.split('\n').filter((line) => line.startsWith('| `'))
   const events = rows.flatMap((row) => [...row.split('|')[1]!.matchAll(/`(\w+)`/g)].map(([, name]) => name!))
   expect(events.sort()).toEqual([...EVENT_NAMES].sort())

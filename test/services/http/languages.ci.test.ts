@@ -1,14 +1,11 @@
-/** The programs of docs/reference/http.md, and a burst with aiohttp, in their real runtimes against a real server. */
+/** The programs of examples/other-languages, and a burst with aiohttp, in their real runtimes against a real server. */
 import { once } from 'node:events'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import express from 'express'
 import { session } from 'sojourn/express'
 import { afterEach, describe, expect, it } from 'vitest'
-import { snippetsOfPage } from '#support/pages/snippets.js'
 import { run } from '#support/processes/program.js'
 import { linesOf } from '#support/regions/http-calls.js'
 import { Opened } from '#support/regions/serve.js'
@@ -48,22 +45,13 @@ const startApp = async (sessions: Awaited<ReturnType<typeof connect>>): Promise<
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-const saveSample = async (language: string, name: string): Promise<string> => {
-  const directory = await mkdtemp(join(tmpdir(), 'sojourn-sample-'))
-  opened.add({ close: () => rm(directory, { recursive: true }) })
-  const sample = snippetsOfPage('docs/reference/http.md').find((snippet) => snippet.language === language)!
-  const file = join(directory, name)
-  await writeFile(file, sample.code)
-  return file
-}
-
 describe.skipIf(!(await hasService('http-clients')))('[EDGE-11] services in other languages', () => {
   it.each(Object.entries(FILES))(
-    "the manual's program in %s refuses a forged cookie, and changes and ends the session of a real one",
-    async (language, name) => {
+    'the example in %s refuses a forged cookie, and changes and ends the session of a real one',
+    async (_language, name) => {
       const { sessions, runFile } = await serve()
       const app = await startApp(sessions)
-      const file = await saveSample(language, name)
+      const file = join(ROOT, 'examples/other-languages', name)
       const login = await fetch(`${app}/login`)
       const cookie = login.headers.getSetCookie()[0]!.split(';')[0]!
       const value = cookie.slice('__Host-sid='.length)

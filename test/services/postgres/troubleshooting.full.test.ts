@@ -1,4 +1,4 @@
-/** Stages each cause of the two recipes in docs/reference/troubleshooting.md, and reads the signs that they name. */
+/** Stages each cause of a logout and of a slow request in docs/operations/monitoring.md, and reads its signs. */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as work } from 'node:timers/promises'

@@ -35,9 +35,9 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
     expect(await archive.forget('ada').finally(archive.close)).toBe(5_002)
   })
 
-  it('[README-1] the PostgreSQL archive accepts the SQL queries shown in docs/reference/events.md', async () => {
+  it('[README-1] the PostgreSQL archive accepts the SQL queries shown in docs/operations/events.md', async () => {
     await opened(archiveSink({ to: server.url }))
-    const page = readFileSync(join(ROOT, 'docs/reference/events.md'), 'utf8')
+    const page = readFileSync(join(ROOT, 'docs/operations/events.md'), 'utf8')
     const queries = [...page.matchAll(/```sql\n([^`]*)```/g)].map(([, sql]) => sql!)
     expect(queries).not.toEqual([])
     await server.execute(...queries)

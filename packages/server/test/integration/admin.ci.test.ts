@@ -1,5 +1,5 @@
 /** The admin listener of a server: response shapes, audit log, probes, authorization and metrics. */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +7,6 @@ import { connect } from '@sojourn/client'
 import { ADMIN_ROUTES, type AdminCall, type AdminRequest, type AdminRoute, adminTarget } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { openServers, type Server, startServer, TOKENS } from '#support/regions/servers.js'
-import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
 const clientOf = (server: Server) => connect({ url: server.url('clients'), token: TOKENS.write })
@@ -341,11 +340,10 @@ it("[ADM-3] a server's metrics cover latency, size, errors, logins, session ends
   )
 
   const samples = await scrape(server)
-  const page = await readFile(join(ROOT, 'docs/reference/monitoring.md'), 'utf8')
-  const help = (await (await server.ask('/metrics')).text()).matchAll(/^# HELP (sojourn_\w+) (?!Deprecated)/gm)
-  const names = [...help].map(([, name]) => name!)
-  expect(names.length).toBeGreaterThan(40)
-  expect(names.filter((name) => !new RegExp(`\`${name}[\`{]`).test(page))).toEqual([])
+  // The manual has no list of metrics, so each one must explain itself.
+  const help = [...(await (await server.ask('/metrics')).text()).matchAll(/^# HELP (sojourn_\w+) ?(.*)$/gm)]
+  expect(help.length).toBeGreaterThan(40)
+  expect(help.filter(([, , text]) => !/^\S+ \S+/.test(text!)).map(([, name]) => name)).toEqual([])
   const value = (name: string) => samples.get(name)
   const are = (expected: Record<string, number>) =>
     expect(Object.fromEntries(Object.keys(expected).map((name) => [name, value(name)]))).toEqual(expected)
