@@ -32,7 +32,8 @@ const snippets = PAGES.filter((page) =>
 
 it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' pages compile", async () => {
   const apps = snippets.filter(
-    ({ mark = '', code }) => /^run: (framework|types only)/.test(mark) || /^import [\s\S]*app\.listen\(/.test(code),
+    ({ mark = '', code }) =>
+      /^run: (framework|types only)/.test(mark) || /^const app = [\s\S]*app\.listen\(/m.test(code),
   )
   const production = apps.find(({ page }) => page.endsWith('one-machine.md'))!.code
   const diffs = snippets.filter(({ page, language }) => language === 'diff' && /(regions|databases)\.md$/.test(page))

@@ -77,11 +77,6 @@ const POSTGRES_APPS = appsWith(`import connectPg from 'connect-pg-simple'
 const previous = new (connectPg(session))({ conString: PREVIOUS_URL })
 `)
 
-/** The options that link a region to its peer. */
-const LINKED_REGION = `region: process.env.REGION,
-  listen: { host: HOST, port: Number(process.env.LINKS_PORT) },
-  peers: { [process.env.PEER]: process.env.PEER_URL },`
-
 const startPostgres = async () => {
   const server = await PostgresServer.start()
   await server.query(readFileSync(join(ROOT, 'node_modules/connect-pg-simple/table.sql'), 'utf8'))
@@ -155,8 +150,9 @@ describe.each([
 
     // The previous store plays no part in the last step, so one run of it is enough.
     if (source !== 'redis') return
-    const [following] = codeUnder('Add a second region') as [string]
-    const linkedApp = apps.sojourn.replace("region: 'eu',", LINKED_REGION).replace(MIDDLEWARE, following)
+    const [links, following] = codeUnder('Add a second region') as [string, string]
+    const linksOnLoopback = links.replace('port: 7400', 'host: HOST, port: Number(process.env.LINKS_PORT)')
+    const linkedApp = apps.sojourn.replace("region: 'eu',", linksOnLoopback).replace(MIDDLEWARE, following)
     const [euPort, otherEuPort, usPort] = [await freePort(), await freePort(), await freePort()]
     await using second = await startDatabase()
     const eu = { ...env, REGION: 'eu', PEER: 'us', PEER_URL: `ws://127.0.0.1:${usPort}` }
