@@ -324,7 +324,8 @@ it.skipIf(!canRun)(
     await using certificates = await CertificateDirectory.open()
     const shop = await openShop(certificates)
     for (const region of REGIONS) await shop.startProxy(region)
-    for (const region of REGIONS) await shop.startFleet(region)
+    // Both regions are new, so each waits for the other.
+    await Promise.all(REGIONS.map((region) => shop.startFleet(region)))
     for (const region of REGIONS) await shop.awaitLink(region)
     await shop.play('in both regions')
     await shop.crash('eu')
