@@ -59,7 +59,7 @@ export const TABLES: { readonly [name: string]: () => string } = {
      consistency.write consistency.read consistency.timeout fsync encryption memory shards movedFrom processes.host
      events archive limits.maxSessionBytes`,
   ),
-  postgres: tableOf(POSTGRES_OPTIONS, 'connections password'),
+  postgres: tableOf(POSTGRES_OPTIONS, 'connections password timeout'),
   client: tableOf(CLIENT_OPTIONS.ClientOptions, 'url urls token timeout nearCache tls'),
   middleware: tableOf(
     MIDDLEWARE_OPTIONS,
