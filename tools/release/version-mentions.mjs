@@ -1,5 +1,5 @@
 /** Finds and updates the places outside the packages that name Sojourn's current version. */
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** The text in front of the version: in a tarball's name, and in the tag of an image. */
@@ -11,7 +11,7 @@ const MENTION = new RegExp(`(${PREFIXES.join('|')})\\d+\\.\\d+\\.\\d+(?:-[a-z]+\
  * @param {string} root the folder of the repository
  */
 export const filesWithVersion = (root) => {
-  const examples = readdirSync(join(root, 'examples'), { withFileTypes: true }).filter((entry) => entry.isDirectory())
+  const examples = readdirSync(join(root, 'examples')).map((name) => `examples/${name}/package.json`)
   const manifests = readdirSync(join(root, 'deploy'), { recursive: true }).filter((path) => path.endsWith('.yaml'))
   const pages = readdirSync(join(root, 'docs'), { recursive: true }).filter((path) => /^(?!adr\b).*\.md$/.test(path))
   return [
@@ -19,7 +19,7 @@ export const filesWithVersion = (root) => {
     'examples/README.md',
     '.github/workflows/push.yml',
     ...pages.map((path) => `docs/${path}`),
-    ...examples.map(({ name }) => `examples/${name}/package.json`),
+    ...examples.filter((path) => existsSync(join(root, path))),
     ...manifests.map((path) => `deploy/${path}`),
   ].map((path) => join(root, path))
 }

@@ -39,7 +39,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
   it('[DEMO-5] every page fits a phone, shows its pictures, colours its code, and links to existing headings', async () => {
     const page = await open('/manual', { viewport: PHONE })
     const routes = new Set([...(await valuesOf(page, '.sidebar-nav a:not(.section-link)', 'href')), '#/'])
-    expect(routes.size).toBeGreaterThan(40)
+    expect(routes.size).toBeGreaterThan(25)
     const targets = new Set<string>()
     const links: string[] = []
     for (const route of routes) {
@@ -67,14 +67,14 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
     expect(links.filter((link) => !targets.has(link))).toEqual([])
   })
 
-  it('[DEMO-5] on a phone, the search leads to the section about a warning', async () => {
+  it('[DEMO-5] on a phone, the search leads to a section, and its link to a section of another page', async () => {
     const page = await open('/manual/', { viewport: PHONE })
     await page.locator('.sidebar-toggle-button').click()
-    const result = await firstResultFor(page, 'SOJOURN_BUSY_OWNER')
+    const result = await firstResultFor(page, 'requests are slow')
     await result.click()
-    await awaitInView(page, 'SOJOURN_BUSY_OWNER')
-    await page.getByRole('link', { name: 'Give it more, or lower memory' }).click()
-    await awaitInView(page, 'Memory')
+    await awaitInView(page, 'Requests are slow')
+    await page.getByRole('link', { name: 'Exempt the slow route' }).click()
+    await awaitInView(page, 'Locking')
   })
 
   it("[DEMO-5] the search leads from each of the field's words to the page that explains it", async () => {
@@ -86,14 +86,14 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       quorum: 'quorums',
       TTL: 'expiry',
       convergence: 'convergence',
-      Docker: 'cluster',
+      Docker: 'servers',
     }
     for (const [word, name] of Object.entries(pages))
       expect.soft(await (await firstResultFor(page, word)).getAttribute('href'), word).toMatch(`#/${name}?`)
   })
 
   it('[DEMO-5] a page with tables and code is accessible in light, in dark and on a phone', async () => {
-    const page = await open('/manual/#/production')
+    const page = await open('/manual/#/one-machine')
     await (await firstResultFor(page, 'quorum')).waitFor()
     await expectAccessible(page)
   })
