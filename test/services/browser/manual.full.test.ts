@@ -82,7 +82,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
     const pages = {
       CRDT: 'how-it-works',
       LevelDB: 'how-it-works',
-      WebSocket: 'how-it-works',
+      delta: 'how-it-works',
       quorum: 'quorums',
       TTL: 'expiry',
       convergence: 'convergence',
