@@ -189,7 +189,7 @@ export class SyncFinish {
     for (const key of others) this.#missing.delete(key)
     for (const name of new Set(others.map(nameOf)))
       this.#out.notice(
-        `Sessions from the prefix or table ${printable(name!)} are left alone. Run this command for that one, too`,
+        `Sessions from the prefix, table or collection ${printable(name!)} are left alone. Run this command for that one, too`,
       )
     return others.length
   }

@@ -21,7 +21,8 @@ export const openMongo = async (address: string, collectionName: string): Promis
     }
   }
   try {
-    return { total: await collection.estimatedDocumentCount().catch(onError), sessions: readSessions(), close }
+    const total = await collection.estimatedDocumentCount().catch(onError)
+    return { name: collectionName, total, sessions: readSessions(), close }
   } catch (error) {
     await close()
     throw error

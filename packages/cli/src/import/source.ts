@@ -15,7 +15,7 @@ export interface ForeignSession {
 }
 
 export interface ImportSource {
-  /** The prefix or the quoted table, as `syncWith` records it in a marker. */
+  /** The prefix, the quoted table or the collection, as `syncWith` records it in a marker. */
   readonly name?: string | undefined
   /** The approximate number of sessions, for progress reports; undefined if it is not known in advance. */
   readonly total?: number

@@ -82,6 +82,15 @@ describe('[EXPR-19] sojourn import --finish', () => {
     expect(await sessions.count()).toBe(3)
   })
 
+  it('ends no session of another collection of connect-mongo', async () => {
+    const { sessions, clock, previous, snapshot, finish, save } = await moving()
+    const storeOf = (store: JsonStore, collectionName: string) =>
+      new SojournStore({ sessions, clock, syncWith: Object.assign(store, { options: { collectionName } }) })
+    await save('customer', { n: 1 }, storeOf(previous, 'sessions'))
+    await save('admin', { n: 1 }, storeOf(new JsonStore(clock, TTL_MS), 'admins'))
+    expect(await finish({}, async () => ({ ...snapshot(), name: 'sessions' }))).toMatchObject({ removed: 0 })
+  })
+
   it('ends an emptied copy, or fills it if its entry is back', async () => {
     const { sessions, previous, both, finish, save } = await moving()
     for (const id of ['gone', 'back']) {

@@ -45,6 +45,13 @@ export interface SyncedStore {
   clear?(callback: Done): unknown
 }
 
+/** The members that tell where a store keeps its sessions: those of connect-redis, connect-pg-simple and connect-mongo. */
+interface StoreNames {
+  readonly prefix?: unknown
+  quotedTable?(): unknown
+  readonly options?: { readonly collectionName?: unknown }
+}
+
 /** The most fields that a warning names. */
 const MAX_NAMED_FIELDS = 10
 
@@ -55,7 +62,7 @@ const ADVICE = {
 
 export class PreviousStore {
   readonly #option: keyof typeof ADVICE
-  readonly #store: Partial<SyncedStore> & { readonly prefix?: unknown; quotedTable?(): unknown }
+  readonly #store: Partial<SyncedStore> & StoreNames
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #counts: { failed: number }
@@ -75,9 +82,9 @@ export class PreviousStore {
     this.#counts = counts
   }
 
-  /** The prefix of a store such as connect-redis, or the table of connect-pg-simple. */
+  /** The store's prefix, table or collection, if it shows one. */
   get name(): string | undefined {
-    const name = this.#store.prefix ?? this.#store.quotedTable?.()
+    const name = this.#store.prefix ?? this.#store.quotedTable?.() ?? this.#store.options?.collectionName
     return typeof name === 'string' ? name : undefined
   }
 

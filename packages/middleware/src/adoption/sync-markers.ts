@@ -19,7 +19,7 @@ export interface SyncMarker {
    * renew the entry. The copy is then *detached*, and a missing entry no longer means a logout.
    */
   readonly sojournSyncedAt?: number
-  /** The prefix or table of the entry, if it is known. It tells apart several stores that move into one region. */
+  /** The prefix, table or collection of the entry, if it is known. It tells apart several stores that move into one region. */
   readonly sojournSource?: string
 }
 
