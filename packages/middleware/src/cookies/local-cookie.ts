@@ -25,6 +25,15 @@ const LOOPBACK_ADDRESS = /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/
 
 const isLocalUrl = (url: string): boolean => URL.canParse(url) && isHttpLocalhost(url)
 
+/** The latest host that was judged. Nearly all requests have the same one, and parsing it is slow. */
+let latestHost = { host: 'localhost', isLocal: true }
+
+const isLocalHost = (host: string | undefined): boolean => {
+  if (host === undefined) return true
+  if (host !== latestHost.host) latestHost = { host, isLocal: isLocalUrl(`http://${host}`) }
+  return latestHost.isLocal
+}
+
 type Header = (name: string) => string | undefined
 
 /** The fields that only a request of Node.js has, and the URL. */
@@ -57,7 +66,7 @@ export class LocalRequests {
 const isPlainToLocalhost = ({ headers, url = '', socket }: RawRequest, header: Header): boolean => {
   // Only Node.js shows this header of HTTP/2. `Headers` would refuse its name.
   const host = header('host') ?? (headers as { readonly ':authority'?: string })[':authority']
-  return isLocalUrl(host === undefined ? url : `http://${host}`) && !socket?.encrypted && !url.startsWith('https:')
+  return (host === undefined ? isLocalUrl(url) : isLocalHost(host)) && !socket?.encrypted && !url.startsWith('https:')
 }
 
 /** Next.js adds a proxy's headers by itself, so they count only if they name another host, protocol or client. */
@@ -66,7 +75,7 @@ const hasProxyHeaders = (header: Header): boolean =>
   !LOOPBACK_ADDRESS.test(header('x-real-ip') ?? '::1') ||
   !LOOPBACK_ADDRESS.test(header('x-forwarded-for') ?? '::1') ||
   (header('x-forwarded-proto') ?? 'http') !== 'http' ||
-  !isLocalUrl(`http://${header('x-forwarded-host') ?? 'localhost'}`)
+  !isLocalHost(header('x-forwarded-host'))
 
 /** Returns true for the headers that Next.js adds when another device, such as a phone, calls it over plain HTTP. */
 const isFromNetwork = (header: Header): boolean =>
