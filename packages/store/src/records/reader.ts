@@ -32,10 +32,11 @@ export type JournaledRead = JournaledRecord | MissingRecord
 /**
  * The purpose of a read decides how it uses the cache:
  * - `call`: an app's call, which counts as a hit or a miss. `decision`: an internal read, which does not.
+ * - `merge`: for a peer's write. Most sessions are used in one region only, so a row that the row cache has gets no entry.
  * - `scan`: one of many reads, whose result is not cached.
  * - `memory`: a record that is neither pending nor cached counts as absent. Its cutoffs are not loaded.
  */
-export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
+export type ReadPurpose = 'call' | 'decision' | 'merge' | 'scan' | 'memory'
 
 /** The keys of a scan, or its cursor. */
 export type ScanSource = readonly SessionKey[] | FeedCursor
@@ -103,7 +104,8 @@ export class RecordReader {
       else if (index.has(key)) this.#misses++
     }
     if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
-    return this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
+    if (purpose === 'scan') return this.#readRow(key, entryOf)
+    return this.#readRow(key, purpose === 'merge' ? this.#buildEntryForMerge : this.#buildAndCacheEntry)
   }
 
   /**
@@ -252,7 +254,7 @@ export class RecordReader {
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
-    const isCaching = fromRow === this.#buildAndCacheEntry
+    const isCaching = fromRow === this.#buildAndCacheEntry || fromRow === this.#buildEntryForMerge
     const row = rowCache.changed(key) ?? (isCaching ? rowCache.clean(key) : undefined)
     if (row) return this.#build(key, row, fromRow)
     try {
@@ -316,6 +318,9 @@ export class RecordReader {
     return entry
   }
 
+  readonly #buildEntryForMerge: FromRow<Entry> = (row, key, value) =>
+    value === undefined ? entryOf(row) : this.#buildAndCacheEntry(row, key, value)
+
   pending(key: SessionKey): PendingCommit | undefined {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
@@ -326,8 +331,9 @@ export class RecordReader {
 
   /** Moves a pending state to the cache, once the journal has its commit. */
   onJournaled(pending: PendingCommit): void {
-    const { key, entry, isCatchUp, bookmark } = pending
-    if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, entry.size, bookmark)
+    const { key, entry, source, bookmark } = pending
+    // A peer's write must not displace the sessions that are in use here.
+    if (entry && (source === 'local' || this.#cache.has(key))) this.#cache.set(key, entry, entry.size, bookmark)
     else this.#cache.delete(key)
     if (this.#pending.get(key) === pending) this.#pending.delete(key)
   }
