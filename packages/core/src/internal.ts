@@ -124,7 +124,7 @@ export {
 } from './crdt/document/save-order.js'
 export { tokenOfElement, tokensOf, UNKNOWN_ELEMENT } from './crdt/document/token-lists.js'
 export { asScalar, type OnCopy, sameInOrder, scalarFault } from './crdt/document/value.js'
-export { deriveView, materialize, setInView, View } from './crdt/document/view.js'
+export { deriveView, materialize, savesDecoding, setInView, View } from './crdt/document/view.js'
 export { latestTimeAt, visibleOnPath } from './crdt/document/visible.js'
 export * from './crdt/record/codec.js'
 export * from './crdt/record/compact-record.js'

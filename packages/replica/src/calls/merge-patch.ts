@@ -1,6 +1,7 @@
 /** JSON merge patches (RFC 7396), which `update` takes instead of a function. */
 import {
   childOf,
+  type Data,
   dataOfSlots,
   isAtOrBelow,
   isPlainObject,
@@ -9,6 +10,7 @@ import {
   type PointerSet,
   sameValue,
   slotsOf,
+  type Value,
 } from '@sojourn/core/internal'
 
 /** Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when they are written. */
@@ -30,6 +32,13 @@ export const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown 
     result[key] = merged
   }
   return dataOfSlots(result)
+}
+
+/** Returns the fields of `data` that a patch names. Comparing only those makes a write independent of the others. */
+export const fieldsNamedBy = (patch: object, data: Data): Data => {
+  const named: Record<string, Value> = {}
+  for (const key of Object.keys(patch)) if (Object.hasOwn(data, key)) named[key] = data[key]!
+  return named
 }
 
 /** A part of a patch without fields of its own: a value, an empty object, or `null` for a deletion. */

@@ -22,6 +22,7 @@ import {
   fitsReceiver,
   isChangeAccepted,
   orderOf,
+  savesDecoding,
   setInView,
   sharesDocument,
   sliceEncodedParts,
@@ -37,7 +38,7 @@ import type { JournalCommit } from './entry.js'
 export interface Commit extends JournalCommit {
   /** Undefined for a purge. */
   readonly entry: Entry | undefined
-  /** True for a commit that a peer sends while this region catches up. It must not displace cached records. */
+  /** True for a commit that a peer sends while this region catches up. */
   readonly isCatchUp: boolean
   /** True if the commit adds no data, so that a full storage accepts it. See `room.ts`. */
   readonly isEssential: boolean
@@ -104,7 +105,7 @@ export interface TransactOptions {
   readonly origin?: Origin | undefined
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
-  /** True for an item that a peer sends while this region catches up. It must not displace cached records. */
+  /** True for an item that a peer sends while this region catches up. */
   readonly isCatchUp?: boolean
   /** True for a peer's item that regions may have purged since they had it. It is forwarded to all peers. */
   readonly isLate?: boolean
@@ -180,7 +181,7 @@ const nextView = (
   const { record, view } = reading
   const order = next.others === record.others ? view.order : orderOf(next)
   if (sharesDocument(record, next)) return view.next(order)
-  if (sets) return setInView(view, sets, order)
+  if (sets) return savesDecoding(view, sets) ? setInView(view, sets, order) : undefined
   const before = record.document
   const after = next.document
   const { document: bytes } = sliceEncodedParts(encoded)

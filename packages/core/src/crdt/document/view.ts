@@ -6,7 +6,7 @@
 
 import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arrays/list.js'
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
-import { withFields, withoutGetters } from './deferred.js'
+import { DeferredValue, slotsOf, withFields, withoutGetters } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
@@ -170,6 +170,21 @@ export interface ScalarAssignment {
 
 /** A scalar, or the new view of a list (encoded/list-splice.ts). */
 export type FieldAssignment = ScalarAssignment | { readonly path: readonly string[]; readonly array: readonly Value[] }
+
+/**
+ * True if a view has a decoded object or array that {@link setInView} would keep. Otherwise, reading the new bytes costs
+ * about the same, happens only if somebody uses the data, and lets the old bytes go.
+ */
+export const savesDecoding = ({ fields }: View, sets: readonly FieldAssignment[]): boolean => {
+  if (sets.some((set) => 'array' in set || set.path.length > 1)) return true
+  const slots = slotsOf(fields)
+  for (const key in slots) {
+    const slot = slots[key]
+    const value = slot instanceof DeferredValue ? slot.decoded : slot
+    if (typeof value === 'object' && value !== null && !sets.some(({ path }) => path[0] === key)) return true
+  }
+  return false
+}
 
 /** Returns the view with these fields set, without consulting the document. */
 export const setInView = (view: View, sets: readonly FieldAssignment[], order = view.order): View => {
