@@ -19,7 +19,7 @@ export type UnknownParts = ReadonlyMap<number, Uint8Array>
 export interface RecordParts {
   /** The idle timeout and its deadline, which each use renews. */
   readonly idle: IdleDeadline
-  /** The absolute lifetime, which only a login extends. */
+  /** The absolute lifetime, which only a login or a prolongation (prolong.ts) extends. */
   readonly limit: LifetimeLimit
   /** Undefined if middleware chose the id and nobody logged in. */
   readonly identity?: Identity | undefined
