@@ -9,7 +9,7 @@ import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName, USUAL_SUITES } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
-Without options, it measures the summary of bench/README.md, in about ten minutes.
+Without options, it measures the README's table and the disk writes, in about ten minutes.
 
   npm run bench -- [options]
 
@@ -31,23 +31,9 @@ Without options, it measures the summary of bench/README.md, in about ten minute
 
 const ACTIVE_LTS = 26
 
-/** Former suites, by the suite that has their rows now. */
-const FORMER: { readonly [suite in SuiteName]?: readonly string[] } = {
-  process: ['throughput', 'express', 'sessions', 'cpu', 'bytes', 'tombstones', 'encryption', 'outbox'],
-  server: ['remote', 'protocols'],
-  database: ['engines'],
-  regions: ['replicated', 'lag'],
-  million: ['memory', 'catch-up'],
-}
-const REMOVED = ['tokens', 'sinks']
-
-const suiteOf = (name: string, warn: (text: string) => void): SuiteName => {
-  const suite = SUITE_NAMES.find((each) => each === name || FORMER[each]?.includes(name))
-  if (suite === undefined) {
-    const what = REMOVED.includes(name) ? 'was removed' : 'is not a suite'
-    throw new Error(`--only: "${name}" ${what}. The suites are ${SUITE_NAMES.join(', ')}`)
-  }
-  if (suite !== name) warn(`the suite "${suite}" has replaced "${name}"`)
+const suiteOf = (name: string): SuiteName => {
+  const suite = SUITE_NAMES.find((each) => each === name)
+  if (suite === undefined) throw new Error(`--only: "${name}" is not a suite. The suites are ${SUITE_NAMES.join(', ')}`)
   return suite
 }
 
@@ -77,7 +63,7 @@ const OPTIONS = {
   help: { type: 'boolean', default: false },
 } as const
 
-export const readArguments = (args: readonly string[], warn: (text: string) => void) => {
+export const readArguments = (args: readonly string[]) => {
   const { values } = parseArgs({
     args: [...args],
     options: OPTIONS,
@@ -104,7 +90,7 @@ export const readArguments = (args: readonly string[], warn: (text: string) => v
   if (values.save && Number.parseInt(process.versions.node, 10) !== ACTIVE_LTS)
     throw new Error(`--save: this is Node.js ${process.versions.node}. The pages show the active LTS, ${ACTIVE_LTS}`)
   return {
-    suites: [...new Set(names.map((name) => suiteOf(name, warn)))],
+    suites: [...new Set(names.map(suiteOf))],
     plan: { ...plan, sessions },
     linkParts: values.rows === undefined ? LINK_PARTS : linkPartsOf(values.rows),
     isHeadlines,

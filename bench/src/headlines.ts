@@ -36,8 +36,9 @@ const GROUPS: readonly HeadlineGroup[] = [
     suite: 'process',
     redis: 'Redis',
     rows: {
-      'mixed requests': 'Express: mixed requests',
-      'only reads': 'Express: reads',
+      reads: 'Express: reads',
+      'mixed requests, of which a fifth write': 'Express: mixed requests',
+      'cart edits': 'Express: cart edits',
       "peak memory, including Redis's server": 'Express: peak memory of both',
     },
   },
@@ -54,8 +55,8 @@ const GROUPS: readonly HeadlineGroup[] = [
 
 export const HEADLINE_SUITES = GROUPS.map(({ suite }) => suite)
 
-/** The README's part of the summary: the suites that compare whole apps, with rows that Sojourn wins and loses. */
-const README_GROUPS = GROUPS.filter(({ suite }) => suite === 'regions' || suite === 'process')
+/** The README's part of the summary, which has rows that Sojourn wins and rows that it loses. */
+const README_GROUPS = GROUPS.filter(({ suite }) => suite !== 'disk')
 
 /** Shows a dash for a figure that the results lack. */
 const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]): string => {

@@ -142,7 +142,7 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
 
 const argumentsOrExit = (): Arguments => {
   try {
-    return readArguments(process.argv.slice(2), say)
+    return readArguments(process.argv.slice(2))
   } catch (error) {
     process.stderr.write(`${messageOf(error)}\n`)
     return process.exit(2)

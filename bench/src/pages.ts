@@ -1,20 +1,21 @@
 /** Fills the marked parts of the pages with results. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { showHeadlines, showReadmeHeadlines } from './headlines.js'
+import { showReadmeHeadlines } from './headlines.js'
 import { ROOT } from './machine.js'
-import { showGuidePeers, showReadmePeers } from './peer-summaries.js'
 import { type Result, type Row, SUITE_NAMES, type SuiteName, savedResults } from './results.js'
 import { showDiskSizing, showSizing } from './sizing.js'
 import { showTable } from './table.js'
 
-export const PAGES = ['README.md', 'bench/README.md', 'bench/details.md', 'docs/guide/is-sojourn-for-me.md']
+export const PAGES = ['README.md', 'bench/README.md']
 
-/** The suites that are divided between two pages. `figures: SUITE` shows these rows, and `SUITE/details` the others. */
-const MAIN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
+/** The rows that a page shows of a large suite. The command prints all of them, and bench/results keeps them. */
+const SHOWN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
   process: ({ name, unit }) => name.startsWith('Express') && unit === '/s',
-  regions: ({ name, unit }) => unit === '%' || (unit === 'ms' && !name.includes('cut off')),
-  million: ({ unit }) => unit === '/s',
+  workers: ({ name, unit }) => name.startsWith('two workers') && unit === '/s',
+  cluster: ({ name }) => /^[13] regions?, (?:local|majority) [a-z]+: (?:rate|CPU)/.test(name),
+  regions: ({ name, unit }) => unit === '%' || (unit === 'ms' && !/cut off|percentile/.test(name)),
+  million: ({ name, unit }) => unit === '/s' || name.includes('start'),
   peers: ({ unit }) => unit !== 'ms',
 }
 
@@ -58,19 +59,14 @@ export const showOrigin = ([first, ...others]: readonly Result[]): string => {
 export const fill = (page: string, results: readonly Result[]): string => {
   const partOf = (name: string): string => {
     if (name === 'origin') return showOrigin(results)
-    if (name === 'headlines') return showHeadlines(results)
     if (name === 'headlines/readme') return showReadmeHeadlines(results)
     if (name === 'sizing') return showSizing(results)
     if (name === 'disk-sizing') return showDiskSizing(results)
-    const suite = SUITE_NAMES.find((each) => each === name.split('/')[0])
+    const suite = SUITE_NAMES.find((each) => each === name)
     if (suite === undefined) throw new Error(`a page asks for the figures of "${name}", which is not a suite`)
     const result = results.find((each) => each.suite === suite)
     if (result === undefined) return `No figures are saved. \`npm run bench -- --only ${suite}\` measures them.`
-    if (name === 'peers/readme') return showReadmePeers(result)
-    if (name === 'peers/guide') return showGuidePeers(result)
-    const isMain = MAIN_ROWS[result.suite] ?? (() => true)
-    const wantsMain = name === result.suite
-    return showResult({ ...result, rows: result.rows.filter((row) => isMain(row) === wantsMain) })
+    return showResult({ ...result, rows: result.rows.filter(SHOWN_ROWS[suite] ?? (() => true)) })
   }
   return page.replace(MARKED, (_, begin: string, name: string, end: string) => `${begin}${partOf(name)}\n${end}`)
 }

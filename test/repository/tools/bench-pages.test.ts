@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { readSource } from '#support/sources.js'
 import { readArguments } from '../../../bench/src/arguments.js'
+import { showHeadlines } from '../../../bench/src/headlines.js'
 import { fill, PAGES, showOrigin } from '../../../bench/src/pages.js'
 import { BESIDE, CONTROL, noisyRows, type Result, SUITE_NAMES, savedResults } from '../../../bench/src/results.js'
 import { showFigure, showTable } from '../../../bench/src/table.js'
@@ -17,34 +18,16 @@ describe('[BENCH-1] the benchmark pages', () => {
     expect(text).toBe(fill(text, results))
   })
 
-  it('the benchmark pages show every row of every suite', () => {
-    const text = readSource('bench/README.md').text + readSource('bench/details.md').text
-    for (const suite of SUITE_NAMES) expect(text).toContain(`<!-- figures: ${suite} -->`)
-    const names = results.flatMap(({ rows, isByLoad }) => (isByLoad ? [] : rows.map(({ name }) => name)))
-    expect(names.filter((name) => !text.includes(`| ${name} `))).toEqual([])
+  it('the benchmark page shows or describes every suite', () => {
+    const { text } = readSource('bench/README.md')
+    const isNamed = (suite: string) => text.includes(`<!-- figures: ${suite} -->`) || text.includes(`| \`${suite}\` |`)
+    expect(SUITE_NAMES.filter((suite) => !isNamed(suite))).toEqual([])
   })
 
   it('each headline and each line of the sizing ends with a figure', () => {
     const shown = (name: string) => fill(`<!-- figures: ${name} -->\n<!-- /figures -->`, results)
-    expect(shown('headlines') + shown('disk-sizing') + shown('peers/readme') + shown('peers/guide')).not.toContain('–')
+    expect(showHeadlines(results) + shown('disk-sizing')).not.toContain('–')
     expect(shown('sizing')).not.toMatch(/– \|$/m)
-  })
-
-  it("the README shows each peer's better figure: the higher rate, and the lower damage", () => {
-    const values = {
-      Sojourn: 5,
-      'KeyDB, one value': 10,
-      'KeyDB, by field': 20,
-      'Cassandra, one value': 40,
-      'Cassandra, by field': 30,
-    }
-    const rows = [
-      { name: '3 regions, local requests: rate', unit: '/s', values },
-      { name: 'partition: sessions that differ between regions', unit: '%', values },
-    ] as const
-    const shown = fill('<!-- figures: peers/readme -->\n<!-- /figures -->', [{ ...results[0]!, suite: 'peers', rows }])
-    expect(shown).toMatch(/5\/s \| +20\/s \| +40\/s \|/)
-    expect(shown).toMatch(/5 % \| +10 % \| +30 % \|/)
   })
 
   it('each column of a benchmark table has one unit', () => {
@@ -142,15 +125,8 @@ describe('[BENCH-1] the benchmark targets', () => {
 })
 
 describe('the arguments of the benchmarks', () => {
-  it('the benchmarks accept former suite names, with a warning that names the new ones', () => {
-    const warnings: string[] = []
-    const { suites } = readArguments(['--only', 'throughput, workers,lag,cpu'], (text) => warnings.push(text))
-    expect(suites).toEqual(['process', 'workers', 'regions'])
-    expect(warnings).toContain('the suite "regions" has replaced "lag"')
-  })
-
   it('the benchmarks measure the headlines by default, and all suites and the targets on request', () => {
-    const read = (...args: string[]) => readArguments(args, () => {})
+    const read = (...args: string[]) => readArguments(args)
     expect(read()).toMatchObject({
       isHeadlines: true,
       wantsTargets: false,
@@ -167,7 +143,6 @@ describe('the arguments of the benchmarks', () => {
 
   it.each([
     ['--all --only links', 'Leave out --all or --only'],
-    ['--only sinks', '"sinks" was removed'],
     ['--only worker', 'The suites are cluster, process, sizes, workers'],
     ['--patience long', 'Give a number of seconds'],
     ['--rows cut,rain', 'there is no "rain"'],
@@ -175,6 +150,6 @@ describe('the arguments of the benchmarks', () => {
     ['--save --rows cut', 'Leave out --rows and --sessions'],
     ['--beside docs', 'npm run build'],
   ])('the benchmarks refuse invalid arguments with the reason: %s', (line, reason) =>
-    expect(() => readArguments(line.split(' '), () => {})).toThrow(reason),
+    expect(() => readArguments(line.split(' '))).toThrow(reason),
   )
 })
