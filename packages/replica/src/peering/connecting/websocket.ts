@@ -131,8 +131,8 @@ const withTlsErrorCode = (handler: ConnectionHandler, ownCertificate?: TlsFiles)
       isOpen = true
       handler.opened()
     },
-    received: (frame) => handler.received(frame),
-    drained: () => handler.drained(),
+    received: handler.received.bind(handler),
+    drained: handler.drained.bind(handler),
     closed: (why, code, fault) => {
       // A server that refuses our certificate only resets the connection, so add the likely reason ourselves.
       const refusal = fault === 'reset' && !isOpen ? ownCertificate?.warning : undefined
