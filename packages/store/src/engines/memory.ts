@@ -1,7 +1,13 @@
 /** The storage engine behind `location: ':memory:'`. It keeps rows in a map and the journal in an array. */
-import type { Journal, JournalEntry, Row, Rows, RowWrite } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
-import type { CompleteStorage } from './complete.js'
+import {
+  type Journal,
+  type JournalEntry,
+  type Row,
+  type Rows,
+  type RowWrite,
+  SojournError,
+} from '@sojourn/core/internal'
+import type { CompleteStorage } from './wrappers.js'
 
 const ENTRIES_PER_CHUNK = 256
 

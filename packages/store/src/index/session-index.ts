@@ -6,15 +6,28 @@
  * - What is the sum of the version hashes in a range of keys? Regions compare these *digests* to find differences.
  */
 import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
-import { Columns, DUE_AT, FLAGS_AT, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
-import { DueHeap } from './due-heap.js'
-import { type FeedCursor, FeedOrder, sortedBySequence } from './feed-order.js'
+import {
+  Columns,
+  DUE_AT,
+  DueHeap,
+  type FeedCursor,
+  FeedOrder,
+  FLAGS_AT,
+  KEY_WORDS,
+  KeyTable,
+  type Origin,
+  RANGE_BITS,
+  RangeDigests,
+  SLOT_BYTES,
+  SUBJECT_AT,
+  SubjectLists,
+  sortedBySequence,
+  type VersionDigest,
+  writeKeyWords,
+} from './columns.js'
 import { FeedSnapshot } from './feed-snapshot.js'
 import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
 import { keysInOrder } from './key-slices.js'
-import { KEY_WORDS, KeyTable, writeKeyWords } from './key-table.js'
-import { RANGE_BITS, RangeDigests, type VersionDigest } from './range-digests.js'
-import { SubjectLists } from './subject-lists.js'
 
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */

@@ -2,31 +2,34 @@
  * Turns a *decision* (the pure result of a call on a record) into a *commit*: the next state of the record, its encoded
  * bytes, and its *item*. The item, a delta or the whole record, is journaled and sent to other regions.
  */
-import type {
-  Authentication,
-  Decision,
-  SessionKey,
-  SessionRecord,
-  Transition,
-  View,
-  WriteId,
-} from '@sojourn/core/internal'
 import {
+  type Authentication,
   BLOCK_BYTES,
   ByteWriter,
+  checksCostlyInvariants,
   compactRecordOf,
+  type Decision,
   deriveView,
   documentOf,
   encodeRecord,
   encodeRecordItem,
   fitsReceiver,
+  frontierOf,
+  invariant,
   isChangeAccepted,
+  type LiveRecord,
   orderOf,
+  type SessionKey,
+  type SessionRecord,
+  type SojournError,
   savesDecoding,
   setInView,
   sharesDocument,
   sliceEncodedParts,
+  type Transition,
+  type View,
   viewAfterConversion,
+  type WriteId,
   writeItem,
 } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
@@ -119,7 +122,7 @@ export interface TransactOptions {
   readonly checkSize?: (bytes: number, next: SessionRecord, before: RecordRead, view: View | undefined) => void
 }
 
-/** Called with each commit before it is appended, to add its events to the journal entry. See `annotations.ts`. */
+/** Called with each commit before it is appended, to add its events to the journal entry. See `writer.ts`. */
 export type Annotator = (commit: Commit, before: RecordRead, options: TransactOptions) => void
 
 export interface NextState {
@@ -214,4 +217,28 @@ export class ItemEncoder {
     const isDelta = item && fitsReceiver(item, isChangeAccepted) && writeItem(writer, item).length <= maxDeltaBytes
     return (isDelta ? writer : writeItem(writer, { type: 'record', key, record })).take()
   }
+}
+
+// The invariants of a commit. Every write passes them, whether a call, a peer or a repair has made it.
+
+type Report = (error: SojournError) => void
+
+/** Checks that the next state of a record takes back no logout and no write of the previous one. */
+export const checkNextState = (before: SessionRecord, next: SessionRecord, report: Report): void => {
+  invariant(retentionOf(next) >= retentionOf(before), 'a commit never shortens the retention of a record', report)
+  if (before.kind === 'ended') {
+    invariant(next.kind === 'ended', 'a tombstone stays a tombstone', report)
+    const hasCutoff = next.kind === 'ended' && next.cutoff !== undefined
+    invariant(hasCutoff || before.cutoff === undefined, 'a commit keeps the logouts of a user everywhere', report)
+  } else if (next.kind === 'live' && checksCostlyInvariants())
+    invariant(hasAllChanges(next, before), 'a commit keeps every earlier change of its session', report)
+}
+
+/** The time until which the session's tombstone stays, or would stay. */
+const retentionOf = (record: SessionRecord): number =>
+  record.kind === 'ended' ? record.end.retainUntil : record.limit.retainUntil
+
+const hasAllChanges = (next: LiveRecord, before: LiveRecord): boolean => {
+  const { seen } = frontierOf(next)
+  return [...frontierOf(before).seen].every(([actor, { seq }]) => (seen.get(actor)?.seq ?? 0) >= seq)
 }

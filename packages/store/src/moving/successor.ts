@@ -13,7 +13,7 @@ import {
 import { dataKeyWrites, readDataKeys } from '../encryption/data-key-row.js'
 import { EncryptedEngine } from '../encryption/encrypted-engine.js'
 import type { Encryption } from '../encryption/key-ring.js'
-import type { CompleteStorage } from '../engines/complete.js'
+import type { CompleteStorage } from '../engines/wrappers.js'
 import { SessionIndex } from '../index/session-index.js'
 import { type Annotation, encodeEntry, type JournalCommit } from '../journal/entry.js'
 import { encodeState, type StoreState } from '../opening/state.js'

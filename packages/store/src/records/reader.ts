@@ -18,7 +18,7 @@ import {
   type SessionRecord,
 } from '@sojourn/core/internal'
 import type { Sweeper } from '../bodies/sweeper.js'
-import type { FeedCursor } from '../index/feed-order.js'
+import type { FeedCursor } from '../index/columns.js'
 import type { CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
 import { Entry, type MissingRecord, type RecordBookmark, type RecordRead } from './entry.js'

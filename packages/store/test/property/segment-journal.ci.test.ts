@@ -19,8 +19,12 @@ import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { mountSmall } from '#support/stores/small-disk.js'
-import { FRAME_HEADER_BYTES, writeFrame } from '../../src/engines/frames.js'
-import { SegmentJournal, type SegmentJournalOptions } from '../../src/engines/segment-journal.js'
+import {
+  FRAME_HEADER_BYTES,
+  SegmentJournal,
+  type SegmentJournalOptions,
+  writeFrame,
+} from '../../src/engines/segment-journal.js'
 
 const HEADER_BYTES = 8
 

@@ -3,7 +3,7 @@ import type { SessionKey } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
-import type { FeedCursor } from '../../src/index/feed-order.js'
+import type { FeedCursor } from '../../src/index/columns.js'
 import type { IndexChange } from '../../src/index/index-entry.js'
 import { type Origin, RANGE_BITS, SessionIndex } from '../../src/index/session-index.js'
 
