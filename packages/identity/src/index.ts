@@ -1,9 +1,7 @@
 /** The entry point of `@sojourn/identity`: session cookies, CSRF protection and JWTs. */
 
 export type { RequestHeaders } from '@sojourn/core'
-export { isHttpLocalhost } from './cookie-checks.js'
 export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-header.js'
-export { type CookieValue, standInMarker } from './cookie-value.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export {
   FOLLOW_PREFIX,
@@ -42,11 +40,14 @@ export {
 export {
   type CookieSession,
   type CookieSource,
+  type CookieValue,
   type FindableSessions,
   type FrameworkCookie,
+  isHttpLocalhost,
   type SessionCookie,
   SPARE_SUFFIX,
   sessionCookie,
+  standInMarker,
 } from './session-cookie.js'
 export { type Refreshed, type SessionTokens, sessionTokens } from './session-tokens.js'
 export type { TokenSession, TokenSessions } from './sessions.js'

@@ -1,6 +1,8 @@
 /**
  * Writes, reads and clears the cookie that holds a session's id, for the middleware and for apps that call the session
  * API directly. A second, "spare" cookie holds a visitor's session where overwriting the main one could log a user out.
+ *
+ * The cookie comes first, then the encoding of its value, and then the checks of its options.
  */
 import {
   Cache,
@@ -10,25 +12,22 @@ import {
   isPositionToken,
   isProduction,
   isSojournError,
+  KEY_DEVICE_PREFIX,
   MAX_ID_CHARS,
   oldKeyCookies,
   optionTable,
   type RequestHeaders,
   refuseOption,
   rejectedCookies,
+  reportUnsafe,
   resolveId,
   type SettingsOf,
+  SojournError,
+  sessionKey,
   settingsReader,
   systemClock,
+  warnOnce,
 } from '@sojourn/core/internal'
-import {
-  checkAttributeCombination,
-  isHttpLocalhost,
-  reportUnsafeCookie,
-  transportOf,
-  warnInsecure,
-  withoutPrefix,
-} from './cookie-checks.js'
 import {
   type CookieAttributes,
   cookiesContaining,
@@ -36,11 +35,10 @@ import {
   formatSetCookie,
   warnIgnored,
 } from './cookie-header.js'
-import { type CookieValue, decodeCookieValue, encodeCookieValue } from './cookie-value.js'
 import { followCookieName, readFollowCookie } from './follow-cookie.js'
-import type { SecretKeys } from './hmac.js'
+import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
-import { COOKIE_OPTIONS, SERIALIZE_OPTIONS } from './options.js'
+import { COOKIE_OPTIONS, isPosition, SERIALIZE_OPTIONS } from './options.js'
 
 type CookieLimits = SettingsOf<typeof COOKIE_OPTIONS>['limits']
 
@@ -367,4 +365,266 @@ const checkSession = (session: CookieSession): void => {
   const { expiresAt } = session
   if (typeof expiresAt !== 'number' || !(Math.abs(expiresAt) < MAX_TIME_MS / 2))
     refuseOption('expiresAt', "it is not a time; give the session's, in milliseconds since the epoch")
+}
+
+// Encodes and decodes the value of a session cookie. It holds the session id and, optionally, the position of the
+// session's last write (so that another region can wait for it), the time of issue, and a signature.
+
+/** The content of a request's session cookie. */
+export interface CookieValue {
+  /** The secret that opens the session. */
+  readonly id: string
+  /** The position of the session's last write. `get(id, { after })` waits until its region has that write. */
+  readonly after?: string
+  /** When the cookie was issued, in milliseconds since the epoch, or 0 if unknown. Not enumerable. */
+  readonly issuedAt?: number
+  /** True for the spare cookie, which holds a visitor's session without overwriting the main cookie. Not enumerable. */
+  readonly isSpare?: boolean
+  /** For a spare cookie that was issued because the main one opened no session: a marker of that id. Not enumerable. */
+  readonly standsInFor?: string | undefined
+  /** True if the first key has not signed the cookie, so that it should be sent again. Not enumerable. */
+  readonly needsSigning?: boolean
+}
+
+const STAND_IN = /^s[\da-f]{8}\./
+
+/**
+ * @internal Returns the marker of a spare cookie that stands in for the session of an id. It goes before the position.
+ * @example cookie.serialize(guest, { spare: true, after: standInMarker(id) })
+ */
+export const standInMarker = (id: string): string => `s${sessionKey(`stand-in for ${id}`).slice(0, 8)}.`
+
+/** Only the middleware needs the fields after `after`, so they are getters, which are not enumerable. */
+class IssuedValue implements CookieValue {
+  readonly id: string
+  declare readonly after?: string
+  readonly #issuedAt: number
+  readonly #isSpare: boolean
+  readonly #standsInFor: string | undefined
+  readonly #needsSigning: boolean
+
+  constructor(id: string, after: string, issuedAt: number, isSpare: boolean, needsSigning: boolean) {
+    this.id = id
+    this.#standsInFor = isSpare ? STAND_IN.exec(after)?.[0] : undefined
+    const position = after.slice(this.#standsInFor?.length)
+    if (position !== '') this.after = position
+    this.#issuedAt = issuedAt
+    this.#isSpare = isSpare
+    this.#needsSigning = needsSigning
+  }
+
+  get issuedAt(): number {
+    return this.#issuedAt
+  }
+
+  get isSpare(): boolean {
+    return this.#isSpare
+  }
+
+  get standsInFor(): string | undefined {
+    return this.#standsInFor
+  }
+
+  get needsSigning(): boolean {
+    return this.#needsSigning
+  }
+}
+
+/**
+ * Values must survive `encodeURIComponent` and `decodeURIComponent`, because many frameworks apply one of them. So an
+ * id that contains other characters, or the separator, is written in Base64 after a prefix.
+ */
+const SEPARATOR = '!'
+const BASE64_PREFIX = '*'
+const PLAIN_ID = /^[\w.-]+$/
+/** The separator of the older format, which has percent-encoded ids and no time. */
+const OLD_SEPARATOR = ':'
+/** Matches the start of a value whose separator a framework has percent-encoded, after an id made by Sojourn. */
+const ENCODED_SEPARATOR = /^[\w-]{22}\.[\w-]{22}%(?:21|3a)/i
+const PURPOSE = 'sojourn cookie'
+/** Percent-encoding turns one UTF-16 code unit into at most nine characters. */
+const MAX_ENCODED_CHARS = MAX_ID_CHARS * 9
+const TIME = /^[\da-z]{1,10}$/
+
+/**
+ * Writes `id`, `id!after`, `id!after!time`, or the signed form `id!after!time!signature`.
+ * @param name the cookie's name, which is signed too, so that the value is not valid in another cookie
+ * @throws INVALID_OPTION for an id that is not valid Unicode
+ */
+const encodeCookieValue = (
+  name: string,
+  { id, after = '', issuedAt }: Pick<CookieValue, 'id'> & Pick<SerializeOptions, 'after' | 'issuedAt'>,
+  keys: SecretKeys | undefined,
+): string => {
+  if (!id.isWellFormed())
+    throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', { option: 'id' })
+  const encodedId = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
+  if (issuedAt === undefined) return after === '' ? encodedId : encodedId + SEPARATOR + after
+  const time = Math.floor(issuedAt).toString(36)
+  if (keys === undefined) return [encodedId, after, time].join(SEPARATOR)
+  const signature = sign(keys, PURPOSE, name, encodeURIComponent(id), after, time).toString('base64url')
+  return [encodedId, after, time, signature].join(SEPARATOR)
+}
+
+/** Returns undefined for a malformed value and, if keys are given, for one that lacks a required signature. */
+const decodeCookieValue = (
+  name: string,
+  text: string,
+  keys: SecretKeys | undefined,
+  isSpare = false,
+  acceptsUnsigned = false,
+): IssuedValue | undefined => {
+  const isEncoded = ENCODED_SEPARATOR.test(text)
+  const parsed = isEncoded ? undefined : parseFields(name, text, keys, isSpare, acceptsUnsigned)
+  // Retry with percent-decoding, unless the value is unsigned and its percent sign may belong to the id.
+  if (parsed !== undefined || !(isEncoded || (keys && !acceptsUnsigned && text.includes('%')))) return parsed
+  return parseFields(name, tryPercentDecode(text) ?? '', keys, isSpare, acceptsUnsigned)
+}
+
+const parseFields = (
+  name: string,
+  text: string,
+  keys: SecretKeys | undefined,
+  isSpare: boolean,
+  acceptsUnsigned: boolean,
+): IssuedValue | undefined => {
+  const isOldFormat = text.includes(OLD_SEPARATOR)
+  // The fields are id, after, time and signature. The older format has no time.
+  const [encodedId = '', after = '', ...trailingFields] = text.split(isOldFormat ? OLD_SEPARATOR : SEPARATOR)
+  const timeFields = isOldFormat ? [] : trailingFields.splice(0, 1)
+  const [signature = '', extraField] = trailingFields
+  const id = decodeId(encodedId)
+  if (id === undefined || extraField !== undefined || (after !== '' && !isPosition(after))) return undefined
+  if (id.endsWith(KEY_DEVICE_PREFIX, id.length - 1)) return undefined
+  if (!timeFields.every((time) => TIME.test(time))) return undefined
+  const signer = keys
+    ? signerOf(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields)
+    : 0
+  if (signer < 0 && !acceptsUnsigned) return undefined
+  if (signer > 0) oldKeyCookies.count++
+  return new IssuedValue(id, after, Number.parseInt(timeFields[0] ?? '0', 36), isSpare, signer !== 0)
+}
+
+/** Returns no bytes unless the Base64 is canonical, so that each signature has exactly one spelling. */
+const decodeMac = (text: string): Uint8Array => {
+  const mac = Buffer.from(text, 'base64url')
+  return mac.length === MAC_BYTES && mac.toString('base64url') === text ? mac : new Uint8Array()
+}
+
+const decodeId = (encodedId: string): string | undefined => {
+  if (encodedId === '' || encodedId.length > MAX_ENCODED_CHARS) return undefined
+  if (encodedId.length <= MAX_ID_CHARS && PLAIN_ID.test(encodedId)) return encodedId
+  const id = encodedId.startsWith(BASE64_PREFIX) ? fromBase64(encodedId.slice(1)) : undefined
+  if (id !== undefined) return id
+  const decoded = tryPercentDecode(encodedId)
+  return decoded !== undefined && decoded.length <= MAX_ID_CHARS && encodeURIComponent(decoded) === encodedId
+    ? decoded
+    : undefined
+}
+
+/** Decodes a Base64 id. Undefined unless it is canonical, since an id in the older format may also begin with `*`. */
+const fromBase64 = (text: string): string | undefined => {
+  const id = Buffer.from(text, 'base64url').toString()
+  const isCanonical =
+    id !== '' && !PLAIN_ID.test(id) && id.length <= MAX_ID_CHARS && Buffer.from(id).toString('base64url') === text
+  return isCanonical ? id : undefined
+}
+
+export const tryPercentDecode = (text: string): string | undefined => {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    return undefined
+  }
+}
+
+// Validates the combination of a session cookie's options, and warns about settings that are unsafe in production.
+
+const PREFIX = /^__(?:Host|Secure)-(?=.)/i
+
+interface CookieSettings extends Omit<CookieAttributes, 'isSecure'> {
+  readonly name: string
+  readonly url: string | undefined
+  readonly secure: boolean | undefined
+  readonly insecureLocalhost: boolean | undefined
+}
+
+/** How the cookie travels. Both `localhost`, for development, and `http`, as in an intranet, lack `Secure`. */
+type Transport = 'https' | 'localhost' | 'http'
+
+/** @throws INVALID_OPTION if the options contradict each other */
+const transportOf = ({ url, secure, insecureLocalhost }: CookieSettings): Transport => {
+  const isLocalUrl = url !== undefined && isHttpLocalhost(url)
+  if (url !== undefined && (insecureLocalhost ?? isLocalUrl) !== isLocalUrl)
+    refuseOption('insecureLocalhost', 'it contradicts url; leave one of them out. It is for http://localhost only')
+  if (insecureLocalhost || isLocalUrl) return 'localhost'
+  const protocol = url === undefined ? 'https:' : new URL(url).protocol
+  if (protocol === 'https:') return secure === false ? 'http' : 'https'
+  if (protocol !== 'http:') refuseOption('url', 'it is no address of a site; give an https:// or http:// address')
+  if (secure)
+    refuseOption(
+      'url',
+      'browsers accept a Secure cookie over HTTPS only; give an https:// address, or leave secure out',
+    )
+  return 'http'
+}
+
+/** Rejects combinations of attributes that browsers refuse. @throws INVALID_OPTION */
+const checkAttributeCombination = (
+  { name, domain, path, sameSite, partitioned, url }: CookieSettings,
+  transport: Transport,
+): void => {
+  // On localhost, the prefix is dropped, too, but the same options must work in production.
+  const isHostOnly = /^__Host-/i.test(name) && transport !== 'http'
+  if (domain !== undefined && transport === 'localhost')
+    refuseOption('domain', 'localhost has no domain; leave it out in development')
+  const advice = `leave it out, or name the cookie __Secure-${withoutPrefix(name)}. A new name logs all users out`
+  if (domain !== undefined && isHostOnly) refuseOption('domain', `a __Host- cookie has no domain; ${advice}`)
+  if (path !== '/' && isHostOnly) refuseOption('path', `a __Host- cookie has the path /; ${advice}`)
+  if (domain !== undefined && url !== undefined && !`.${new URL(url).hostname}`.endsWith(`.${domain.toLowerCase()}`))
+    refuseOption(
+      'domain',
+      'url is not within it, and browsers discard such a cookie. Leave the domain out, or give the address that sets the cookie as url, and list pages at other hosts in origins',
+    )
+  if (transport === 'https') return
+  const where = transport === 'http' ? 'over plain HTTP' : 'on http://localhost'
+  if (sameSite === 'none')
+    refuseOption('sameSite', `browsers accept SameSite=None with Secure only; give 'lax' or 'strict' ${where}`)
+  if (partitioned)
+    refuseOption('partitioned', `browsers accept a partitioned cookie with Secure only; leave it out ${where}`)
+}
+
+/** Removes `__Host-` or `__Secure-` from a cookie's name. */
+const withoutPrefix = (name: string): string => name.replace(PREFIX, '')
+
+/**
+ * True for plain HTTP on localhost. A request's own URL does not prove that, because a proxy can rewrite Host.
+ * @example isHttpLocalhost('http://127.0.0.1:3000') // true
+ * @internal
+ */
+export const isHttpLocalhost = (url: string): boolean => {
+  const { protocol, hostname } = new URL(url)
+  return protocol === 'http:' && /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname)
+}
+
+const warnInsecure = (name: string): void =>
+  warnOnce(
+    'SOJOURN_INSECURE_COOKIE',
+    `the session cookie ${name} goes over plain HTTP, so the network can read it and take sessions over. Give the https:// address of the app as url, and leave secure and insecureLocalhost out`,
+  )
+
+/** Adds the cookie's unsafe settings to the warning that is printed in production. */
+const reportUnsafeCookie = (cookie: Record<'isPlain' | 'isSigned' | 'acceptUnsigned', boolean>): void => {
+  if (cookie.isPlain)
+    reportUnsafe(
+      "The session cookie goes over plain HTTP. Give the app's https:// address as the cookie's url, and leave secure and insecureLocalhost out",
+    )
+  if (!cookie.isSigned)
+    reportUnsafe(
+      "The session cookie is not signed, so an id from a log opens its session. Give the region a secret, from which the middleware takes its cookieKeys. With a client or sessionCookie(), set the cookie's keys. To keep users logged in, also set the cookie's acceptUnsigned for your longest idle timeout",
+    )
+  else if (cookie.acceptUnsigned)
+    reportUnsafe(
+      'The session cookie needs no signature yet. Remove acceptUnsigned when all instances have signed for one idle timeout',
+    )
 }

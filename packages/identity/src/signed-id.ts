@@ -1,8 +1,8 @@
 /** Reads the signed cookies of express-session and @fastify/session, so that a migration logs nobody out. */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
 import { findCookieValues } from './cookie-header.js'
-import { tryPercentDecode } from './cookie-value.js'
 import { isValidMac, type SecretKeys } from './hmac.js'
+import { tryPercentDecode } from './session-cookie.js'
 
 /** The id, followed by an HMAC in Base64 without padding. express-session adds the prefix `s:`. */
 const SIGNED = /^(?:s:)?(.+)\.([\w+/]{43})$/

@@ -8,8 +8,7 @@ import {
   SojournError,
   type Value,
 } from '@sojourn/core/internal'
-import { pack, unpack } from '../frame.js'
-import { DATA_GRAMMAR } from '../plain.js'
+import { DATA_GRAMMAR, pack, unpack } from '../frame.js'
 
 /**
  * Most data is packed as it is. Data that msgpackr would alter (minus zero, strings that begin with a byte order mark,
