@@ -91,9 +91,9 @@ const PACKAGES = [
     path: 'packages/core/src/api',
     about: 'The limits of a replica, and the options of the calls of the session API',
     imports: [
-      "import type { Duration } from '../base/options/duration.js'",
+      "import type { Duration } from '../base/options/options.js'",
       "import type { EndReason } from '../crdt/record/lifetime.js'",
-      "import type { Level } from './quorum.js'",
+      "import type { Level } from './consistency.js'",
     ],
     tables: CALL_OPTIONS,
     complete: { Limits: LIMITS },
@@ -170,7 +170,7 @@ const PACKAGES = [
       "import type { FormerSessions } from './adoption/adoption.js'",
       "import type { LegacyStore } from './adoption/previous-store.js'",
       "import type { SessionsOption } from './store/opening.js'",
-      "import type { AuthOf, SubjectOf } from './saving/subject.js'",
+      "import type { AuthOf, SubjectOf } from './saving/logins.js'",
     ],
     tables: {
       UntypedMiddlewareOptions: MIDDLEWARE_OPTIONS,

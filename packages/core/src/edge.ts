@@ -6,17 +6,15 @@ export { addLineage, assignedFor } from './api/call-lineage.js'
 export { withCallChecks } from './api/call-mistakes.js'
 export { SUBJECT_RULE } from './api/call-options.js'
 export { CALLS, checkCall, isLogout } from './api/calls.js'
+export { includesWrite, isAboveLocal, MAX_PRIOR_READ_MS } from './api/consistency.js'
 export { deviceName } from './api/device-name.js'
 export { PARTIAL_SUFFIX } from './api/event-sink.js'
 export { LazySession } from './api/lazy-session.js'
 export { withNextId } from './api/next-id.js'
 export { ASK_PEERS_FOR_WRITE, isUnanswered } from './api/presented-id.js'
-export { isAboveLocal, MAX_PRIOR_READ_MS } from './api/quorum.js'
 export type { DataArgument, DeclaredData, StoredSessionOf, UpdateArgument } from './api/session.js'
 export { withTraces } from './api/tracing.js'
-export { includesWrite } from './api/write-position.js'
 export { messageOf, sessionNotFound } from './base/errors/errors.js'
-export { optionalDuration } from './base/options/duration.js'
 export {
   choiceRule,
   DURATION_RULE,
@@ -29,15 +27,15 @@ export {
   typedOption,
 } from './base/options/option-rules.js'
 export { group, limit, option, optional, settingsReader } from './base/options/option-table.js'
-export { checkOption, refuseOption } from './base/options/options.js'
+export { checkOption, optionalDuration, refuseOption } from './base/options/options.js'
 export { utf8Length } from './base/ports/platform.js'
 export { rejection } from './base/promises.js'
 export { applyEdit, checkData, editBetween, partRead } from './crdt/document/data-edit.js'
 export { hashData } from './crdt/document/data-hash.js'
 export { runDraft } from './crdt/document/draft-function.js'
 export { checkIncrement } from './crdt/document/increment.js'
-export { orderedFields, withOrderedFields } from './crdt/document/ordered-fields.js'
 export { checkPointer, childOf, pointerFault, pointerSet } from './crdt/document/pointer.js'
+export { orderedFields, withOrderedFields } from './crdt/document/save-order.js'
 export { arrayTokensOf, identifyAll, identifyArrays, identifyAt, tokensIn } from './crdt/document/token-lists.js'
 export {
   checkTopLevel,

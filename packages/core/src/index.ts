@@ -1,5 +1,6 @@
 /** The public API of `@sojourn/core`: session types, errors, limits and ports. */
 
+export type { Level } from './api/consistency.js'
 export type { CloudEvent, EventData, EventKind, EventSink, RejectedEvent, SinkContext } from './api/event-sink.js'
 export { DEFAULT_LIMITS, type Limits } from './api/limits.js'
 export type {
@@ -18,7 +19,6 @@ export type {
   WriteOptions,
 } from './api/options.generated.js'
 export { PROFILES, type Profile } from './api/profiles.js'
-export type { Level } from './api/quorum.js'
 export type { RequestHeaders } from './api/request-headers.js'
 export type {
   AnyData,
@@ -33,8 +33,8 @@ export type {
   Update,
 } from './api/session.js'
 export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './base/errors/errors.js'
-export type { Duration } from './base/options/duration.js'
 export type { Size } from './base/options/memory.js'
+export type { Duration } from './base/options/options.js'
 export type {
   Clock,
   Connection,

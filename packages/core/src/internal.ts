@@ -4,7 +4,6 @@
  * Only `crdt/document/` and `base/encoding/` are listed by name, because most of their exports are for each other.
  */
 
-export * from './api/at-once.js'
 export * from './api/call.js'
 export * from './api/call-context.js'
 export * from './api/call-fields.js'
@@ -12,18 +11,16 @@ export * from './api/call-labels.js'
 export * from './api/call-mistakes.js'
 export * from './api/call-options.js'
 export * from './api/calls.js'
+export * from './api/consistency.js'
 export * from './api/cookie-counts.js'
 export * from './api/event-sink.js'
-export * from './api/field-uses.js'
 export * from './api/ignored-arguments.js'
 export * from './api/lazy-session.js'
 export * from './api/lifetimes.js'
 export * from './api/limits.js'
 export * from './api/open-regions.js'
 export type * from './api/options.generated.js'
-export * from './api/pointers-rule.js'
 export * from './api/presented-id.js'
-export * from './api/quorum.js'
 export * from './api/recent-ends.js'
 export * from './api/request-headers.js'
 export type { PatchArgument } from './api/session.js'
@@ -32,22 +29,18 @@ export * from './api/sink-options.js'
 export * from './api/subject-use.js'
 export * from './api/tracing.js'
 export * from './api/write-id.js'
-export * from './api/write-position.js'
 export * from './base/build.js'
 export * from './base/cache.js'
-export { BLOCK_BYTES, ByteReader, ByteWriter } from './base/encoding/bytes.js'
-export { nibble } from './base/encoding/hex.js'
+export { BLOCK_BYTES, ByteReader, ByteWriter, nibble } from './base/encoding/bytes.js'
 export * from './base/errors/errors.js'
 export * from './base/errors/invariant.js'
 export * from './base/errors/unsafe-settings.js'
 export * from './base/errors/warning.js'
 export * from './base/errors/wording.js'
-export * from './base/options/duration.js'
 export * from './base/options/memory.js'
 export * from './base/options/option-rules.js'
 export * from './base/options/option-table.js'
 export * from './base/options/options.js'
-export * from './base/ports/async-context.js'
 export * from './base/ports/available-memory.js'
 export * from './base/ports/blame-clock.js'
 export * from './base/ports/open-files.js'
@@ -84,24 +77,22 @@ export type { Edit } from './crdt/document/edit.js'
 export { createDocument } from './crdt/document/encoded/creation.js'
 export { readView, viewAfterConversion } from './crdt/document/encoded/view-reader.js'
 export { type ActorProgress, EMPTY_FOLD, type FoldedDocument, MAX_MAP_DEPTH } from './crdt/document/fold.js'
-export {
-  copyIdentity,
-  elementIdOf,
-  elementIdsOf,
-  identifyElements,
-  isSameObject,
-  TOKEN_BYTES,
-  tokenFor,
-} from './crdt/document/identity.js'
 export { incrementEdits } from './crdt/document/increment.js'
 export {
   assignedBy,
+  copyIdentity,
+  elementIdOf,
+  elementIdsOf,
   type IsAssigned,
+  identifyElements,
   isContainer,
+  isSameObject,
   itemIdOf,
   type Lineage,
   matchElements,
   NEW,
+  TOKEN_BYTES,
+  tokenFor,
 } from './crdt/document/lineage.js'
 export { isMap, type LiveOp, MapNode, type Register, type Registers } from './crdt/document/live.js'
 export { type ChangeDelta, mutate } from './crdt/document/mutate.js'
@@ -114,6 +105,7 @@ export {
   MAX_POINTER_BYTES,
   type Pointer,
   type PointerSet,
+  pointersRule,
 } from './crdt/document/pointer.js'
 export {
   type CommitsSinceRead,

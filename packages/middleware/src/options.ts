@@ -33,7 +33,7 @@ import type { LegacyStore } from './adoption/previous-store.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
 import type { UntypedMiddlewareOptions } from './options.generated.js'
 import type { DropReason } from './saving/drops.js'
-import { type AuthOf, checkLogins, type SubjectOf } from './saving/subject.js'
+import { type AuthOf, checkLogins, type SubjectOf } from './saving/logins.js'
 import { SESSIONS_RULE } from './store/opening.js'
 
 export type { KeyValueOptions } from './options.generated.js'

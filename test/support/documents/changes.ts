@@ -1,8 +1,15 @@
 /** Generates random document changes of all kinds, for property tests. */
 import type * as A from '@automerge/automerge'
 import fc from 'fast-check'
-import type { Change, ChangeLimits, Op, OpId, Scalar } from '../../../packages/core/src/crdt/document/automerge/op.js'
-import { compareOpIds, isInteger } from '../../../packages/core/src/crdt/document/automerge/op.js'
+import {
+  type Change,
+  type ChangeLimits,
+  compareOpIds,
+  type Op,
+  type OpId,
+  type Scalar,
+} from '../../../packages/core/src/crdt/document/automerge/op.js'
+import { isInteger } from '../../../packages/core/src/crdt/document/value.js'
 
 export const LIMITS: ChangeLimits = {
   maxOps: 10_000,

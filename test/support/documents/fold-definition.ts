@@ -1,10 +1,21 @@
 /** The reference implementation: keeps the whole history of a document, and computes its state by definition. */
 import { createHash } from 'node:crypto'
-import type { ActorId, Change, ChangeDelta, FoldedDocument, LiveOp, Op, OpId, Scalar } from '@sojourn/core/internal'
-import { compareOpIds, decodeChange, MapNode } from '@sojourn/core/internal'
+import {
+  type ActorId,
+  type Change,
+  type ChangeDelta,
+  compareOpIds,
+  decodeChange,
+  type FoldedDocument,
+  type LiveOp,
+  MapNode,
+  type Op,
+  type OpId,
+  type Scalar,
+} from '@sojourn/core/internal'
 import type { ChangeHash } from '../../../packages/core/src/crdt/document/automerge/op.js'
-import { isInteger } from '../../../packages/core/src/crdt/document/automerge/op.js'
 import type { Head } from '../../../packages/core/src/crdt/document/fold.js'
+import { isInteger } from '../../../packages/core/src/crdt/document/value.js'
 import { CHANGE_LIMITS } from './worlds.js'
 
 export type History = ReadonlyMap<ChangeHash, ChangeDelta>

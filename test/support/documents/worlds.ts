@@ -2,17 +2,21 @@
  * Generates random sessions and histories, in which several authors edit a session and exchange their changes in every
  * supported way.
  */
-import type { ActorId, ChangeDelta, Data, FoldedDocument, Value } from '@sojourn/core/internal'
 import {
+  type ActorId,
+  type ChangeDelta,
+  type Data,
   decodeChange,
   diff,
   EMPTY_FOLD,
+  type FoldedDocument,
   incrementEdits,
   isPlainObject,
   isSojournError,
   materialize,
   mutableCopy,
   mutate,
+  type Value,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import type { ChangeHash, ChangeLimits } from '../../../packages/core/src/crdt/document/automerge/op.js'

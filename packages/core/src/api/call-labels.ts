@@ -1,6 +1,6 @@
 /** The labels that metrics and traces give an operation. They never contain text that a caller has chosen. */
 import type { Call } from './call.js'
-import type { Level } from './quorum.js'
+import type { Level } from './consistency.js'
 
 /** The consistency levels of calls that name none. */
 export interface DefaultLevels {

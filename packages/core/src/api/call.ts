@@ -3,7 +3,7 @@
  * wrappers handle all calls with one function instead of implementing every method.
  */
 
-import { rejection } from '../base/promises.js'
+import { type MaybePromise, rejection } from '../base/promises.js'
 import type { IsAssigned } from '../crdt/document/lineage.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
@@ -15,10 +15,11 @@ import type {
   EndSubjectOptions,
   ReadOptions,
   ReplaceOptions,
+  TouchOptions,
 } from './options.generated.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
-import type { AnyData, SessionApi } from './session.js'
+import type { AnyData, Session, SessionApi } from './session.js'
 import type { LockCalls } from './session-lock.js'
 
 /** The options of all calls. They are not validated until a replica or a client executes the call. */
@@ -121,6 +122,28 @@ export class Call {
     const refuse = () => rejection(error)
     return this.declaration.returns === 'list' ? { [Symbol.asyncIterator]: () => ({ next: refuse }) } : refuse()
   }
+}
+
+/**
+ * Variants of `get`, `touch` and `replace` that an implementation of the session API may offer to adapters.
+ * They return a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
+ * @internal
+ */
+export interface SyncSessionCalls {
+  /** @param isAborted returns true once the caller's request has gone. A read that has waited for long then fails */
+  getNow<T extends object = AnyData>(
+    id: string,
+    options?: ReadOptions,
+    isAborted?: () => boolean,
+  ): MaybePromise<Session<T> | undefined>
+  touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
+  /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
+  replaceNow<T extends object = AnyData>(
+    id: string,
+    next: T,
+    options?: ReplaceOptions,
+    isAssigned?: IsAssigned,
+  ): MaybePromise<Session<T>>
 }
 
 /** Executes a call. It may return a value or a promise, and may throw. */

@@ -14,8 +14,8 @@ import {
 } from '../base/options/option-rules.js'
 import { option, optional, required } from '../base/options/option-table.js'
 import type { OptionRule } from '../base/options/options.js'
+import { pointersRule } from '../crdt/document/pointer.js'
 import { EVENT_KINDS, type EventKind, type EventSink } from './event-sink.js'
-import { pointersRule } from './pointers-rule.js'
 
 export const RETENTION_RULE = longDurationRule(1_000, '90d')
 

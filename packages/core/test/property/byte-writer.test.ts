@@ -3,7 +3,7 @@ import { ByteWriter } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
-import { hexAt } from '../../src/base/encoding/hex.js'
+import { hexAt } from '../../src/base/encoding/bytes.js'
 
 const leb128 = (value: bigint, bound: bigint): number[] =>
   value < bound && value >= -bound

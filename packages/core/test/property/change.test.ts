@@ -18,7 +18,7 @@ import {
 import { runs } from '#support/runs.js'
 import { decodeChange, encodeChange } from '../../src/crdt/document/automerge/change.js'
 import type { Change, Op, OpId, Scalar } from '../../src/crdt/document/automerge/op.js'
-import { isInteger } from '../../src/crdt/document/automerge/op.js'
+import { isInteger } from '../../src/crdt/document/value.js'
 
 /** Converts to a plain Uint8Array, because our encoder may return a Buffer. */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes)

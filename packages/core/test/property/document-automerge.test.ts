@@ -1,7 +1,15 @@
 /** Automerge builds the same document as Sojourn from the same changes. */
 import * as A from '@automerge/automerge'
-import type { ChangeDelta, FoldedDocument, LiveOp, Registers, Scalar } from '@sojourn/core/internal'
-import { decodeChange, EMPTY_FOLD, isMap } from '@sojourn/core/internal'
+import {
+  type ChangeDelta,
+  decodeChange,
+  EMPTY_FOLD,
+  type FoldedDocument,
+  isMap,
+  type LiveOp,
+  type Registers,
+  type Scalar,
+} from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '#support/documents/worlds.js'

@@ -1,13 +1,18 @@
 /** Authors with different options for counters and atomic objects accept each other's writes and converge. */
-import type { ActorId, ChangeDelta, Data, Edit, FoldedDocument, Value } from '@sojourn/core/internal'
 import {
+  type ActorId,
+  type ChangeDelta,
+  type Data,
   decodeChange,
   diff,
+  type Edit,
   EMPTY_FOLD,
+  type FoldedDocument,
   incrementEdits,
   isSojournError,
   materialize,
   mutate,
+  type Value,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'

@@ -1,6 +1,16 @@
 /** A peer's edit of a list has the same outcome on the record's bytes as on the general path, even if it is forged. */
-import type { ChangeDelta, FoldedDocument, LiveRecord } from '@sojourn/core/internal'
-import { decodeChange, diff, encodeRecord, isSojournError, materialize, mutate, runDraft } from '@sojourn/core/internal'
+import {
+  type ChangeDelta,
+  decodeChange,
+  diff,
+  encodeRecord,
+  type FoldedDocument,
+  isSojournError,
+  type LiveRecord,
+  materialize,
+  mutate,
+  runDraft,
+} from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { anyHandler, anySession } from '#support/documents/handlers.js'

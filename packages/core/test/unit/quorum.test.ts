@@ -1,8 +1,15 @@
 /** How many regions a consistency level needs, and when a quorum is met. */
-import type { Level } from '@sojourn/core/internal'
-import { quorumUnmet, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
+import {
+  type Level,
+  quorumUnmet,
+  regionsNeeded,
+  startTally,
+  verdictOf,
+  withAnswer,
+  withFailure,
+} from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
-import type { QuorumVerdict } from '../../src/api/quorum.js'
+import type { QuorumVerdict } from '../../src/api/consistency.js'
 
 describe('consistency levels', () => {
   test.each<[Level, number, number]>([

@@ -16,7 +16,7 @@ import {
   storeIdleTimeoutMs,
   withContext,
 } from '@sojourn/core/internal'
-import { type LoginOptions, loginIn } from '../saving/subject.js'
+import { type LoginOptions, loginIn } from '../saving/logins.js'
 import { type DeviceLogin, endLogin } from '../store/device-logout.js'
 import { endSession, endVisitor, ignoring } from '../store/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'

@@ -25,8 +25,8 @@ import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
 import { mayHavePeers } from '../store/store-calls.js'
-import { setPurpose } from './cookie-purpose.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
+import { setPurpose } from './shared-caches.js'
 
 /** When a cookie ends: with the browser, with its session, or at a deadline in milliseconds since the epoch. */
 export type CookieEnd = 'browser' | 'session' | number

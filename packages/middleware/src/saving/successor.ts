@@ -7,8 +7,7 @@
 import { type Data, sameValue, withFields } from '@sojourn/core/internal'
 import { fieldOf, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import { getSession, type ResilientSessions, writesAllFields } from '../store/store-calls.js'
-import { userIn } from './login-change.js'
-import type { LoginOptions } from './subject.js'
+import { type LoginOptions, userIn } from './logins.js'
 
 /** The state in which a session is created. */
 export interface FirstState {

@@ -3,9 +3,8 @@
  * returns bytes as text so that assertions are readable.
  */
 import { createHash } from 'node:crypto'
-import type { ErrorCode, RowWrite, StorageEngine } from '@sojourn/core/internal'
-import { isSojournError } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage } from '../../../../packages/store/src/engines/complete.js'
+import { type ErrorCode, isSojournError, type RowWrite, type StorageEngine } from '@sojourn/core/internal'
+import { type CompleteStorage, completeStorage } from '../../../../packages/store/src/engines/wrappers.js'
 import { requireOrSkip } from './runner.js'
 
 /** An engine and an empty location, new for each test. */

@@ -21,7 +21,7 @@ import {
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
-import { type Change, compareOpIds, isInteger, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
+import { type Change, compareOpIds, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
 import { asOneValue, type Edit, type Increment, type ListEdit, type SetEdit } from './edit.js'
 import {
@@ -38,8 +38,8 @@ import {
   scopeOf,
 } from './field-slot.js'
 import { FoldDraft } from './fold-draft.js'
-import { elementIdOf, tokenOf } from './identity.js'
 import { checkIncrementable, notIncrementable } from './increment.js'
+import { elementIdOf, tokenOf } from './lineage.js'
 import { clampCount, formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
 import { childOf, keysOf, type Pointer, parentOf } from './pointer.js'
 import {
@@ -50,6 +50,7 @@ import {
   fromScalar,
   isArrayScalar,
   isContentMap,
+  isInteger,
   listTag,
   sameValue,
   type Value,

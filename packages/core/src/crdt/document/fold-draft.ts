@@ -5,8 +5,22 @@
  */
 import { isConversion, reconcileConversions, withArrayEmptied } from './arrays/conversion.js'
 import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
-import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from './live.js'
-import { formatOpId, indexIn, isCounter, isInitialOp, isMap, liveOp, MapNode, summarize } from './live.js'
+import {
+  formatOpId,
+  indexIn,
+  isCounter,
+  isInitialOp,
+  isMap,
+  type LiveMap,
+  type LiveOp,
+  liveOp,
+  MapNode,
+  type Register,
+  type Registers,
+  type SummaryMap,
+  summarize,
+  type ValueSummary,
+} from './live.js'
 
 /** A map that the search has found, or that the change has made. */
 interface DraftMap {

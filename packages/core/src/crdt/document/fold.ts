@@ -5,11 +5,20 @@
  * This file applies a change to a fold, and joins two folds. Both give one result in any order, so regions converge.
  */
 import { isConversion, reconcileConversions } from './arrays/conversion.js'
-import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
+import { type ActorId, type Change, type ChangeHash, compareOpIds, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
-import type { LiveOp, Register, Registers, SummaryMap } from './live.js'
-import { indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
-import { isListTag } from './value.js'
+import {
+  indexIn,
+  isMap,
+  type LiveOp,
+  liveOp,
+  MapNode,
+  type Register,
+  type Registers,
+  type SummaryMap,
+  TAG_KEY,
+} from './live.js'
+import { isInteger, isListTag } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
 export interface ActorProgress {

@@ -2,7 +2,7 @@
 import { type ErrorDetails, invalidOption, SojournError } from '../../base/errors/errors.js'
 import { formatValue } from '../../base/errors/wording.js'
 import { isBytes, isDate } from '../../base/ports/platform.js'
-import { isInteger, type Scalar } from './automerge/op.js'
+import type { Scalar } from './automerge/op.js'
 import type { Edit } from './edit.js'
 import { MAX_COUNT } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
@@ -11,6 +11,7 @@ import {
   type ContentOptions,
   type Data,
   fromScalar,
+  isInteger,
   isPlainObject,
   lengthFault,
   type Value,

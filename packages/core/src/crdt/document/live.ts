@@ -6,8 +6,8 @@
  * whether concurrently created maps merge: `{ tea: 1 }` and `{ cup: 1 }` do, but `{ id: 1 }` and `{ id: 2 }` do not.
  */
 import { sha256Of } from '../../base/ports/platform.js'
-import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
-import { isConverted, isListTag, isWholeData } from './value.js'
+import { type ActorId, compareOpIds, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
+import { isConverted, isInteger, isListTag, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
 export interface LiveOp extends OpId {

@@ -8,7 +8,7 @@ import { conversionOf, elementsOf, fitsList } from './arrays/list.js'
 import { elementsRead } from './arrays/list-order.js'
 import { Author, applyEditToData } from './author.js'
 import { encodeChange } from './automerge/change.js'
-import { type ActorId, type Change, isInteger, MAX_COUNTER, type OpId, type Scalar } from './automerge/op.js'
+import { type ActorId, type Change, MAX_COUNTER, type OpId, type Scalar } from './automerge/op.js'
 import type { ConflictSet } from './conflict.js'
 import type { Edit } from './edit.js'
 import {
@@ -22,10 +22,10 @@ import {
 } from './field-slot.js'
 import { counterCreationFor } from './first-increment.js'
 import { applyChange, type ChangeContext, type FoldedDocument, maxOpOf } from './fold.js'
-import { identityOf } from './identity.js'
+import { identityOf } from './lineage.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf, type Pointer } from './pointer.js'
-import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
+import { type Data, fromScalar, isArrayScalar, isInteger, type Value } from './value.js'
 
 /**
  * A change as it is sent to other regions: its bytes, and the context from which a receiver without history decides

@@ -1,6 +1,7 @@
 /** Parses, builds and validates JSON pointers (RFC 6901), by which edits and options name the fields of a session. */
 import { SojournError } from '../../base/errors/errors.js'
 import { formatValue } from '../../base/errors/wording.js'
+import type { OptionRule } from '../../base/options/options.js'
 import { utf8Length } from '../../base/ports/platform.js'
 
 /** `''` is the whole data, `/cart/items` a field two levels down. */
@@ -98,3 +99,30 @@ export const checkPointer = (pointer: string): Pointer => {
   if (fault) throw new SojournError('INVALID_DATA', `${formatValue(pointer)}: ${fault}`, { path: String(pointer) })
   return pointer
 }
+
+// The rule of the options that name fields, such as `merge`.
+
+/**
+ * Accepts an array of JSON pointers.
+ * @throws INVALID_DATA for an invalid one, like all calls that take a pointer
+ * @param acceptsRoot true if `''`, the whole session, is allowed
+ */
+export const pointersRule = (
+  example: string,
+  acceptsRoot = false,
+): OptionRule<readonly string[], readonly string[]> => ({
+  allowed: `an array of JSON pointers, such as ['${example}']`,
+  allowedText: `JSON pointers, such as ${example}, separated by commas`,
+  type: 'readonly string[]',
+  kind: 'list',
+  takes: (value, option) => {
+    if (!Array.isArray(value)) return false
+    const at = value.findIndex((pointer) => pointerFault(pointer) !== undefined && !(acceptsRoot && pointer === ''))
+    if (at < 0) return true
+    const pointer: unknown = value[at]
+    throw new SojournError('INVALID_DATA', `${option}[${at}]: ${pointerFault(pointer)}`, {
+      path: String(pointer),
+      option,
+    })
+  },
+})

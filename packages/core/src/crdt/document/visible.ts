@@ -6,7 +6,6 @@
 
 import { isConvertedList, listOf } from './arrays/conversion.js'
 import { compareOpIds, type Scalar } from './automerge/op.js'
-import type { LiveMap, LiveOp, Register, Registers } from './live.js'
 import {
   clampCount,
   compareLive,
@@ -16,8 +15,12 @@ import {
   isCounter,
   isList,
   isMap,
+  type LiveMap,
+  type LiveOp,
   latestTimeIn,
   liveValue,
+  type Register,
+  type Registers,
   sumOfIncrements,
   winnerOf,
 } from './live.js'

@@ -3,8 +3,7 @@
  * a cache, it takes an eighth of the memory of a decoded one.
  */
 
-import type { ByteReader } from '../../base/encoding/bytes.js'
-import { WORD_DIGITS, wordOf } from '../../base/encoding/hex.js'
+import { type ByteReader, WORD_DIGITS, wordOf } from '../../base/encoding/bytes.js'
 import { checkDocument, decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
 import type { FoldedDocument, Frontier } from '../document/fold.js'
 import { decodeParts, sliceEncodedParts } from './codec.js'

@@ -6,8 +6,7 @@
  * and merge the results.
  */
 
-import { ByteWriter } from '../../base/encoding/bytes.js'
-import { nibble } from '../../base/encoding/hex.js'
+import { ByteWriter, nibble } from '../../base/encoding/bytes.js'
 import { KEY_BYTES, type SecretHash } from './session-id.js'
 
 /**

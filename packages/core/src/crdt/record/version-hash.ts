@@ -1,7 +1,7 @@
 /** A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ. */
 
 import { hash } from 'node:crypto'
-import { WORD_DIGITS, wordAt, wordOf } from '../../base/encoding/hex.js'
+import { WORD_DIGITS, wordAt, wordOf } from '../../base/encoding/bytes.js'
 import { visitHeadWords } from './compact-record.js'
 import { cutoffText } from './cutoff.js'
 import type { Identity } from './identity.js'

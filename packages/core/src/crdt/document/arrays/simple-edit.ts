@@ -4,10 +4,9 @@
  * because merging it could give a result that no order of the requests would give.
  */
 
-import { isInteger } from '../automerge/op.js'
 import { isContainer, NEW, type Origins } from '../lineage.js'
 import { childOf, type Pointer, type PointerSet } from '../pointer.js'
-import { sameValue } from '../value.js'
+import { isInteger, sameValue } from '../value.js'
 
 /** The fields that options declare as merging. A change to one of them does not count as a change of its item. */
 interface MergingFields {

@@ -62,9 +62,6 @@ export interface Change {
 /** The time of a change that has none. */
 export const NO_TIME = 0
 
-/** True for numbers that are stored as counters (see {@link Scalar}). */
-export const isInteger = (value: unknown): value is number => Number.isSafeInteger(value) && !Object.is(value, -0)
-
 /** The order of operation ids in Automerge: by counter, then by actor. */
 export const compareOpIds = (a: OpId, b: OpId): number =>
   a.counter - b.counter || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0)

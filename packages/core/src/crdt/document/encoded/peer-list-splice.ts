@@ -13,11 +13,10 @@ import { type Change, type ChangeHash, NO_TIME, type Op, type OpId } from '../au
 import { type ChangeContext, MAX_MAP_DEPTH } from '../fold.js'
 import { TAG_KEY } from '../live.js'
 import type { Content } from '../value.js'
-import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
+import { NOT_IN_PLACE, orGiveUp } from './codec.js'
 import { TYPE_CODE } from './layout.js'
 import { EncodedMap, type EncodedOp, ListChange, MAX_CHANGED_ITEMS, readOp } from './list-change.js'
-import { followsAllHeads, type Preamble, readPreamble, splice } from './splice.js'
-import { isAscii } from './targets.js'
+import { followsAllHeads, isAscii, type Preamble, readPreamble, splice } from './splice.js'
 
 /** The deepest nesting of a list, and of the maps in a new value. With the element, they stay within the limit. */
 const MAX_NESTED_MAPS = MAX_MAP_DEPTH / 2 - 1
