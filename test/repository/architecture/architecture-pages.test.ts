@@ -1,16 +1,12 @@
-/** The files and folders that the pages named ARCHITECTURE.md point to. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+/** The files and folders that ARCHITECTURE.md points to. */
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ROOT } from '#support/sources.js'
 
-const TOP_PAGE = 'ARCHITECTURE.md'
+const PAGE = 'ARCHITECTURE.md'
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const exists = (path: string): boolean => existsSync(join(ROOT, path))
-
-const PACKAGE_PAGES = readdirSync(join(ROOT, 'packages'))
-  .map((name) => `packages/${name}/${TOP_PAGE}`)
-  .filter(exists)
 
 /** Import specifiers such as `sojourn/express`, which look like paths. */
 const ENTRY_POINTS = Object.keys(JSON.parse(read('packages/sojourn/package.json')).exports).map((name) =>
@@ -31,11 +27,10 @@ const pathsIn = (text: string): string[] => {
 /** Turns `store/journal/` into `packages/store/src/journal/`. */
 const inSources = (path: string): string => path.replace(/^(?:packages\/)?([^/]+)\//, 'packages/$1/src/')
 
-/** A path starts at the repository, at the name of a package, or at the sources of the page's own package. */
-const leadsSomewhere = (page: string, path: string): boolean =>
-  [path, inSources(path), join(dirname(page), 'src', path)].some(exists)
+/** A path starts at the repository, or at the name of a package. */
+const leadsSomewhere = (path: string): boolean => [path, inSources(path)].some(exists)
 
-/** Returns the folders of the indented tree on the top page, each joined with those above it. */
+/** Returns the folders of the indented tree on the page, each joined with those above it. */
 const foldersInTree = (text: string): string[] => {
   const tree = text.match(PICTURE)!.find((picture) => picture.includes('\npackages/\n'))!
   const parents: string[] = []
@@ -45,14 +40,14 @@ const foldersInTree = (text: string): string[] => {
   })
 }
 
-describe('[ARCH-9] the pages about the architecture', () => {
-  it.each([TOP_PAGE, ...PACKAGE_PAGES])('every file and folder that %s names exists', (page) => {
-    const paths = pathsIn(read(page))
+describe('[ARCH-9] ARCHITECTURE.md', () => {
+  it('every file and folder that it names exists', () => {
+    const paths = pathsIn(read(PAGE))
     expect(paths).not.toEqual([])
-    expect(paths.filter((path) => !leadsSomewhere(page, path))).toEqual([])
+    expect(paths.filter((path) => !leadsSomewhere(path))).toEqual([])
   })
 
   it('every folder in the tree of packages exists', () => {
-    expect(foldersInTree(read(TOP_PAGE)).filter((folder) => !leadsSomewhere(TOP_PAGE, folder))).toEqual([])
+    expect(foldersInTree(read(PAGE)).filter((folder) => !leadsSomewhere(folder))).toEqual([])
   })
 })
