@@ -20,12 +20,12 @@ import {
 } from '@sojourn/core/internal'
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore, Key } from './entry.js'
-import { KeyGenerations, type KeySessions } from './generations.js'
 import { type Matcher, matchAnyOf } from './glob.js'
 import { Listing } from './listing.js'
 import { createLockStore } from './locks.js'
 import type { AskKeyOwner } from './owners.js'
 import { KeyReads } from './reads.js'
+import { type KeySessions, SessionsOfKeys } from './sessions-of-keys.js'
 
 export interface KeyspaceOptions {
   readonly sessions: KeySessions & { readonly limits: { readonly maxTimeoutMs: number } }
@@ -52,7 +52,7 @@ export class Keyspace {
   readonly onDropped: () => void
   readonly lifetimes: Lifetimes
   readonly keyOrder = new KeyOrder()
-  readonly generations: KeyGenerations
+  readonly sessionsOfKeys: SessionsOfKeys
   readonly reads: KeyReads
   readonly listing: Listing
   readonly locks: EntryStore
@@ -74,7 +74,7 @@ export class Keyspace {
     this.reads = new KeyReads(settings, clock)
     this.listing = new Listing(sessions, settings)
     this.locks = createLockStore(ask, settings.maxLocks)
-    this.generations = new KeyGenerations(sessions, {
+    this.sessionsOfKeys = new SessionsOfKeys(sessions, {
       askOwner: ask,
       clock,
       locks: this.locks,

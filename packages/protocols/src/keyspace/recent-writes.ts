@@ -20,13 +20,13 @@ export class RecentWrites {
 
   /** Waits until `peerCount` regions have the writes. Returns that number, or a lower one after the timeout. */
   async waitForReplication(peerCount: number, timeoutMs: number): Promise<number> {
-    const { sessions, generations } = this.#keyspace
+    const { sessions, sessionsOfKeys } = this.#keyspace
     // The quorum counts this region too.
     const options: WriteOptions = { write: peerCount + 1, timeout: `${timeoutMs}ms` }
     const peerCounts = [...new Set(this.#sessionIds)].map(async (id) => {
       try {
         // A call that changes nothing still waits for the quorum of its session's last commit.
-        if (await generations.hasEnded(sessionKey(id))) await sessions.end(id, options)
+        if (await sessionsOfKeys.hasEnded(sessionKey(id))) await sessions.end(id, options)
         else await sessions.update(id, {}, { ...options, touch: false })
       } catch (error) {
         if (isSojournError(error, 'QUORUM_UNMET')) return error.got! - 1

@@ -32,10 +32,10 @@ import {
   type KeyWrite,
   type LookupPurpose,
 } from './entry.js'
-import type { KeySession } from './generations.js'
 import type { Keyspace } from './keyspace.js'
 import type { ConnectionReads } from './reads.js'
 import type { RecentWrites } from './recent-writes.js'
+import type { KeySession } from './sessions-of-keys.js'
 import { type ByteString, decodeValue, type Hash, type StoredKey, toStored } from './values.js'
 
 /** Thrown to abort an update, and always caught within this file. */
@@ -106,8 +106,8 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
-    const { generations, reads, lifetimes } = this.#keyspace
-    return andThen(purpose === 'change' ? generations.find(key) : generations.findForRead(key), (session) => {
+    const { sessionsOfKeys, reads, lifetimes } = this.#keyspace
+    return andThen(purpose === 'change' ? sessionsOfKeys.find(key) : sessionsOfKeys.findForRead(key), (session) => {
       const entry = session && new SessionEntry(session, lifetimes)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)
@@ -118,14 +118,14 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   apply(key: Key, entry: SessionEntry | undefined, change: KeyChange): MaybePromise<boolean> {
     if (change.kind === 'delete') return this.#delete(key, entry)
     if (change.kind === 'expire') return this.#renew(entry!, change.ttlMs)
-    const { reads, generations } = this.#keyspace
+    const { reads, sessionsOfKeys } = this.#keyspace
     const read = reads.lastRead(this.#connectionReads, key.id)
     if (read === undefined) return this.#set(key, entry, change, undefined)
     const { handle, fields } = read
     read.fields = undefined
     if (handle === entry?.handle) return this.#set(key, entry, change, change.isWhole ? undefined : fields)
     // The connection read a different session of this key. If that one was deleted, the write is late.
-    return andThen(change.kind === 'save' && generations.wasDeleted(handle), (isLate) => {
+    return andThen(change.kind === 'save' && sessionsOfKeys.wasDeleted(handle), (isLate) => {
       if (isLate) return this.#dropLateWrite()
       reads.observeSession(this.#connectionReads, key.id, undefined)
       return this.#set(key, entry, change, undefined)
@@ -174,7 +174,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   async #delete(key: Key, entry: SessionEntry | undefined): Promise<boolean> {
-    const wasLive = await this.#keyspace.generations.end(key)
+    const wasLive = await this.#keyspace.sessionsOfKeys.end(key)
     this.#keyspace.reads.observeSession(this.#connectionReads, key.id, undefined)
     this.#recentWrites.add(entry?.session.id ?? key.id)
     return wasLive || entry === undefined
@@ -188,7 +188,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
 
   /** Handles a session that vanished during a write. If it merely expired, returns false so the write is retried. */
   async #dropIfDeleted({ handle }: KeyEntry): Promise<boolean> {
-    return (await this.#keyspace.generations.wasDeleted(handle)) && this.#dropLateWrite()
+    return (await this.#keyspace.sessionsOfKeys.wasDeleted(handle)) && this.#dropLateWrite()
   }
 
   #recordWrite({ id }: KeySession): true {
@@ -221,7 +221,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   }
 
   async #create(key: Key, next: StoredKey, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
-    const created = await this.#keyspace.generations.create(key, next, this.#toIdleTimeout(ttlMs))
+    const created = await this.#keyspace.sessionsOfKeys.create(key, next, this.#toIdleTimeout(ttlMs))
     if (created === 'live') return false
     if (created !== 'ended') return this.#recordWrite(created)
     if (kind === 'save') return this.#dropLateWrite()

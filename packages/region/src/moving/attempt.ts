@@ -86,8 +86,8 @@ export class SwitchAttempt {
       if (failure) throw (failure as PromiseRejectedResult).reason
       if (this.isOver) throw ATTEMPT_OVER_ERROR
     }
-    const successorNumbers = copies.flatMap(({ successors }) => [...successors.keys()])
-    await checkLeases(target, successorNumbers)
+    const childShardNumbers = copies.flatMap(({ childShards }) => [...childShards.keys()])
+    await checkLeases(target, childShardNumbers)
     await forEachCopy(({ copier }) => copier.step())
     if (!copies.every(({ source }) => source.isOpen))
       throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')

@@ -1,9 +1,9 @@
 /**
- * Copies this process's shards to a move's new location. Each shard has one *successor* there, or several after a
+ * Copies this process's shards to a move's new location. Each shard has one *child shard* there, or several after a
  * split.
  *
  * Stopping a shard for its whole copy would make calls wait for minutes. So the shards keep serving, while one loop
- * fills the successors in *rounds*, a step for each shard. It then keeps them current, and leaves only the last few
+ * fills the child shards in *rounds*, a step for each shard. It then keeps them current, and leaves only the last few
  * changes to the switch (`attempt.ts`).
  */
 import {
@@ -20,7 +20,7 @@ import { wipe } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { ReservedShard } from '../shards/shard-state.js'
-import { successorsOf } from '../shards/shares.js'
+import { childShardsOf } from '../shards/shares.js'
 import { MoveMetadata } from './move-metadata.js'
 import { RetryState } from './retry-state.js'
 import { withStorage } from './storage-visits.js'
@@ -44,8 +44,8 @@ const cancellationCheck = (task: Task, source: OwnShard) => (): void => {
 export interface Copy {
   readonly source: OwnShard
   readonly copier: ShardCopy
-  /** The storages of the shard's successors, by their shard numbers. */
-  readonly successors: ReadonlyMap<number, OpenedStorage>
+  /** The storages of the shard's child shards, by their shard numbers. */
+  readonly childShards: ReadonlyMap<number, OpenedStorage>
   /** True if the last step left no record to copy. */
   hasCaughtUp: boolean
 }
@@ -133,28 +133,28 @@ export class Copies {
   }
 
   /**
-   * Takes the leases of a shard's successors, and begins to fill them. Returns undefined while the shard's previous
+   * Takes the leases of a shard's child shards, and begins to fill them. Returns undefined while the shard's previous
    * owner still has one of those leases.
    */
   async #startCopy(source: OwnShard): Promise<Copy | undefined> {
     const { current, replicaOptions } = this.context
     const { storage, destination } = this.target
     await eraseAbandonedSplit(this.context, this.#task, source, destination.isSplit ? destination.shards : undefined)
-    const numbers = successorsOf(source.number, current.shards.count, destination.shards)
-    const successors = await openAll(storage, numbers)
-    if (successors === undefined) return undefined
+    const numbers = childShardsOf(source.number, current.shards.count, destination.shards)
+    const childShards = await openAll(storage, numbers)
+    if (childShards === undefined) return undefined
     try {
-      // Returns the index of a key's successor. Usually the key's hash names one of them. But the records of a user's
+      // Returns the index of a key's child shard. Usually the key's hash names one of them. But the records of a user's
       // logout everywhere, and of an identity provider's session, are stored whatever their hash, so the modulo is
-      // needed to keep them among this shard's successors.
+      // needed to keep them among this shard's child shards.
       const placeOf = (key: string) => shardOf(key, destination.shards) % numbers.length
       const check = cancellationCheck(this.#task, source)
-      const options = { storages: [...successors.values()], placeOf, encryption: replicaOptions().encryption, check }
+      const options = { storages: [...childShards.values()], placeOf, encryption: replicaOptions().encryption, check }
       const copier = await ShardCopy.begin(source.replica.runtime, options)
-      this.#copies.set(source, { source, successors, copier, hasCaughtUp: false })
+      this.#copies.set(source, { source, childShards, copier, hasCaughtUp: false })
       return this.#copies.get(source)
     } finally {
-      if (!this.#copies.has(source)) await closeAll(successors.values())
+      if (!this.#copies.has(source)) await closeAll(childShards.values())
     }
   }
 
@@ -175,10 +175,10 @@ export class Copies {
     )
   }
 
-  async #drop({ source, copier, successors }: Copy): Promise<void> {
+  async #drop({ source, copier, childShards }: Copy): Promise<void> {
     this.#copies.delete(source)
     copier.close()
-    await closeAll(successors.values())
+    await closeAll(childShards.values())
   }
 
   /** Drops all copies, which then start again. Call it inside {@link betweenRounds}. */
@@ -187,14 +187,14 @@ export class Copies {
   }
 
   /**
-   * Stops copying, and returns the successors for this process to run. They keep their leases and their indexes, so
+   * Stops copying, and returns the child shards for this process to run. They keep their leases and their indexes, so
    * they open without a scan. Call it inside {@link betweenRounds}.
    */
   handOver(): Map<number, ReservedShard> {
     const reservedShards = new Map<number, ReservedShard>()
-    for (const { source, copier, successors } of this.#copies.values())
-      for (const [position, [number, shardStorage]] of [...successors].entries()) {
-        const { index } = copier.successors[position]!
+    for (const { source, copier, childShards } of this.#copies.values())
+      for (const [position, [number, shardStorage]] of [...childShards].entries()) {
+        const { index } = copier.childShards[position]!
         // Leave `isEmptied` out. It described the storage at its opening, and the storage is filled now.
         const { journal, rows, place } = shardStorage
         const storage = { journal, rows, place, close: () => shardStorage.close() }
@@ -212,21 +212,21 @@ export class Copies {
 }
 
 /** Closes the storages of shards. It ignores errors, because a lease that cannot be released expires. */
-export const closeAll = (successors: Iterable<OpenedStorage>): Promise<unknown> =>
-  allSettled([...successors].map((shardStorage) => shardStorage.close()))
+export const closeAll = (childShards: Iterable<OpenedStorage>): Promise<unknown> =>
+  allSettled([...childShards].map((shardStorage) => shardStorage.close()))
 
 /** Takes the leases of all given shards, or none: it returns undefined if another process has one of them. */
 const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
-  const successors = new Map<number, OpenedStorage>()
+  const childShards = new Map<number, OpenedStorage>()
   try {
     for (const number of numbers) {
       const shardStorage = await storage.open(number)
       if (shardStorage === undefined) return undefined
-      successors.set(number, shardStorage)
+      childShards.set(number, shardStorage)
     }
-    return successors
+    return childShards
   } finally {
-    if (successors.size < numbers.length) await closeAll(successors.values())
+    if (childShards.size < numbers.length) await closeAll(childShards.values())
   }
 }
 
@@ -258,20 +258,20 @@ export const eraseAbandonedSplit = async (
   const recordedCount = Number((await shards.storage.notes?.read(metadataKey)) ?? 0)
   if (recordedCount === (newShardCount ?? 0)) return
   const location = recordedCount > shards.count ? located.location.split?.(recordedCount) : undefined
-  const eraseSuccessors = async (storage: SharedStorage): Promise<boolean> => {
-    const successors = await openAll(storage, successorsOf(source.number, shards.count, recordedCount))
-    if (successors === undefined) return false
+  const eraseChildShards = async (storage: SharedStorage): Promise<boolean> => {
+    const childShards = await openAll(storage, childShardsOf(source.number, shards.count, recordedCount))
+    if (childShards === undefined) return false
     try {
-      // A process that wakes up late must not erase successors that are in use by now.
+      // A process that wakes up late must not erase child shards that are in use by now.
       await proveOwnership(source.replica.runtime)
       if ((await new MoveMetadata(storage).readAll()).arrivedBy) return false
-      for (const shardStorage of successors.values()) await eraseShard(shardStorage, cancellationCheck(task, source))
+      for (const shardStorage of childShards.values()) await eraseShard(shardStorage, cancellationCheck(task, source))
       return true
     } finally {
-      await closeAll(successors.values())
+      await closeAll(childShards.values())
     }
   }
-  if (location && (await location.exists()) && !(await withStorage(context.settings, location, eraseSuccessors)))
+  if (location && (await location.exists()) && !(await withStorage(context.settings, location, eraseChildShards)))
     throw new SojournError('STORE_LOCKED', `another process still has the copy for ${recordedCount} shards`)
   await shards.storage.notes?.write(metadataKey, newShardCount?.toString())
 }

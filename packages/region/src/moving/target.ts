@@ -6,7 +6,7 @@
  * process serves a half-filled copy.
  */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
-import { Successor } from '@sojourn/store'
+import { ChildShard } from '@sojourn/store'
 import type { Membership, RegionContext } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import { RESTORED_KEY } from '../restored-region.js'
@@ -58,7 +58,7 @@ const reserveShards = async (storage: SharedStorage, { settings, replicaOptions 
   for (let shard = 0; shard < storage.shards; shard++) {
     const shardStorage = await storage.open(shard)
     const options = { ...settings, encryption: replicaOptions().encryption }
-    if (shardStorage) await Successor.reserve(shardStorage, options).finally(() => shardStorage.close())
+    if (shardStorage) await ChildShard.reserve(shardStorage, options).finally(() => shardStorage.close())
   }
 }
 

@@ -77,14 +77,14 @@ export const separationOf = <Other extends OtherProcess>(view: SeparationView<Ot
     const apart = owners.filter(({ isCallable }) => !isCallable)
     return { apart, mustYield: apart.length > 0 }
   }
-  const successors = betterConnected(view).filter(canSucceed)
+  const nextOwners = betterConnected(view).filter(canSucceed)
   if (!hasShards) {
     // Without owners, the processes that will take the free shards stand in for them.
     const needed = owners.length > 0 || isReady ? owners : others.filter((one) => one.mayBeReady && canSucceed(one))
-    const apart = [...needed.filter(({ isMutual }) => !isMutual), ...successors]
+    const apart = [...needed.filter(({ isMutual }) => !isMutual), ...nextOwners]
     return { apart, mustYield: apart.length > 0 }
   }
-  if (successors.length > 0) return { apart: successors, mustYield: true }
+  if (nextOwners.length > 0) return { apart: nextOwners, mustYield: true }
   // Only a long failure counts here, because it is expensive to yield shards.
   const apart = owners.filter(({ apartLeases }) => apartLeases >= CUT_OFF_LEASES)
   const ownSide = 1 + owners.length - apart.length

@@ -46,7 +46,7 @@ export const planHandovers = (
   const freeState = (shard: number) => states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
   if (wants === 'fewer') {
     const unwanted = freeShards.filter((shard) => now - freeState(shard).since >= UNWANTED_MS)
-    // Shards leave only as fast as the successor opens them, because nobody serves a free one.
+    // Shards leave only as fast as the child shard opens them, because nobody serves a free one.
     const count = shardsIn('paused').length > 0 ? 0 : Math.max(0, capacity - freeShards.length)
     return { take: unwanted.slice(0, capacity), give: ownShards.slice(0, count) }
   }
@@ -135,7 +135,7 @@ export class HandoverBackoff {
 }
 
 /** Returns the shards that replace a shard after a split. From 4 to 16 shards, shard 1 becomes 4, 5, 6 and 7. */
-export const successorsOf = (shard: number, oldCount: number, newCount: number): number[] =>
+export const childShardsOf = (shard: number, oldCount: number, newCount: number): number[] =>
   Array.from({ length: newCount / oldCount }, (_, offset) => (shard * newCount) / oldCount + offset)
 
 /** The caches and buffers that every replica fills, each with the minimum that a replica needs. */

@@ -31,7 +31,7 @@ describe.each(['directory', 'db'])('[PROC-22] a process that drains, in a %s', (
     expect([await write(first.region), first.faults]).toEqual([[], []])
   })
 
-  it('takes the shards back if its successor leaves', async () => {
+  it('takes the shards back if the next owner leaves', async () => {
     const { world, first, addSecond, write } = await startSharedRegion({ location })
     const second = await addSecond()
     first.region.drain()

@@ -91,14 +91,14 @@ it.each([
 it('[FLEET-8] reads wait for a shard that opens slowly, without polling the database', async () => {
   const { world, owner, caller } = await openPair()
   const { id } = await caller.region.create({ n: 1 })
-  const { region: successor } = await world.open('eu-3', owner.options)
+  const { region: nextOwner } = await world.open('eu-3', owner.options)
   await world.after(7_000)
-  const open = successor.storage.open.bind(successor.storage)
-  const opening = vi.spyOn(successor.storage, 'open')
+  const open = nextOwner.storage.open.bind(nextOwner.storage)
+  const opening = vi.spyOn(nextOwner.storage, 'open')
   opening.mockImplementation((shard) => open(shard).finally(() => world.after(900)))
   owner.region.drain()
   await world.until(() => opening.mock.calls.length > 0)
-  const readers = [caller.region, successor]
+  const readers = [caller.region, nextOwner]
   const renewals = readers.map(({ storage }) => vi.spyOn(storage, 'renew'))
   const sessions = await Promise.all(readers.map((region) => region.get(id)))
   expect(sessions.map((session) => session?.data)).toEqual([{ n: 1 }, { n: 1 }])

@@ -1,13 +1,13 @@
 /**
- * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 52).
+ * Copies a shard's retained events to its *child shards*, the shards that replace it after a move or split (ADR 52).
  * Events are stored in the annotations of journal entries, and an entry without an annotation is a *gap*: events are
  * missing there.
  *
- * Many source entries become one entry of a successor, so the positions of the readers (sinks and the replay history)
- * are translated. If a successor's entries 2 and 3 cover the source through 40 and 90, position 55 becomes 2.
+ * Many source entries become one entry of a child shard, so the positions of the readers (sinks and the replay history)
+ * are translated. If a child shard's entries 2 and 3 cover the source through 40 and 90, position 55 becomes 2.
  */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
-import type { AnnotatedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
+import type { AnnotatedEntry, ChildShard, ReaderPositions, RecordStore } from '@sojourn/store'
 import { decodeEvents, writeEvent } from '../outbox/event-codec.js'
 import { renumberEntries } from '../outbox/journal-position.js'
 
@@ -18,13 +18,13 @@ const BATCHES_PER_STEP = 16
 /** The share of its entries that each journal drops, oldest first, when together they exceed the size limit. */
 const DROP_SHARE = 1 / 16
 
-interface SuccessorJournal {
-  readonly successor: Successor
-  /** The number of the successor's entry that precedes the first one in {@link sourceEntries}. */
+interface ChildShardJournal {
+  readonly childShard: ChildShard
+  /** The number of the child shard's entry that precedes the first one in {@link sourceEntries}. */
   base: number
   /** For each entry after `base`, the last entry of the source journal that it covers. */
   readonly sourceEntries: number[]
-  /** The successor's journal has dropped its entries through this number. */
+  /** The child shard's journal has dropped its entries through this number. */
   droppedThrough: number
   /** The encoded events for the next entry. */
   readonly events: ByteWriter
@@ -32,19 +32,19 @@ interface SuccessorJournal {
 
 export interface EventCopyOptions {
   readonly store: RecordStore
-  readonly successors: readonly Successor[]
-  readonly successorOf: (key: SessionKey) => Successor
-  /** The size limit of all the successors' journals together. */
+  readonly childShards: readonly ChildShard[]
+  readonly childShardOf: (key: SessionKey) => ChildShard
+  /** The size limit of all the child shards' journals together. */
   readonly maxBytes: number
 }
 
-/** Counts the successor's entries that cover nothing after the source's `entry`. */
+/** Counts the child shard's entries that cover nothing after the source's `entry`. */
 const countThrough = (sourceEntries: readonly number[], entry: number): number =>
   sourceEntries.findLastIndex((last) => last <= entry) + 1
 
 export class EventCopy {
   readonly #options: EventCopyOptions
-  readonly #targets: ReadonlyMap<Successor, SuccessorJournal>
+  readonly #targets: ReadonlyMap<ChildShard, ChildShardJournal>
   /** The last source entry that was read. Undefined until a step finds a reader that needs events. */
   #readThrough: number | undefined
   /** The entries that were read since the last append. `since` is the time of the first one. */
@@ -54,14 +54,14 @@ export class EventCopy {
 
   constructor(options: EventCopyOptions) {
     this.#options = options
-    const targetOf = (successor: Successor): SuccessorJournal => ({
-      successor,
+    const targetOf = (childShard: ChildShard): ChildShardJournal => ({
+      childShard,
       base: 0,
       sourceEntries: [],
       droppedThrough: 0,
       events: new ByteWriter(),
     })
-    this.#targets = new Map(options.successors.map((successor) => [successor, targetOf(successor)]))
+    this.#targets = new Map(options.childShards.map((childShard) => [childShard, targetOf(childShard)]))
   }
 
   /** Copies the next entries. Returns true at the end of the journal. @throws STORE_FAILED, STORE_FENCED */
@@ -90,9 +90,9 @@ export class EventCopy {
   /** Starts each journal with an entry without events, followed by a gap if older events are no longer retained. */
   async #initializeJournals(slowestPosition: number): Promise<void> {
     await this.#forEachTarget(async (target) => {
-      await target.successor.appendAnnotation({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
-      if (slowestPosition > 1) await target.successor.appendAnnotation(undefined)
-      target.base = target.successor.journal.head
+      await target.childShard.appendAnnotation({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
+      if (slowestPosition > 1) await target.childShard.appendAnnotation(undefined)
+      target.base = target.childShard.journal.head
     })
     this.#readThrough = slowestPosition
   }
@@ -115,14 +115,14 @@ export class EventCopy {
     this.#batch.bytes += bytes.length
     for (const event of decodeEvents(bytes)) {
       event.time ??= time
-      writeEvent(this.#targets.get(this.#options.successorOf(event.key))!.events, event)
+      writeEvent(this.#targets.get(this.#options.childShardOf(event.key))!.events, event)
     }
   }
 
   async #copyGap(number: number): Promise<void> {
-    await this.#forEachTarget(async ({ successor, sourceEntries }) => {
+    await this.#forEachTarget(async ({ childShard, sourceEntries }) => {
       if (this.#isInGap && sourceEntries.length > 0) sourceEntries.pop()
-      else await successor.appendAnnotation(undefined)
+      else await childShard.appendAnnotation(undefined)
       sourceEntries.push(number)
     })
     this.#isInGap = true
@@ -134,39 +134,39 @@ export class EventCopy {
     const { time, sequence } = this.#batch
     this.#batch = undefined
     this.#isInGap = false
-    await this.#forEachTarget(async ({ successor, sourceEntries, events }) => {
+    await this.#forEachTarget(async ({ childShard, sourceEntries, events }) => {
       if (events.length === 0) return
-      await successor.appendAnnotation({ time, sequence, bytes: events.finish() })
+      await childShard.appendAnnotation({ time, sequence, bytes: events.finish() })
       sourceEntries.push(this.#readThrough!)
     })
   }
 
   /** Drops the entries that no reader needs any more, and old ones that exceed the size limit. */
   async #dropOldEntries(slowestPosition: number): Promise<void> {
-    const { successors, maxBytes } = this.#options
-    const isTooLarge = successors.reduce((sum, { journal }) => sum + journal.bytes, 0) > maxBytes
+    const { childShards, maxBytes } = this.#options
+    const isTooLarge = childShards.reduce((sum, { journal }) => sum + journal.bytes, 0) > maxBytes
     await this.#forEachTarget(async (target) => {
-      const { successor, sourceEntries } = target
+      const { childShard, sourceEntries } = target
       const consumedCount =
         (sourceEntries[0] ?? Number.POSITIVE_INFINITY) <= slowestPosition
           ? countThrough(sourceEntries, slowestPosition)
           : 0
       target.base += sourceEntries.splice(0, consumedCount).length
       const excessCount = isTooLarge ? Math.ceil(sourceEntries.length * DROP_SHARE) : 0
-      const through = Math.min(successor.journal.head, Math.max(target.droppedThrough, target.base) + excessCount)
+      const through = Math.min(childShard.journal.head, Math.max(target.droppedThrough, target.base) + excessCount)
       if (consumedCount + excessCount === 0) return
       target.droppedThrough = through
-      await successor.journal.drop(through)
+      await childShard.journal.drop(through)
     })
   }
 
-  async #forEachTarget(action: (target: SuccessorJournal) => Promise<void>): Promise<void> {
+  async #forEachTarget(action: (target: ChildShardJournal) => Promise<void>): Promise<void> {
     await Promise.all([...this.#targets.values()].map(action))
   }
 
-  /** Translates the readers' positions for a successor. A position inside a combined entry moves to its start. */
-  positionsIn(successor: Successor): ReaderPositions {
-    const { base, sourceEntries } = this.#targets.get(successor)!
+  /** Translates the readers' positions for a child shard. A position inside a combined entry moves to its start. */
+  positionsIn(childShard: ChildShard): ReaderPositions {
+    const { base, sourceEntries } = this.#targets.get(childShard)!
     const translate = (entry: number) => base + countThrough(sourceEntries, entry)
     return new Map(
       [...this.#options.store.parts.readers.positions].map(([name, { through, bookmark }]) => [

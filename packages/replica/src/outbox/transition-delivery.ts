@@ -1,6 +1,6 @@
 /**
  * Feeds a sink with the transitions of sessions (created, ended and so on), which the journal stores as outbox events.
- * - It sends this region's events, and skips those of other regions, which `Standby` keeps track of.
+ * - It sends this region's events, and skips those of other regions, which `OrphanWatch` keeps track of.
  * - If a region fails to deliver its events, they are *orphaned*. The loop then rereads the journal and sends them.
  * - If the journal has dropped entries that the sink needed, it sends a `gap` event, and then the current state of each
  *   session that has changed since.
@@ -10,9 +10,9 @@ import type { AnnotatedEntry } from '@sojourn/store'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
 import { decodeEvents } from './event-codec.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
+import { OrphanWatch } from './orphan-watch.js'
 import { isSession, type OutboxEvent } from './outbox-events.js'
 import { acceptsKind } from './selection.js'
-import { Standby } from './standby.js'
 
 /** If a takeover affects this many sessions, all later events are resent, instead of only those of these sessions. */
 const MAX_RESENT_SESSIONS = 100_000
@@ -29,7 +29,7 @@ export class TransitionDelivery extends Delivery {
   deliveredByAll: JournalPosition
   /** The journal has been read through this position. A takeover moves it back. */
   #cursor: JournalPosition
-  readonly #standby: Standby
+  readonly #orphanWatch: OrphanWatch
   /**
    * Sessions with an event that was taken over late. Their later events are resent, so that the last one arrives last.
    */
@@ -56,7 +56,7 @@ export class TransitionDelivery extends Delivery {
     this.delivered = storedPosition(1)
     this.start = storedPosition(2)
     this.#repeatEndsThrough = store.annotations.head
-    this.#standby = new Standby(publisher.sink.name, reports)
+    this.#orphanWatch = new OrphanWatch(publisher.sink.name, reports)
     this.#savePosition()
   }
 
@@ -72,9 +72,9 @@ export class TransitionDelivery extends Delivery {
   async #readJournal(): Promise<void> {
     const { store, clock, publisher } = this.options
     publisher.throwIfClosed()
-    if (this.#standby.pruneAndFindOrphans()) {
-      this.#cursor = this.#standby.firstAwaitedPosition!
-      this.#standby.clear()
+    if (this.#orphanWatch.pruneAndFindOrphans()) {
+      this.#cursor = this.#orphanWatch.firstAwaitedPosition!
+      this.#orphanWatch.clear()
     }
     const end = endOfJournal(store, clock)
     let reached = this.#cursor
@@ -139,7 +139,7 @@ export class TransitionDelivery extends Delivery {
     if (isReread && (this.#sessionsToResend.has(event.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
       return true
     if (event.sender === undefined) return !isReread
-    if (this.#standby.trackEvent(event, before, recordedAt) !== 'orphaned') return false
+    if (this.#orphanWatch.trackEvent(event, before, recordedAt) !== 'orphaned') return false
     this.publisher.totals.takenOver++
     if (isReread) this.#sessionsToResend.add(event.key)
     return true
@@ -153,7 +153,7 @@ export class TransitionDelivery extends Delivery {
     this.#sessionsToResend.clear()
     this.delivered = reached
     // Keep the restart position before an unfilled gap, so that the gap is found again after a crash.
-    if (this.#gap === undefined) this.deliveredByAll = this.#standby.firstAwaitedPosition ?? reached
+    if (this.#gap === undefined) this.deliveredByAll = this.#orphanWatch.firstAwaitedPosition ?? reached
     this.#savePosition()
   }
 

@@ -34,7 +34,7 @@ export const checkMoves: Checker = function* (history) {
 }
 
 /**
- * Reports replicas that opened, and journal entries that were accepted, in a store after its successor had begun to
+ * Reports replicas that opened, and journal entries that were accepted, in a store after its child shard had begun to
  * run.
  */
 const findUsesOfOldStores = function* (openings: readonly LocationUse[], appends: readonly LocationUse[]) {
@@ -47,14 +47,14 @@ const findUsesOfOldStores = function* (openings: readonly LocationUse[], appends
   ] as const)
     for (const { region, storeName, shard, incarnation, from } of uses) {
       const storeIndex = firstOpeningPerStore.findIndex((opening) => opening.storeName === storeName)
-      const successor =
+      const childShard =
         storeIndex < 0
           ? undefined
           : firstOpeningPerStore.slice(storeIndex + 1).find((opening) => opening.region === region)
-      if (successor && from > successor.until)
+      if (childShard && from > childShard.until)
         yield violation(
           'MOVE-3',
-          `process ${incarnation} ${verb} shard ${shard} in ${storeName} at ${from.toFixed(0)} ms, and ${region} has run in ${successor.storeName} since ${successor.until.toFixed(0)} ms`,
+          `process ${incarnation} ${verb} shard ${shard} in ${storeName} at ${from.toFixed(0)} ms, and ${region} has run in ${childShard.storeName} since ${childShard.until.toFixed(0)} ms`,
         )
     }
 }

@@ -44,7 +44,7 @@ const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
 const MOVES_BY_BUG: { readonly [bug: string]: TargetedMove } = {
   // During a partition, a user logs in at eu, and ap ends all of that user's logins (a cutoff). The logins reach ap
   // only after its split, and the cutoff reaches eu after eu's split. So every new shard of ap needs the cutoff.
-  'cut-off-one-successor': {
+  'cut-off-one-child-shard': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [
       faultAtPhase('copy', 'regions-apart', 4_500, [

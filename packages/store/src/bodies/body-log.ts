@@ -2,10 +2,10 @@
  * The bookkeeping of the *log of bodies*: which positions are in use, and how many of their bytes are *live*, that is,
  * named by a head. The other bytes are *dead*.
  *
- *     oldest ──── older generation ────▶ boundary ──── newer generation ────▶ next
+ *     oldest ──── older cohort ────────▶ boundary ──── newer cohort ────────▶ next
  *
  * The bytes decide when to sweep, and nothing else depends on them. They can be wrong, because a failed write may have
- * been stored, and a damaged head hides its body. So they are counted in two generations. When the sweep has passed the
+ * been stored, and a damaged head hides its body. So they are counted in two cohorts. When the sweep has passed the
  * older one, its count is dropped, and with it every error in it.
  */
 import { ByteReader, ByteWriter, type RowWrite } from '@sojourn/core/internal'
@@ -14,12 +14,12 @@ import { BODY_LOG_KEY, checkedWrite, verifyChecksum } from '../records/row.js'
 /** A body takes a position for each of these units, so that a range of positions bounds the bytes in it. */
 export const POSITION_BYTES = 8 * 1024
 
-interface Generation {
+interface Cohort {
   bytes: number
   liveBytes: number
 }
 
-const emptyGeneration = (): Generation => ({ bytes: 0, liveBytes: 0 })
+const emptyCohort = (): Cohort => ({ bytes: 0, liveBytes: 0 })
 
 export class BodyLog {
   /** The position at which the sweep continues. */
@@ -27,8 +27,8 @@ export class BodyLog {
   /** The position of the next body. No position is used twice. */
   next = 0
   #boundary = 0
-  #older = emptyGeneration()
-  #newer = emptyGeneration()
+  #older = emptyCohort()
+  #newer = emptyCohort()
 
   /** Returns undefined if the log's row is missing or corrupt. */
   static decode(row: Uint8Array | undefined): BodyLog | undefined {
@@ -80,17 +80,17 @@ export class BodyLog {
   /** Counts a body as dead, because its head is replaced. */
   release(position: number, bytes: number): void {
     if (position < this.oldest) return
-    const generation = this.#generationOf(position)
-    generation.liveBytes = Math.max(0, generation.liveBytes - bytes)
+    const cohort = this.#cohortOf(position)
+    cohort.liveBytes = Math.max(0, cohort.liveBytes - bytes)
   }
 
   /** Takes a deleted body out of the count. */
   remove(position: number, bytes: number): void {
-    const generation = this.#generationOf(position)
-    generation.bytes = Math.max(0, generation.bytes - bytes)
+    const cohort = this.#cohortOf(position)
+    cohort.bytes = Math.max(0, cohort.bytes - bytes)
   }
 
-  #generationOf(position: number): Generation {
+  #cohortOf(position: number): Cohort {
     return position < this.#boundary ? this.#older : this.#newer
   }
 
@@ -98,15 +98,15 @@ export class BodyLog {
   advance(position: number): void {
     this.oldest = position
     if (position < this.#boundary) return
-    this.#older = position < this.next ? this.#newer : emptyGeneration()
-    this.#newer = emptyGeneration()
+    this.#older = position < this.next ? this.#newer : emptyCohort()
+    this.#newer = emptyCohort()
     this.#boundary = this.next
   }
 
-  /** Makes all bodies the older generation, so that the count is exact once the sweep has passed them. */
+  /** Makes all bodies the older cohort, so that the count is exact once the sweep has passed them. */
   beginLap(): void {
     this.#older = { bytes: this.#older.bytes + this.#newer.bytes, liveBytes: this.liveBytes }
-    this.#newer = emptyGeneration()
+    this.#newer = emptyCohort()
     this.#boundary = this.next
   }
 }

@@ -1,5 +1,5 @@
 /**
- * When a region moves or splits, each shard is *frozen* (stops writing) and replaced by *successors* (ADR 52). Both
+ * When a region moves or splits, each shard is *frozen* (stops writing) and replaced by *child shards* (ADR 52). Both
  * carry a *move marker*, so that neither is opened before the region has decided if that *attempt* to move succeeded.
  * The marker wraps the state row and looks like an unknown format, so that a reader which misses it refuses the shard.
  */
@@ -10,15 +10,15 @@ import { checkedWrite, STATE_KEY, verifyChecksum } from '../records/row.js'
 
 const MARKER_FORMAT = 99
 const MAX_ATTEMPT_BYTES = 64
-/** Precedes the attempt id in the marker of a successor. */
+/** Precedes the attempt id in the marker of a child shard. */
 const FILLED_PREFIX = 'for-'
 
 export interface MoveMarker {
-  /** The attempt in which the shard was frozen. Undefined for a successor. */
+  /** The attempt in which the shard was frozen. Undefined for a child shard. */
   readonly attempt?: string | undefined
-  /** The attempt for which a successor was completed. A stored marker may lack it. */
+  /** The attempt for which a child shard was completed. A stored marker may lack it. */
   readonly filledFor?: string | undefined
-  /** The wrapped state row. Undefined before a shard's first checkpoint, and while a successor is being filled. */
+  /** The wrapped state row. Undefined before a shard's first checkpoint, and while a child shard is being filled. */
   readonly stateRow?: Uint8Array | undefined
 }
 
@@ -30,11 +30,11 @@ export interface StoreMove {
    */
   readonly checkStayed: (attempt: string) => Promise<void>
   /**
-   * Called for a successor, and with undefined for a shard that has no state.
+   * Called for a child shard, and with undefined for a shard that has no state.
    * @throws STORE_CORRUPT if a move should have filled the shard, but its state is missing
    */
   readonly checkFilled?: ((marker: MoveMarker | undefined) => Promise<void>) | undefined
-  /** The index of a successor that this process has just filled, which saves a scan. */
+  /** The index of a child shard that this process has just filled, which saves a scan. */
   readonly index?: SessionIndex | undefined
 }
 

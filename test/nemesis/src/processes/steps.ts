@@ -1,7 +1,7 @@
 /** Reports the steps of a move in this process. Some last a millisecond, so a fault at a random time would miss them. */
 import type { Region } from '@sojourn/region'
 import { ShardCopy } from '@sojourn/replica'
-import { StoreCopy, Successor } from '@sojourn/store'
+import { ChildShard, StoreCopy } from '@sojourn/store'
 
 /** In their order. `decided` is the point of commitment. */
 export const STEPS = [
@@ -53,7 +53,7 @@ export const watchSteps = async (reach: (step: Step) => Promise<void>): Promise<
     void reach('opening')
   }
   after(ShardCopy.prototype, 'drain', () => reach('draining'))
-  after(Successor.prototype, 'finish', () => reach('finishing'))
+  after(ChildShard.prototype, 'finish', () => reach('finishing'))
   after(StoreCopy.prototype, 'writeMoveMarker', () => reach('marked'))
   await reach('starting')
   return (region) => {

@@ -10,14 +10,14 @@ import {
   addedByOthers,
   arrangeElements,
   elementsRead,
-  holdsSuccessorOf,
+  holdsSubstituteOf,
   idsByValue,
   mayBeAmong,
   type OrderedElement,
   seedOf,
-  successorIn,
+  substituteIn,
   valueOfElement,
-  withLateSuccessorsAdded,
+  withLateSubstitutesAdded,
   withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
@@ -257,7 +257,7 @@ export class Author {
   #editElements(visible: VisibleContent, lists: readonly LiveMap[], asked: ListEdit, scope: EditScope): boolean {
     const current = elementsOf(lists)
     const read = elementsRead(asked, visible, current)
-    const edit = withLateSuccessorsAdded(asked, read)
+    const edit = withLateSubstitutesAdded(asked, read)
     const others = addedByOthers(current, read)
     // By index in the array that was read: the element's edits, or undefined if the caller removed it.
     const edits: (readonly Edit[] | undefined)[] = new Array(read.length)
@@ -282,14 +282,14 @@ export class Author {
     const elements = edit.isDeclared ? edit.elements : withoutDuplicateAdds(edit.elements, others)
     const idFor = edit.isDeclared ? undefined : idsByValue(lists.map(this.#readRegisters))
     this.#insertAndPosition(idOf(list), arrangeElements(elements, read, others), edit.path, idFor)
-    this.#writeSuccessors(lists, read, edit)
+    this.#writeSubstitutes(lists, read, edit)
     return true
   }
 
-  /** Gives each successor a new map under its element's id, which a concurrent removal of the old map leaves alone. */
-  #writeSuccessors(objects: readonly LiveMap[], read: readonly (Element | undefined)[], edit: ListEdit): void {
+  /** Gives each substitute a new map under its element's id, which a concurrent removal of the old map leaves alone. */
+  #writeSubstitutes(objects: readonly LiveMap[], read: readonly (Element | undefined)[], edit: ListEdit): void {
     for (const elementEdit of edit.isDeclared ? edit.elements : []) {
-      const value = successorIn(edit, elementEdit)
+      const value = substituteIn(edit, elementEdit)
       if (value === undefined) continue
       const { id, maps } = read[elementEdit.from!]!
       const position = this.#fieldAt(maps, POSITION).visible!.winner.value as string
@@ -312,7 +312,7 @@ export class Author {
       if (element === undefined) continue
       const was = (edit.was as unknown[])[from]
       if (!sameValue(valueOfElement(element), was)) {
-        if (edit.isDeclared && holdsSuccessorOf(element, was)) continue
+        if (edit.isDeclared && holdsSubstituteOf(element, was)) continue
         conflicts?.add(pattern, 'dropped')
       }
       this.#delete(visible.maps!, element.id)
@@ -323,7 +323,7 @@ export class Author {
       if (element) {
         const scope = scopeOf(edit, outerScope, visible, index, element)
         conflicts?.detectInEdits(elementEdit.edits, valueOfElement(element), scope)
-        if (successorIn(edit, elementEdit) === undefined)
+        if (substituteIn(edit, elementEdit) === undefined)
           for (const childEdit of elementEdit.edits) this.write(childEdit, scope)
       } else conflicts?.add(pattern, 'dropped')
     })

@@ -219,7 +219,7 @@ const PARALLEL_MS = 1_000
 export const isForked = (credentials: Credentials, presented: SecretHash, graceMs: number): boolean => {
   const all = decode(credentials)
   const own = all.find(({ secret }) => secret === presented)
-  // Only a secret that is not superseded counts: the later secrets of a superseded one may be its own successors.
+  // Only a secret that is not superseded counts: the later secrets of a superseded one may have replaced it.
   return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
 }
 

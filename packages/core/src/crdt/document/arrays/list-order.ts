@@ -55,23 +55,23 @@ export const mayBeAmong = (values: readonly unknown[], elements: readonly Elemen
 }
 
 /**
- * In `merge`, a string or number that takes the place of another is its *successor*. The caller may have assigned it, or
- * removed one item and added another. So it replaces other successors, but stays if the old item is removed.
+ * In `merge`, a string or number that takes the place of another is its *substitute*. The caller may have assigned it,
+ * or removed one item and added another. So it replaces other substitutes, but stays if the old item is removed.
  */
-export const successorIn = ({ isDeclared, was }: ListEdit, edit: ElementEdit): Content | undefined => {
+export const substituteIn = ({ isDeclared, was }: ListEdit, edit: ElementEdit): Content | undefined => {
   const [first] = isDeclared && edit.from !== undefined && !isContainer((was as unknown[])[edit.from]) ? edit.edits : []
   return first?.kind === 'set' && !isContentMap(first.value) && !isArrayScalar(first.value) ? first.value : undefined
 }
 
-/** True if an element that no longer has the value `was` holds a successor, rather than a changed object or count. */
-export const holdsSuccessorOf = ({ maps }: Element, was: unknown): boolean =>
+/** True if an element that no longer has the value `was` holds a substitute, rather than a changed object or count. */
+export const holdsSubstituteOf = ({ maps }: Element, was: unknown): boolean =>
   !isContainer(was) && visibleAt(registersOf(maps), VALUE)?.winner.increments === undefined
 
-/** Turns the successors of items that are already gone into new elements. */
-export const withLateSuccessorsAdded = (edit: ListEdit, read: readonly (Element | undefined)[]): ListEdit => {
+/** Turns the substitutes of items that are already gone into new elements. */
+export const withLateSubstitutesAdded = (edit: ListEdit, read: readonly (Element | undefined)[]): ListEdit => {
   if (!edit.isDeclared || !read.includes(undefined)) return edit
   const elements = edit.elements.map((elementEdit) => {
-    const value = read[elementEdit.from!] ? undefined : successorIn(edit, elementEdit)
+    const value = read[elementEdit.from!] ? undefined : substituteIn(edit, elementEdit)
     return value === undefined ? elementEdit : { from: undefined, value }
   })
   return { ...edit, elements }

@@ -1,6 +1,6 @@
 /**
- * A *successor* is a shard that replaces another one when a region moves or splits (ADR 52). `StoreCopy` fills it while
- * the old shard keeps running. A move marker in its state row keeps it from being opened as an ordinary store.
+ * A *child shard* is a shard that replaces another one when a region moves or splits (ADR 52). `StoreCopy` fills it
+ * while the old shard keeps running. A move marker in its state row keeps it from being opened as an ordinary store.
  */
 import {
   isSojournError,
@@ -22,7 +22,7 @@ import { UnverifiedRecords } from '../records/unverified.js'
 import { decodeMoveMarker, moveMarkerWrite } from './move-marker.js'
 import { keysToWipe, wipe } from './wipe.js'
 
-/** The placeholder of a corrupt record. It fails its checksum, so the successor asks its peers for the record. */
+/** The placeholder of a corrupt record. It fails its checksum, so the child shard asks its peers for the record. */
 const UNREADABLE = Uint8Array.of(0)
 
 /**
@@ -30,7 +30,7 @@ const UNREADABLE = Uint8Array.of(0)
  */
 const GAP_COMMIT: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
 
-export interface SuccessorOptions {
+export interface ChildShardOptions {
   readonly encryption: Encryption | undefined
   readonly random: Random
   /** Throws if the copy is no longer wanted. */
@@ -38,10 +38,13 @@ export interface SuccessorOptions {
 }
 
 /**
- * Opens the storage of a successor with the region's key ring. The caller closes it. If an earlier copy was encrypted
+ * Opens the storage of a child shard with the region's key ring. The caller closes it. If an earlier copy was encrypted
  * with a key that has left the ring, its data keys are deleted, because that copy is about to be replaced.
  */
-const openWithKeyRing = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
+const openWithKeyRing = async (
+  { journal, rows }: Storage,
+  { encryption, random }: Omit<ChildShardOptions, 'check'>,
+) => {
   const opened = { journal, rows, close: async () => {} }
   const engine = new EncryptedEngine({ open: async () => opened }, { encryption, random })
   const storage = await engine.open('').catch(async (error: unknown) => {
@@ -52,8 +55,8 @@ const openWithKeyRing = async ({ journal, rows }: Storage, { encryption, random 
   return { storage, keys: engine.encryption?.keys }
 }
 
-/** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
-export class Successor {
+/** @example const childShard = await ChildShard.begin(await target.open(3), { encryption, random, check }) */
+export class ChildShard {
   /** The index of the rows that are written or queued. */
   readonly index: SessionIndex
   readonly #storage: CompleteStorage
@@ -65,17 +68,17 @@ export class Successor {
   }
 
   /** Marks an empty shard, so that nothing opens it as a new store. @throws STORE_FAILED, STORE_FENCED */
-  static async reserve(rawStorage: Storage, options: Omit<SuccessorOptions, 'check'>): Promise<void> {
+  static async reserve(rawStorage: Storage, options: Omit<ChildShardOptions, 'check'>): Promise<void> {
     if (rawStorage.journal.head > 0 || (await rawStorage.rows.get(STATE_KEY))) return
     const { storage } = await openWithKeyRing(rawStorage, options)
     await storage.rows.write([moveMarkerWrite({})], true)
   }
 
   /**
-   * Marks a shard as a successor, and removes what an earlier copy has left. The caller closes the storage.
+   * Marks a shard as a child shard, and removes what an earlier copy has left. The caller closes the storage.
    * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
    */
-  static async begin(rawStorage: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
+  static async begin(rawStorage: Storage, { encryption, random, check }: ChildShardOptions): Promise<ChildShard> {
     const rowKeysToWipe = await keysToWipe(rawStorage, check)
     const { storage, keys: dataKeys } = await openWithKeyRing(rawStorage, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
@@ -93,7 +96,7 @@ export class Successor {
     await storage.rows.write([moveMarkerWrite({})], true)
     if (marker) await wipe(storage, check, rowKeysToWipe)
     await staleKeys?.deleteKeysBefore(staleKeys.current)
-    return new Successor(storage, random)
+    return new ChildShard(storage, random)
   }
 
   put(key: SessionKey, row: RecordRow, now: number, expiredThrough: number): void {

@@ -22,7 +22,7 @@ interface Span {
   highest: number
 }
 
-export class Standby {
+export class OrphanWatch {
   readonly #sink: string
   readonly #reports: PeerReports
   readonly #spans = { sequence: new Map<FeedId, Span[]>(), expiredThrough: new Map<FeedId, Span[]>() }

@@ -1,13 +1,13 @@
 /**
- * Maps a key to its successive sessions, its generations. A Redis key can be set again after it was deleted,
- * but the id of an ended session cannot be reused:
+ * Maps a key to its successive sessions. A Redis key can be set again after it was deleted, but the id
+ * of an ended session cannot be reused:
  *
  * 1. The first `SET k` creates a session with the id `key:0:k`, and `DEL k` ends it for good.
  * 2. The next `SET k` creates a session with the id `RANDOM:key:0:k`.
  * 3. To be found again, that session is stored like a user's login: its subject is a hash of the key, and its `device`
  *    is the random part.
  *
- * Finding every key by its subject would make each read ask all shards. Numbered generations would not work, because
+ * Finding every key by its subject would make each read ask all shards. Numbered sessions would not work, because
  * purged records leave holes. And if a deletion only emptied the data, a concurrent write would win over a logout.
  */
 import {
@@ -39,7 +39,7 @@ const LOCK_RETRY_MS = 50
 
 const subjectOf = ({ id }: Key): string => KEY_SUBJECT + sessionKey(id)
 
-interface GenerationsOptions {
+interface SessionsOfKeysOptions {
   readonly askOwner: AskKeyOwner
   /** Matches the keys that cannot be set again after they were deleted (`keyspace.final`). */
   readonly isFinal: Matcher
@@ -50,11 +50,11 @@ interface GenerationsOptions {
   readonly clock: Clock
 }
 
-export class KeyGenerations {
+export class SessionsOfKeys {
   readonly #sessions: KeySessions
-  readonly #options: GenerationsOptions
+  readonly #options: SessionsOfKeysOptions
 
-  constructor(sessions: KeySessions, options: GenerationsOptions) {
+  constructor(sessions: KeySessions, options: SessionsOfKeysOptions) {
     this.#sessions = sessions
     this.#options = options
   }
@@ -63,7 +63,7 @@ export class KeyGenerations {
   find(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(
       this.#sessions.getNow<StoredKey>(key.id, SKIP_PEERS),
-      (first) => first ?? this.#findLaterGeneration(key),
+      (first) => first ?? this.#findLaterSession(key),
     )
   }
 
@@ -76,15 +76,15 @@ export class KeyGenerations {
     )
   }
 
-  /** Returns the ids of the key's live sessions after the first generation, with the newest last. */
-  async #laterGenerationIds(key: Key): Promise<string[]> {
+  /** Returns the ids of the key's live sessions after the first one, with the newest last. */
+  async #laterSessionIds(key: Key): Promise<string[]> {
     const ids: string[] = []
     for await (const { device } of this.#sessions.sessionsOf(subjectOf(key))) ids.push(`${device}:${key.id}`)
     return ids
   }
 
-  async #findLaterGeneration(key: Key): Promise<KeySession | undefined> {
-    const ids = await this.#laterGenerationIds(key)
+  async #findLaterSession(key: Key): Promise<KeySession | undefined> {
+    const ids = await this.#laterSessionIds(key)
     const newest = ids.pop()
     // If regions reused the key concurrently, end the older sessions, or they would reappear when the newest ends.
     for (const id of ids) await this.#sessions.end(id, { reason: 'displaced', write: 'local' })
@@ -103,11 +103,11 @@ export class KeyGenerations {
       if (error.state === 'live') return 'live'
       if (error.state === 'ended' && this.#options.isFinal(key.name)) return 'ended'
     }
-    return this.#createLaterGeneration(key, data, idleTimeout)
+    return this.#createLaterSession(key, data, idleTimeout)
   }
 
   /** Takes a lock, because servers of one region that reuse a key concurrently would each create a session. */
-  async #createLaterGeneration(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live'> {
+  async #createLaterSession(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live'> {
     const { locks, random, clock } = this.#options
     const subject = subjectOf(key)
     const lockKey = { ...key, id: subject }
@@ -115,7 +115,7 @@ export class KeyGenerations {
     if (!(await locks.apply(lockKey, undefined, { kind: 'swap', value: device, ttlMs: LOCK_TTL_MS })))
       return new Promise((resolve) => clock.after(LOCK_RETRY_MS, () => resolve('live')))
     try {
-      if ((await this.#laterGenerationIds(key)).length > 0) return 'live'
+      if ((await this.#laterSessionIds(key)).length > 0) return 'live'
       return await this.#sessions.create(data, { id: `${device}:${key.id}`, subject, device, idleTimeout })
     } finally {
       const currentLock = await locks.find(lockKey, 'change')
@@ -125,12 +125,12 @@ export class KeyGenerations {
 
   /** Ends all sessions of a key, including those not yet replicated here. Returns true if one was live here. */
   async end(key: Key): Promise<boolean> {
-    const laterIds = await this.#laterGenerationIds(key)
-    if (laterIds.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirstGeneration(key)
+    const laterIds = await this.#laterSessionIds(key)
+    if (laterIds.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirstSession(key)
     // Start all ends together, so that an unmet quorum for one does not prevent the others.
     const ends = Promise.all([key.id, ...laterIds].map((id) => this.#sessions.end(id)))
     const [wasFirstLive] = await ends.catch(() => [])
-    // Another region may have a later generation that is unknown here. Ending the subject reaches that one too.
+    // Another region may have a later session that is unknown here. Ending the subject reaches that one too.
     const mayBeReused =
       laterIds.length > 0 ||
       (!wasFirstLive &&
@@ -143,7 +143,7 @@ export class KeyGenerations {
    * Recreates the first session if it has expired and was purged. Only the end of that session stops a `keyspace.final`
    * key from being set again, so there must be a session to end.
    */
-  async #restoreFirstGeneration({ id }: Key): Promise<void> {
+  async #restoreFirstSession({ id }: Key): Promise<void> {
     await this.#sessions.create({ value: '' }, { id, write: 'local' }).catch((error: unknown) => {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
     })
