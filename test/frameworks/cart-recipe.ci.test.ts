@@ -155,6 +155,15 @@ describe.each(Object.entries(MOUNTS))('[README-1] the recipe for a cart with %s'
     expect(table).toBe(RESULTS)
   })
 
+  it('does not advise to declare a counter that is declared already', async () => {
+    const { sessions } = await regionOfTest()
+    const shop = await startShop(mount, sessions)
+    const browser = await visitorWithThreeTea(shop)
+    const reported = new Promise((resolve) => sessions.on('conflict', resolve))
+    await shop.overlap(browser, setTea(7), ADD_TEA)
+    expect(await reported).toMatchObject({ pointer: '/cart/tea/quantity', option: 'lock' })
+  })
+
   it('counts a double click that creates the cart, and computes the total', async () => {
     const shop = await shopOfTest()
     const browser = await visitorWithThreeTea(shop)
