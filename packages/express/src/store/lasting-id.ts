@@ -4,6 +4,8 @@
  * Apps record the id at a login, to end that session later. But a login changes the id when it is saved, which is after
  * the handler has read it. Saving at the read would store half a login, perhaps without its "second factor pending". So
  * the read only *promises* the next id, and the save uses that. Until then, the store takes it for the present one.
+ *
+ * Only a store with the option `subject` sees logins. Any other leaves the accessors out, because they slow V8 down.
  */
 import { idsBeforeLogin } from '@sojourn/middleware'
 import { PRESENT_ID } from './id-changes.js'
