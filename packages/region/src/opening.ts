@@ -8,7 +8,7 @@ import { EmptyStart, isEmptyStartExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
-import { timedEngine } from './probes.js'
+import { type Probes, timedEngine } from './probes.js'
 import { Region } from './region.js'
 
 /**
@@ -28,10 +28,11 @@ export const hostRegion = async (
   const emptyStart =
     storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
+  let probes: Probes
   region = await Region.open(
     settings,
     {
-      around: (engine) => (hasCustomPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
+      around: (engine) => (hasCustomPorts ? engine : timedEngine(engine, settings.clock, probes)),
       async *answer(request) {
         if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
         if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
@@ -48,7 +49,10 @@ export const hostRegion = async (
       }),
       ...host,
     },
-    prepare,
+    (created) => {
+      probes = created.probes
+      prepare?.(created)
+    },
   )
   if (settings.processes.runsShards) emptyStart?.watch(region)
   return region

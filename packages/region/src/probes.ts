@@ -22,10 +22,10 @@ export interface Probes {
   readonly onClose: (() => void)[]
 }
 
-/** Wraps an engine to time its writes. @param probe returns undefined while no meter is attached */
-export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['onWrite']): StorageEngine => {
+/** Wraps an engine to time its writes. It measures nothing while no meter is attached. */
+export const timedEngine = (engine: StorageEngine, clock: Clock, probes: Pick<Probes, 'onWrite'>): StorageEngine => {
   const timed = <T extends Promise<void> | undefined>(kind: DiskWork, write: () => T): T => {
-    const report = probe()
+    const report = probes.onWrite
     if (report === undefined) return write()
     const start = clock.monotonic()
     const reporter = (ok: boolean) => () => report(kind, (clock.monotonic() - start) / 1_000, ok)

@@ -28,7 +28,7 @@ const directory = async (): Promise<EnginePlace> => {
 
 const timed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   const { engine, ...more } = await place
-  return { ...more, engine: timedEngine(engine, systemClock, () => () => {}) }
+  return { ...more, engine: timedEngine(engine, systemClock, { onWrite() {} }) }
 }
 
 const late = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
