@@ -29,7 +29,7 @@ export {
 export { group, limit, option, optional, settingsReader } from './base/options/option-table.js'
 export { checkOption, optionalDuration, refuseOption } from './base/options/options.js'
 export { utf8Length } from './base/ports/platform.js'
-export { rejection } from './base/promises.js'
+export { rejection } from './base/task.js'
 export { applyEdit, checkData, editBetween, partRead } from './crdt/document/data-edit.js'
 export { hashData } from './crdt/document/data-hash.js'
 export { runDraft } from './crdt/document/draft-function.js'

@@ -3,7 +3,7 @@
  * wrappers handle all calls with one function instead of implementing every method.
  */
 
-import { type MaybePromise, rejection } from '../base/promises.js'
+import { type MaybePromise, rejection } from '../base/task.js'
 import type { IsAssigned } from '../crdt/document/lineage.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'

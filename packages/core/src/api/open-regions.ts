@@ -13,7 +13,7 @@ import { refuseOption } from '../base/options/options.js'
 import { keptAcrossReloads } from '../base/ports/hot-reload.js'
 import { isBytes, node } from '../base/ports/platform.js'
 import { asyncHooks, detached, isLongLived } from '../base/ports/system.js'
-import { allSettled } from '../base/promises.js'
+import { allSettled } from '../base/task.js'
 import { isPlainObject } from '../crdt/document/value.js'
 
 interface Closable {

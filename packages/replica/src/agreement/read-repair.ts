@@ -3,14 +3,13 @@
  * of its record, and gets a `tell` with our record if that differs. It merges ours. After a quorum read, it sends the
  * result back if we lack part of it.
  */
-import type { SessionKey } from '@sojourn/core/internal'
-import { decodeRecord, recordVersion } from '@sojourn/core/internal'
+import { decodeRecord, recordVersion, type SessionKey } from '@sojourn/core/internal'
 import type { JournaledRead } from '@sojourn/store'
 import type { RecordReply, Records, VersionQuery, VersionReply } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
 import type { Peer } from '../peering/peer.js'
 import type { Intake } from '../peering/receiving/intake.js'
-import { recordItem } from '../peering/sending/segments.js'
+import { recordItem } from '../peering/sending/lanes.js'
 
 export interface ReadRepairContext extends ReplicaContext {
   readonly intake: Intake

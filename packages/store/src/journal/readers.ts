@@ -2,11 +2,19 @@
  * Named readers of the journal, such as event sinks. Like a consumer of a Kafka topic, each has a stored position.
  * Checkpoints retain the entries that a reader has not read yet, up to a size limit and across restarts.
  */
-import type { Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, DEFAULT_LIMITS, SojournError, sleep } from '@sojourn/core/internal'
+import {
+  ByteReader,
+  ByteWriter,
+  DEFAULT_LIMITS,
+  type Journal,
+  type JournalEntry,
+  type RowWrite,
+  SojournError,
+  sleep,
+} from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
-import { decodeCommits, type JournalCommit } from './entry.js'
+import { decodeCommits, type JournalCommit } from './commit.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64

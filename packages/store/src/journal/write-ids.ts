@@ -5,10 +5,18 @@
  * An id is in the journal entry of its commit, and each checkpoint copies the ids to one row. With each write, the
  * caller reports the number below which it will never retry (`settled`), so only a few ids are kept for each caller.
  */
-import type { Clock, RowWrite, WriteId } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, CALLER_BYTES, SojournError, WRITE_ID_MEMORY_MS } from '@sojourn/core/internal'
+import {
+  ByteReader,
+  ByteWriter,
+  CALLER_BYTES,
+  type Clock,
+  type RowWrite,
+  SojournError,
+  WRITE_ID_MEMORY_MS,
+  type WriteId,
+} from '@sojourn/core/internal'
 import { checkedWrite, verifyChecksum, WRITE_IDS_KEY } from '../records/row.js'
-import { MAX_UNSETTLED_WRITES } from './entry.js'
+import { MAX_UNSETTLED_WRITES } from './commit.js'
 
 /** Beyond this many callers or ids, the caller that has not written for the longest time is evicted. */
 const MAX_CALLERS = 1_024
