@@ -19,8 +19,14 @@ import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
 import { withOutageStatus, withStatus } from '../responses/error-status.js'
 import { appCopy } from '../snapshots/plain.js'
-import type { RequestUses } from '../snapshots/request-uses.js'
-import { type Fields, ordinaryField, setOrigin, unreadField, withMissingFields } from '../snapshots/unread-fields.js'
+import {
+  type Fields,
+  ordinaryField,
+  type RequestUses,
+  setOrigin,
+  unreadField,
+  withMissingFields,
+} from '../snapshots/unread-fields.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import { methodOptions, type ReloadOptions } from './method-options.js'

@@ -38,8 +38,8 @@ import { SaveQueue, type SessionToEnd } from '../saving/save-queue.js'
 import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { refusingLosses } from '../snapshots/plain.js'
-import { keepsSessionOpen, type RequestUses } from '../snapshots/request-uses.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
+import { keepsSessionOpen, type RequestUses } from '../snapshots/unread-fields.js'
 import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
 import {
   type AppSession,

@@ -32,10 +32,9 @@ import {
   withContext,
 } from '@sojourn/core/internal'
 import { refreshFields } from '../snapshots/refresh.js'
-import { RequestUses } from '../snapshots/request-uses.js'
 import { assignedBetween, NO_DATA, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import { asStored } from '../snapshots/stored-identities.js'
-import { type Fields, inspecting, watchFields } from '../snapshots/unread-fields.js'
+import { type Fields, inspecting, RequestUses, watchFields } from '../snapshots/unread-fields.js'
 import {
   getSession,
   type OpenSessions,
