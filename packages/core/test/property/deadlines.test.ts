@@ -1,17 +1,20 @@
 /** The deadlines that creations, ends and changes of the idle timeout give a session, also with wrong clocks. */
 import assert from 'node:assert/strict'
-import type { Decision, IdleDeadline, LiveRecord, Refusal } from '@sojourn/core/internal'
 import {
   compareTimestamps,
   createDocument,
   createSession,
+  type Decision,
   endSession,
   expiresAt,
+  type IdleDeadline,
   invisibleEverywhereAt,
   isFarAhead,
   joinIdleDeadlines,
+  type LiveRecord,
   newIdleDeadline,
   nextTimestamp,
+  type Refusal,
   renewIdleDeadline,
   restoreIdleTimeout,
   touchSession,
@@ -20,8 +23,7 @@ import fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { changeTime } from '../../src/crdt/record/lifetime.js'
-import { MAX_TIMESTAMP_COUNT } from '../../src/crdt/record/timestamp.js'
+import { changeTime, MAX_TIMESTAMP_COUNT } from '../../src/crdt/record/lifetime.js'
 
 const author = '0a'.repeat(16)
 const DAY = 86_400_000

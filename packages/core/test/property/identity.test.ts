@@ -1,6 +1,7 @@
 /** Secrets, logins and cutoffs give the same result in whatever order regions receive them. */
-import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
 import {
+  type Cutoff,
+  type CutoffEntry,
   compareTimestamps,
   cutoffThatEnds,
   decodeRecord,
@@ -10,10 +11,13 @@ import {
   isSojournError,
   isVisible,
   joinRecords,
+  type LiveRecord,
   matchSecret,
   recordVersion,
   rotateSecret,
+  type SessionRecord,
   sameRecord,
+  type Timestamp,
   versionHash,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -21,8 +25,8 @@ import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
-import { joinCredentials, newCredentials, supersede } from '../../src/crdt/record/credentials.js'
 import { joinCutoffs, withCutoff } from '../../src/crdt/record/cutoff.js'
+import { joinCredentials, newCredentials, supersede } from '../../src/crdt/record/identity.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)

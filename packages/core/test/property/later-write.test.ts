@@ -1,16 +1,19 @@
 /** Which of several writes wins, with clocks that differ or agree to the millisecond, and what each write sends. */
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
-import type { Data, Decision, Item, LiveRecord } from '@sojourn/core/internal'
 import {
   applyItem,
   changeSession,
   createDocument,
   createSession,
+  type Data,
+  type Decision,
   decodeRecord,
   diff,
   encodeRecord,
+  type Item,
   incrementEdits,
+  type LiveRecord,
   materialize,
   mutate,
   orderAfterWrite,
@@ -23,8 +26,7 @@ import { test } from 'vitest'
 import { actorIds, dataOf, MAX_DEPTH, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/crdt/document/fold.js'
-import { decodeCompactRecord } from '../../src/crdt/record/compact-record.js'
-import { orderOf } from '../../src/crdt/record/order-part.js'
+import { decodeCompactRecord, orderOf } from '../../src/crdt/record/codec.js'
 
 const KEY = '5e'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

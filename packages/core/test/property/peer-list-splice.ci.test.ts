@@ -24,7 +24,7 @@ import { encodeChange } from '../../src/crdt/document/automerge/change.js'
 import type { Change, Op } from '../../src/crdt/document/automerge/op.js'
 import { joinFolds, MAX_MAP_DEPTH } from '../../src/crdt/document/fold.js'
 import { idOf, isMap, type LiveMap, type Registers } from '../../src/crdt/document/live.js'
-import { decodeTrustedRecord, documentOf } from '../../src/crdt/record/compact-record.js'
+import { decodeTrustedRecord, documentOf } from '../../src/crdt/record/codec.js'
 import type { Item } from '../../src/crdt/record/item.js'
 import { applyItem } from '../../src/crdt/record/merge.js'
 

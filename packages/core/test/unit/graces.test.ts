@@ -8,7 +8,7 @@ import {
   systemRandom,
 } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { matchSecret, newCredentials, supersede } from '../../src/crdt/record/credentials.js'
+import { matchSecret, newCredentials, supersede } from '../../src/crdt/record/identity.js'
 
 const secrets = [0, 1, 2].map(() => resolveId(newSessionId(systemRandom)).secret!)
 const [first, second, third] = secrets as [string, string, string]

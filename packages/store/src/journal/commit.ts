@@ -49,8 +49,7 @@ import {
   writeIncarnation,
   writeProgress,
 } from '../opening/state.js'
-import { Entry, type RecordBookmark, type RecordRead } from '../records/entry.js'
-import { type RecordRow, unlessCorrupt } from '../records/row.js'
+import { Entry, type RecordBookmark, type RecordRead, type RecordRow, unlessCorrupt } from '../records/row.js'
 
 /** A commit, as reported to listeners when it is in the journal. */
 export interface Commit extends JournalCommit {

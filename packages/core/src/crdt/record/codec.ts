@@ -1,15 +1,50 @@
 /**
  * Encodes and decodes records, which hold everything that a region stores about one session. Disk and network use the
  * same format (formats.md).
+ *
+ * In memory, a live record usually stays in that form, as a {@link CompactRecord}. The end of the file has the part
+ * that holds the order of its keys.
  */
-
-import { afterUint, ByteReader, ByteWriter, uintAt } from '../../base/encoding/bytes.js'
+import {
+  afterUint,
+  ByteReader,
+  ByteWriter,
+  textOfBytes,
+  uintAt,
+  WORD_DIGITS,
+  wordOf,
+} from '../../base/encoding/bytes.js'
 import type { ErrorCode } from '../../base/errors/errors.js'
-import { readDocument, writeDocument } from '../document/encoded/codec.js'
-import { type Credentials, combineCredentials, credentialsFault, splitCredentials } from './credentials.js'
+import {
+  checkDocument,
+  decodeDocument,
+  decodeFrontier,
+  forEachHeadWord,
+  readDocument,
+  writeDocument,
+} from '../document/encoded/codec.js'
+import type { FoldedDocument, Frontier } from '../document/fold.js'
+import { type KeyOrder, keyOrderOf, SORTED } from '../document/order/key-order.js'
 import { type Cutoff, readCutoff, writeCutoff } from './cutoff.js'
-import { type Authentication, readAuthentication, writeAuthentication } from './identity.js'
-import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
+import {
+  type Authentication,
+  type Credentials,
+  combineCredentials,
+  credentialsFault,
+  type Identity,
+  readAuthentication,
+  splitCredentials,
+  writeAuthentication,
+} from './identity.js'
+import {
+  END_REASONS,
+  type End,
+  type IdleDeadline,
+  type LifetimeLimit,
+  MAX_TIME,
+  readTimestamp,
+  writeTimestamp,
+} from './lifetime.js'
 import {
   type LiveRecord,
   liveRecord,
@@ -18,7 +53,6 @@ import {
   type UnknownParts,
   withPart,
 } from './record.js'
-import { MAX_TIME, readTimestamp, writeTimestamp } from './timestamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
@@ -98,7 +132,7 @@ export const decodeRecord = (bytes: Uint8Array, code: ErrorCode = 'RECORD_INVALI
   decodeParts(bytes, code, readDocument, liveRecord)
 
 /** Like {@link decodeRecord}, with a choice of how the document is read and kept. */
-export const decodeParts = <Document>(
+const decodeParts = <Document>(
   bytes: Uint8Array,
   code: ErrorCode,
   documentIn: (reader: ByteReader) => Document,
@@ -193,4 +227,197 @@ export const writeEnd = (out: ByteWriter, end: End): ByteWriter =>
 export const readEnd = (reader: ByteReader): End => {
   const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
   return { reason, timestamp: readTimestamp(reader), retainUntil: reader.uint(MAX_TIME) }
+}
+
+/** Caches the last decoded document, because a transaction reads it several times. */
+let lastDecoded: { readonly bytes: Uint8Array; readonly document: FoldedDocument } | undefined
+
+/**
+ * A compact record is a live session's record whose document (the session's data) stays encoded until it is needed. In
+ * a cache, it takes an eighth of the memory of a decoded one.
+ */
+export class CompactRecord implements LiveRecord {
+  readonly kind = 'live'
+  readonly idle: IdleDeadline
+  readonly limit: LifetimeLimit
+  declare readonly identity?: Identity
+  declare readonly others?: UnknownParts
+  /** The encoded document, which was validated before. */
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array, { idle, limit, identity, others }: RecordParts) {
+    this.bytes = bytes
+    this.idle = idle
+    this.limit = limit
+    if (identity) this.identity = identity
+    if (others) this.others = sharedParts(others)!
+  }
+
+  /** Decoded at each access. */
+  get frontier(): Frontier {
+    return decodeFrontier(this.bytes)
+  }
+
+  /** Decoded at each access, unless it is the most recently decoded document. */
+  get document(): FoldedDocument {
+    if (lastDecoded?.bytes !== this.bytes) lastDecoded = { bytes: this.bytes, document: decodeDocument(this.bytes) }
+    return lastDecoded.document
+  }
+}
+
+/** Converts a record to its compact form for caches. @param encoded the record's bytes, which the result retains */
+export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): SessionRecord => {
+  if (record.kind === 'ended') return record
+  const { document: bytes, credentials } = sliceEncodedParts(encoded)
+  // If the document is already decoded, keep it in the one-entry cache under its new bytes.
+  if (!(record instanceof CompactRecord)) lastDecoded = { bytes, document: record.document }
+  else if (lastDecoded?.bytes === record.bytes) lastDecoded = { bytes, document: lastDecoded.document }
+  const { idle, limit, others } = record
+  // Use a view of the record's bytes, because a separate buffer's overhead exceeds the size of the credentials.
+  const hasAllCredentials = credentials !== undefined && credentials.length === record.identity?.credentials?.length
+  const identity = hasAllCredentials
+    ? { authentication: record.identity?.authentication, credentials }
+    : record.identity
+  return new CompactRecord(bytes, { idle, limit, identity, others })
+}
+
+/** Decodes a record that was validated before, and leaves its document encoded. @throws STORE_CORRUPT */
+export const decodeTrustedRecord = (encoded: Uint8Array): SessionRecord =>
+  decodeParts(encoded, 'STORE_CORRUPT', rawDocument, compactRecord)
+
+/** Validates a record from a peer, and leaves its document encoded, as a view of the bytes. @throws RECORD_INVALID */
+export const decodeCompactRecord = (encoded: Uint8Array): SessionRecord =>
+  decodeParts(encoded, 'RECORD_INVALID', checkDocument, compactRecord)
+
+const rawDocument = (reader: ByteReader): Uint8Array => reader.raw(reader.left)
+const compactRecord = (document: Uint8Array, parts: RecordParts): LiveRecord => new CompactRecord(document, parts)
+
+/** Returns the encoded document of a record, if it is available without encoding. */
+export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
+  record instanceof CompactRecord ? record.bytes : undefined
+
+/** Returns a record with the same document and different parts. */
+export const withParts = (record: LiveRecord, parts: RecordParts): LiveRecord =>
+  record instanceof CompactRecord ? new CompactRecord(record.bytes, parts) : liveRecord(record.document, parts)
+
+export const withIdleDeadline = (record: LiveRecord, idle: IdleDeadline): LiveRecord =>
+  record.idle === idle
+    ? record
+    : withParts(record, { idle, limit: record.limit, identity: record.identity, others: record.others })
+
+/** Merges the order of keys of a write into a record. Returns the same record if that has a later order. */
+export const withOrderPart = (record: LiveRecord, part: Uint8Array | undefined): LiveRecord => {
+  const others = part ? joinOrderPart(record.others, part) : record.others
+  const { idle, limit, identity } = record
+  return others === record.others ? record : withParts(record, { idle, limit, identity, others })
+}
+
+/** True if two records share one document object, so that their content need not be compared. */
+export const sharesDocument = (a: LiveRecord, b: LiveRecord): boolean =>
+  a instanceof CompactRecord && b instanceof CompactRecord ? a.bytes === b.bytes : a.document === b.document
+
+const HEAD_DIGITS = 16
+const headBytes = Buffer.alloc(HEAD_DIGITS / 2)
+
+/** Visits the first two 32-bit words of each head's hash. It leaves an encoded document undecoded. */
+export const visitHeadWords = (record: LiveRecord, visit: (word: number) => void): void => {
+  if (record instanceof CompactRecord) forEachHeadWord(record.bytes, visit)
+  else
+    for (const { hash } of record.document.heads) {
+      visit(wordOf(hash, 0))
+      visit(wordOf(hash, WORD_DIGITS))
+    }
+}
+
+const headWords = (record: LiveRecord): number[] => {
+  const words: number[] = []
+  visitHeadWords(record, (word) => words.push(word))
+  return words
+}
+
+/** Returns the heads (latest changes) that `after` has and `before` lacks, as the first 16 hex digits of each hash. */
+export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
+  const words = headWords(after)
+  const previousWords = headWords(before)
+  const heads: string[] = []
+  for (let at = 0; at < words.length; at += 2) {
+    const found = previousWords.indexOf(words[at]!)
+    if (found >= 0 && previousWords[found + 1] === words[at + 1]) continue
+    headBytes.writeInt32BE(words[at]!, 0)
+    headBytes.writeInt32BE(words[at + 1]!, 4)
+    heads.push(headBytes.toString('hex'))
+  }
+  return heads
+}
+
+// The part of a record that holds the order of its keys (document/order): the time of the write that last changed the
+// order, and then the order. The time is big endian and comes first. So the later write has the larger bytes, and wins
+// like any other optional part.
+
+const ORDER_TAG = 12
+const TIME_BYTES = 6
+const MAX_ORDER_TIME = 2 ** (8 * TIME_BYTES) - 1
+
+type Parts = Pick<RecordParts, 'others'>
+
+export const orderPartOf = ({ others }: Parts): Uint8Array | undefined => others?.get(ORDER_TAG)
+
+/** Returns the order of a record's keys. Without this part, they are sorted. */
+export const orderOf = (record: Parts): KeyOrder => {
+  const part = orderPartOf(record)
+  if (part === undefined) return SORTED
+  return ordersByParts.get(record.others!) ?? keyOrderOf(textOfBytes(part, TIME_BYTES))
+}
+
+/** The parts that {@link partsOfCreation} has made. They live as long as their order is in use. */
+const partsByOrder = new WeakMap<KeyOrder, UnknownParts>()
+const ordersByParts = new WeakMap<UnknownParts, KeyOrder>()
+
+/**
+ * Returns the optional parts of a new session. Their time is 0, so that the order of any write wins, also over a
+ * creation in another region. All sessions with this order can therefore share them, in memory and in caches of hashes.
+ */
+export const partsOfCreation = (order: KeyOrder): UnknownParts => {
+  const shared = partsByOrder.get(order)
+  if (shared) return shared
+  const parts = withPart(undefined, ORDER_TAG, orderPartAfter(undefined, order, 0))
+  partsByOrder.set(order, parts)
+  ordersByParts.set(parts, order)
+  return parts
+}
+
+/** Replaces decoded parts with the equal ones that sessions share, if there are such. */
+const sharedParts = (others: UnknownParts | undefined): UnknownParts | undefined => {
+  const part = others?.size === 1 && !ordersByParts.has(others) ? others.get(ORDER_TAG) : undefined
+  return part && part.length > TIME_BYTES && timeIn(part) === 0 ? partsOfCreation(orderOf({ others })) : others
+}
+
+const timeIn = (part: Uint8Array): number => {
+  let time = 0
+  for (let at = 0; at < TIME_BYTES; at++) time = time * 256 + (part[at] ?? 0)
+  return time
+}
+
+/** Encodes an order that is written at `now`, and that wins over the part `previous` even if this clock is slow. */
+export const orderPartAfter = (previous: Uint8Array | undefined, { text }: KeyOrder, now: number): Uint8Array => {
+  const part = new Uint8Array(TIME_BYTES + text.length)
+  let time = Math.min(MAX_ORDER_TIME, Math.max(Math.floor(now), previous ? timeIn(previous) + 1 : 0))
+  for (let at = TIME_BYTES - 1; at >= 0; at--) {
+    part[at] = time % 256
+    time = Math.floor(time / 256)
+  }
+  for (let at = 0; at < text.length; at++) part[TIME_BYTES + at] = text.charCodeAt(at)
+  return part
+}
+
+/** Merges an order into a record's parts. Returns the same parts if theirs is the later one. */
+const joinOrderPart = (others: UnknownParts | undefined, part: Uint8Array): UnknownParts => {
+  const existing = others?.get(ORDER_TAG)
+  return existing && Buffer.compare(existing, part) >= 0 ? others! : withPart(others, ORDER_TAG, part)
+}
+
+/** Returns the bytes from which a client reads a session's data: the document, and then its order, without the time. */
+export const documentWithOrder = (document: Uint8Array, record: Parts): Uint8Array => {
+  const part = orderPartOf(record)
+  return part ? Buffer.concat([document, part.subarray(TIME_BYTES)]) : document
 }

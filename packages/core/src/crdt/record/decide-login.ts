@@ -6,12 +6,20 @@
 
 import { SojournError } from '../../base/errors/errors.js'
 import type { ActorId } from '../document/automerge/op.js'
-import { CompactRecord, withParts } from './compact-record.js'
-import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
+import { CompactRecord, withParts } from './codec.js'
 import { type CutoffEntry, withOwnCutoff } from './cutoff.js'
 import { type Decision, type DecisionOrRefusal, notFound } from './decide.js'
 import { withFirstHandle } from './first-handle.js'
-import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
+import {
+  hasMaxFreshSecrets,
+  isForked,
+  MAX_FRESH_SECRETS,
+  type NewIdentity,
+  newCredentials,
+  newIdentity,
+  type SubjectHash,
+  supersede,
+} from './identity.js'
 import { joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from './lifetime.js'
 import { providerSessionOf, withProviderLink } from './provider-session.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from './record.js'

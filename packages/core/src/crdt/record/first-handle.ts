@@ -6,7 +6,7 @@
  * It is an optional part of a record.
  */
 
-import { withParts } from './compact-record.js'
+import { withParts } from './codec.js'
 import { type LiveRecord, withPart } from './record.js'
 import { KEY_BYTES, type SessionKey } from './session-id.js'
 

@@ -1,6 +1,6 @@
 /** Stores a session's merge log (`record/merge-log.ts`) as an optional part of its record. */
 import { hash } from 'node:crypto'
-import { withParts } from './compact-record.js'
+import { withParts } from './codec.js'
 import { joinMergeLogs, type MergeLog } from './merge-log.js'
 import { type LiveRecord, withPart } from './record.js'
 

@@ -8,11 +8,11 @@
  * only if a partition keeps the two apart until its tombstone is collected, after the previous lifetime.
  */
 import type { ActorId } from '../document/automerge/op.js'
-import { withParts } from './compact-record.js'
+import { withParts } from './codec.js'
 import { compareAuthentications, encodeDetails } from './identity.js'
+import { nextTimestamp } from './lifetime.js'
 import { providerSessionOf } from './provider-session.js'
 import type { LiveRecord } from './record.js'
-import { nextTimestamp } from './timestamp.js'
 
 const loginTimeOf = ({ identity, limit }: LiveRecord): number =>
   identity?.authentication?.timestamp.time ?? limit.createdAt

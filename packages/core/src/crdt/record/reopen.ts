@@ -4,7 +4,7 @@
  * regions, so its record gets a new lifetime instead. An ended session is never reopened.
  */
 import type { ActorId } from '../document/automerge/op.js'
-import { withParts } from './compact-record.js'
+import { withParts } from './codec.js'
 import { type NewIdentity, newIdentity } from './identity.js'
 import { renewIdleDeadline } from './lifetime.js'
 import { isVisible, type LiveRecord } from './record.js'
