@@ -51,6 +51,13 @@ class Idle {
 /** The demo's rows stay whole. */
 export const Sweeper = { open: async () => undefined }
 
+/** Memory refuses no write. */
+export class RefusedLogouts {
+  watch = (...args: unknown[]) => (args.at(-1) as () => unknown)()
+  forget(): void {}
+  refusalOf(): void {}
+}
+
 export const checkAndHideMoveMarker = async (storage: ReturnType<typeof completeStorage>) => ({
   hadMarker: false,
   stateRow: await storage.rows.get(STATE_KEY),
