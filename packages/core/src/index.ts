@@ -19,7 +19,6 @@ export type {
   WriteOptions,
 } from './api/options.generated.js'
 export { PROFILES, type Profile } from './api/profiles.js'
-export type { RequestHeaders } from './api/request-headers.js'
 export type {
   AnyData,
   Authenticated,

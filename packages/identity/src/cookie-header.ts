@@ -1,4 +1,6 @@
-/** Parses Cookie headers and formats Set-Cookie headers (RFC 6265), for the session cookie. */
+/**
+ * Reads a request's headers, parses its Cookie header, and formats Set-Cookie headers (RFC 6265).
+ */
 import { warnOnce } from '@sojourn/core/internal'
 
 /** Reports that a request's session cookie was not read. */
@@ -83,4 +85,17 @@ const formatLifetime = (livesForMs: number, now: number): string => {
   const seconds = Math.ceil(livesForMs / 1_000)
   const expires = new Date(seconds === 0 ? 0 : Math.ceil(now / 1_000) * 1_000 + seconds * 1_000).toUTCString()
   return `; Max-Age=${seconds}; Expires=${expires}`
+}
+
+/** Headers of Node.js, of the Fetch standard, or of cloud functions, whose names may be in any case. */
+export type RequestHeaders =
+  | { get(name: string): string | null }
+  | { readonly [name: string]: string | readonly string[] | undefined }
+
+/** Returns a header by its lower-case name. Repeated headers are joined, as HTTP specifies. */
+export const headerOf = (headers: RequestHeaders, name: string, separator = ', '): string | undefined => {
+  if (typeof headers.get === 'function') return headers.get(name) ?? undefined
+  const fields = headers as { readonly [name: string]: string | readonly string[] | undefined }
+  const value = fields[name] ?? fields[Object.keys(fields).find((key) => key.toLowerCase() === name) ?? name]
+  return Array.isArray(value) ? value.join(separator) : (value as string | undefined)
 }

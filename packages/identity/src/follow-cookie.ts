@@ -3,8 +3,8 @@
  * every write sends it, and a late response must not replace the cookie of a login. Its value starts with a part of the
  * session's handle, so that it says nothing about any other session. It opens nothing, and so is not signed.
  */
-import { headerOf, isPositionToken, type RequestHeaders, sessionKey } from '@sojourn/core/internal'
-import { findCookieValues, formatSetCookie } from './cookie-header.js'
+import { isPositionToken, sessionKey } from '@sojourn/core/internal'
+import { findCookieValues, formatSetCookie, headerOf, type RequestHeaders } from './cookie-header.js'
 
 /** Takes the place of a position after a logout, because express-session leaves its own cookie in the browser. */
 export const LOGGED_OUT = 'ended'

@@ -1,7 +1,6 @@
 /** The entry point of `@sojourn/identity`: session cookies, CSRF protection and JWTs. */
 
-export type { RequestHeaders } from '@sojourn/core'
-export { type CookiePlace, findCookieValues, formatSetCookie } from './cookie-header.js'
+export { type CookiePlace, findCookieValues, formatSetCookie, headerOf, type RequestHeaders } from './cookie-header.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export {
   FOLLOW_PREFIX,

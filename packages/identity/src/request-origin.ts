@@ -1,5 +1,6 @@
 /** CSRF protection without tokens, based on the `Sec-Fetch-Site` and `Origin` headers that browsers send. */
-import { checkOptions, headerOf, optionTable, type RequestHeaders } from '@sojourn/core/internal'
+import { checkOptions, optionTable } from '@sojourn/core/internal'
+import { headerOf, type RequestHeaders } from './cookie-header.js'
 import { csrfError } from './csrf-error.js'
 import type { CheckOriginOptions } from './options.generated.js'
 import { ORIGIN_OPTIONS } from './options.js'

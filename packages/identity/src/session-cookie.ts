@@ -8,7 +8,6 @@ import {
   Cache,
   checkId,
   checkOptions,
-  headerOf,
   isPositionToken,
   isProduction,
   isSojournError,
@@ -16,7 +15,6 @@ import {
   MAX_ID_CHARS,
   oldKeyCookies,
   optionTable,
-  type RequestHeaders,
   refuseOption,
   rejectedCookies,
   reportUnsafe,
@@ -33,6 +31,8 @@ import {
   cookiesContaining,
   findCookieValues,
   formatSetCookie,
+  headerOf,
+  type RequestHeaders,
   warnIgnored,
 } from './cookie-header.js'
 import { followCookieName, readFollowCookie } from './follow-cookie.js'

@@ -1,6 +1,5 @@
 /** Reads the signed cookies of express-session and @fastify/session, so that a migration logs nobody out. */
-import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
-import { findCookieValues } from './cookie-header.js'
+import { findCookieValues, headerOf, type RequestHeaders } from './cookie-header.js'
 import { isValidMac, type SecretKeys } from './hmac.js'
 import { tryPercentDecode } from './session-cookie.js'
 

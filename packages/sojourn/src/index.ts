@@ -39,7 +39,6 @@ export {
   type ReadOptions,
   type RejectedEvent,
   type ReplaceOptions,
-  type RequestHeaders,
   type Roster,
   type RotateOptions,
   type Row,
@@ -82,6 +81,7 @@ export {
   type SubjectOf,
   withLock,
 } from '@sojourn/express'
+export type { RequestHeaders } from '@sojourn/identity'
 export type { AppSession, MiddlewareOptions, SessionMethods } from '@sojourn/middleware'
 export {
   type Health,

@@ -10,12 +10,12 @@ import {
   type Data,
   isSojournError,
   type MaybePromise,
-  type RequestHeaders,
   type Session,
   type SessionApi,
   storeIdleTimeoutMs,
   withContext,
 } from '@sojourn/core/internal'
+import type { RequestHeaders } from '@sojourn/identity'
 import { type LoginOptions, loginIn } from '../saving/logins.js'
 import { type DeviceLogin, endLogin } from '../store/device-logout.js'
 import { endSession, endVisitor, ignoring } from '../store/store-calls.js'

@@ -6,12 +6,11 @@ import {
   andThen,
   isPlainObject,
   type MaybePromise,
-  type RequestHeaders,
   type Session,
   settingsReader,
   storeIdleTimeoutMs,
 } from '@sojourn/core/internal'
-import { signedIdIn } from '@sojourn/identity'
+import { type RequestHeaders, signedIdIn } from '@sojourn/identity'
 import type { FormerSessionsOptions } from '../options.generated.js'
 import { FORMER_OPTIONS } from '../options.js'
 import { RecentIds } from '../store/recent-ids.js'

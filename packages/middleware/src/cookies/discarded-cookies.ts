@@ -2,8 +2,8 @@
  * Refuses a session whose cookie the browser will discard. Browsers say nothing, so the login would be lost silently.
  * Only the `Origin` of a write counts as evidence: crawlers send any `Referer`, and must not get errors for it.
  */
-import { headerOf, SojournError } from '@sojourn/core/internal'
-import { isHttpLocalhost, type SessionCookie } from '@sojourn/identity'
+import { SojournError } from '@sojourn/core/internal'
+import { headerOf, isHttpLocalhost, type SessionCookie } from '@sojourn/identity'
 import { withStatus } from '../responses/error-status.js'
 import type { IncomingRequest } from './other-sites.js'
 

@@ -5,8 +5,14 @@
  * A request gets it only over plain HTTP to localhost, and only while no request has shown a proxy. `NODE_ENV` alone
  * cannot decide, because many deployments never set it.
  */
-import { headerOf, warnOnce } from '@sojourn/core/internal'
-import { isHttpLocalhost, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
+import { warnOnce } from '@sojourn/core/internal'
+import {
+  headerOf,
+  isHttpLocalhost,
+  type SessionCookie,
+  type SessionCookieOptions,
+  sessionCookie,
+} from '@sojourn/identity'
 import type { IncomingRequest } from './other-sites.js'
 
 /**

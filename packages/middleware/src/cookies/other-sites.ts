@@ -1,6 +1,6 @@
 /** Recognizes cross-site requests, to reject forged writes (CSRF) and to detect when `SameSite` withheld a cookie. */
-import { headerOf, isSojournError, messageOf, type RequestHeaders, SojournError } from '@sojourn/core/internal'
-import { checkOrigin, type SessionCookie, SPARE_SUFFIX } from '@sojourn/identity'
+import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
+import { checkOrigin, headerOf, type RequestHeaders, type SessionCookie, SPARE_SUFFIX } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
 
 /** The parts that Node.js requests and Fetch requests have in common. */

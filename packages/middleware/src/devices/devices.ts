@@ -5,12 +5,12 @@
 import { createHash } from 'node:crypto'
 import {
   type EndReceipt,
-  headerOf,
   type Session,
   type SessionApi,
   type SubjectSession,
   systemClock,
 } from '@sojourn/core/internal'
+import { headerOf } from '@sojourn/identity'
 import { type IncomingRequest, rejectCrossSiteWrite } from '../cookies/other-sites.js'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'

@@ -8,7 +8,6 @@ import {
   andThen,
   type Data,
   fieldsOf,
-  headerOf,
   isSojournError,
   isThenable,
   isUnreadableRecord,
@@ -23,6 +22,7 @@ import {
   type WriteOptions,
   warnOnce,
 } from '@sojourn/core/internal'
+import { headerOf } from '@sojourn/identity'
 import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { refuseDiscardedCookie } from '../cookies/discarded-cookies.js'
 import type { IncomingRequest } from '../cookies/other-sites.js'
