@@ -2,6 +2,9 @@
  * Garbage collection of sessions, as a background task. The reaper emits `expired` when a deadline passes, and purges
  * the record from the disk `purgeGrace` later. The store's index orders the records by the time of their next check,
  * and the reaper sleeps until the first one is due.
+ *
+ * In a store that is larger than its cache, reading a record is most of the work. So the check that finds a session
+ * over marks it in the index, and the purge reads it again only if it has changed since.
  */
 import {
   expiresAt,
@@ -104,13 +107,18 @@ export class Reaper {
     for (let count = 1; !this.#task.isClosed; count++) {
       const key = store.index.firstDue(now)
       if (key === undefined) break
-      const wasCorrupt = store.index.isCorrupt(key)
-      const loading = store.read(key, 'scan')
-      const reading = isThenable(loading) ? await loading : loading
-      // If this read has found the damage, the store has postponed the purge, because the record may be a tombstone.
-      if (wasCorrupt || reading.state !== 'corrupt') this.#processRecord(key, reading, now)
+      if (this.#mayPurgeUnread(key)) this.#purge(key, now)
+      else {
+        const wasCorrupt = store.index.isCorrupt(key)
+        const loading = store.read(key, 'scan')
+        const reading = isThenable(loading) ? await loading : loading
+        // If this read has found the damage, the store has postponed the purge, because the record may be a tombstone.
+        if (wasCorrupt || reading.state !== 'corrupt') this.#processRecord(key, reading, now)
+      }
       if (count % RECORDS_PER_TICK > 0) continue
       await yieldToLoop(clock)
+      // Purges must not outrun a slow journal, where they would take the places of the app's writes.
+      await store.whenIndexed()
       if (this.#expiryWrites.size > 0) await this.#awaitExpiryWrites()
       now = clock.now()
     }
@@ -130,7 +138,7 @@ export class Reaper {
       const purgeAt = invisibleEverywhereAt(record) + purgeGraceMs
       const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
       if (isNewlyExpired && record.kind === 'live') this.#reportExpiry(key, reading, record)
-      if (purgeAt > now) return
+      if (purgeAt > now) return void this.#markIfOver(key, reading, now)
       this.#checkGarbage(key, reading, now)
       // With an archive, the purge waits until the archive has the session.
       const delayedUntil = clock.mayPurge
@@ -139,6 +147,19 @@ export class Reaper {
       if (delayedUntil === undefined) this.#purge(key, now)
       else store.postponeCheck(key, delayedUntil)
     }
+  }
+
+  /** Marks a record that no region can show any more, so that its next check is its purge. */
+  #markIfOver(key: SessionKey, entry: Entry, now: number): void {
+    if (invisibleEverywhereAt(entry.record) > now) return
+    this.#checkGarbage(key, entry, now)
+    this.#context.store.markAwaitingPurge(key, entry.sequence)
+  }
+
+  /** The mark is not enough if an archive must have the session first, or if a pending commit may renew it. */
+  #mayPurgeUnread(key: SessionKey): boolean {
+    const { store, outbox } = this.#context
+    return store.index.awaitsPurge(key) && outbox.purgeGate === undefined && store.whenJournaled(key) === undefined
   }
 
   /** Checks that a record may be purged. It reads the deadlines itself, so that a wrong `purgeAt` cannot mislead it. */

@@ -39,7 +39,7 @@ export class Columns {
   sequences = new Float64Array(0)
   /** The hashes of each record's key and version, as two 32-bit halves per slot. */
   versions = new Uint32Array(0)
-  flags = new Uint8Array(0)
+  flags = new Uint16Array(0)
   /** For each slot, the index of its origin in `#feeds` plus 1, or 0 for none. */
   #originFeeds = new Uint16Array(0)
   #originSequences = new Float64Array(0)
@@ -50,7 +50,7 @@ export class Columns {
     this.words = copyInto(this.words, new Uint32Array(capacity * KEY_WORDS))
     this.sequences = copyInto(this.sequences, new Float64Array(capacity))
     this.versions = copyInto(this.versions, new Uint32Array(capacity * 2))
-    this.flags = copyInto(this.flags, new Uint8Array(capacity))
+    this.flags = copyInto(this.flags, new Uint16Array(capacity))
     this.#originFeeds = copyInto(this.#originFeeds, new Uint16Array(capacity))
     this.#originSequences = copyInto(this.#originSequences, new Float64Array(capacity))
   }

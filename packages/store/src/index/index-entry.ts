@@ -27,7 +27,8 @@ export interface IndexChange extends IndexEntry {
 
 /**
  * The bits of a slot's flags. `unsaved` means that the entry has changed without a commit since it was saved, and
- * `applied` that the sessions of a cutoff have been ended since its last commit.
+ * `applied` that the sessions of a cutoff have been ended since its last commit. `awaitsPurge` means that the due time is
+ * that of the record's purge. Only the low byte is saved, because the next run may have another `purgeGrace`.
  */
 export const FLAG = {
   used: 1,
@@ -38,4 +39,5 @@ export const FLAG = {
   cutoff: 32,
   unsaved: 64,
   applied: 128,
+  awaitsPurge: 256,
 } as const

@@ -9,6 +9,7 @@ export type IndexView = Pick<
   | 'sequenceOf'
   | 'isCorrupt'
   | 'isDue'
+  | 'awaitsPurge'
   | 'originOf'
   | 'keys'
   | 'keysInBatches'

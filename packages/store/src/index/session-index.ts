@@ -31,7 +31,7 @@ import { keysInOrder } from './key-slices.js'
 
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */
-const GROWTH = 1.1
+const GROWTH = 1.08
 /** The entries in each result of {@link SessionIndex.packUnsaved}. */
 const SLOTS_PER_CHUNK = 4_096
 
@@ -309,7 +309,19 @@ export class SessionIndex {
     const slot = this.#find(key)
     if (slot < 0) return
     this.#dueHeap.set(slot, dueAt)
-    this.#columns.flags[slot]! |= FLAG.unsaved
+    this.#columns.flags[slot] = (this.#columns.flags[slot]! & ~FLAG.awaitsPurge) | FLAG.unsaved
+  }
+
+  /** Notes that a record's next check is its purge, unless it has changed since the commit `sequence`. */
+  markAwaitingPurge(key: SessionKey, sequence: number): void {
+    const slot = this.#find(key)
+    if (slot >= 0 && this.#columns.sequences[slot] === sequence) this.#columns.flags[slot]! |= FLAG.awaitsPurge
+  }
+
+  /** True from {@link markAwaitingPurge} until the record's next commit, or the next {@link setDue}. */
+  awaitsPurge(key: SessionKey): boolean {
+    const slot = this.#find(key)
+    return slot >= 0 && (this.#columns.flags[slot]! & FLAG.awaitsPurge) !== 0
   }
 
   /** The time of the earliest check, milliseconds since the epoch, or infinity. */
