@@ -99,6 +99,9 @@ export class ForeignLogins {
   }
 }
 
+/** The demo has its own engine, which lacks no function. */
+export const withMethodCheck = (engine: StorageEngine): StorageEngine => engine
+
 export const eventSettings = () => ({ isOn: false, sinks: [] })
 export const reportWeakSecret = (): void => {}
 export const IN_MEMORY = ':memory:'
