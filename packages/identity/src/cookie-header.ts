@@ -92,7 +92,10 @@ export type RequestHeaders =
   | { get(name: string): string | null }
   | { readonly [name: string]: string | readonly string[] | undefined }
 
-/** Returns a header by its lower-case name. Repeated headers are joined, as HTTP specifies. */
+/**
+ * Returns a header by its lower-case name. Repeated headers are joined, as HTTP specifies.
+ * @example headerOf({ Host: 'shop.example' }, 'host') // 'shop.example'
+ */
 export const headerOf = (headers: RequestHeaders, name: string, separator = ', '): string | undefined => {
   if (typeof headers.get === 'function') return headers.get(name) ?? undefined
   const fields = headers as { readonly [name: string]: string | readonly string[] | undefined }

@@ -46,7 +46,6 @@ const FACE = [
   ...['Connection', 'ConnectionFault', 'ConnectionHandler', 'Listener', 'Transport', 'TransportOptions'],
   ...['CloudEvent', 'EventData', 'EventKind', 'EventSink', 'RejectedEvent', 'SinkContext'],
   // The requests of Node.js and of the Fetch standard.
-  'RequestHeaders',
 ]
 
 const APPS = { automerge, client, postgres, express, identity, replica, server, sojourn: umbrella }
