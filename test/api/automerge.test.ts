@@ -39,7 +39,7 @@ const editedExport = async (sessions: Replica, id: string, edit: Edit) =>
 
 const reloaded = (document: A.Doc<AnyData>): A.Doc<AnyData> => A.load(A.save(document))
 
-describe('[AM-1] exportDocument', () => {
+describe('exportDocument', () => {
   it('shows only the fields of `only`, and exports those of `counters` as Counter', async () => {
     const data = { role: 'guest', views: 2, profile: { name: 'Ada', key: 'secret' }, cart: [{ quantity: 1, price: 3 }] }
     const { document } = await exported(data, ['/views', '/profile/name', '/cart'], ['/views', '/cart/*/quantity'])
@@ -87,7 +87,7 @@ describe('[AM-1] exportDocument', () => {
   })
 })
 
-describe('[AM-2] mergeDocument and the writes in between', () => {
+describe('mergeDocument and the writes in between', () => {
   it('keeps the items and increments of both sides', async () => {
     const { edit, update, merge, sessions, id } = await exported({ cart: ['tea'], views: 1 }, ['/*'], ['/views'])
     edit((draft) => draft.cart.push('jam'))
@@ -266,7 +266,7 @@ describe('[AM-2] mergeDocument and the writes in between', () => {
   })
 })
 
-describe('[AM-3] the option only of mergeDocument', () => {
+describe('the option only of mergeDocument', () => {
   it('is required', async () => {
     const { sessions, id, document } = await exported({}, [])
     for (const options of [undefined, {}])
@@ -302,7 +302,7 @@ describe('[AM-3] the option only of mergeDocument', () => {
   })
 })
 
-describe('[AM-4] one export takes one merge', () => {
+describe('one export takes one merge', () => {
   const addJam: Edit = (draft) => {
     draft.cart.push('jam')
     draft.views.increment(1)
@@ -371,7 +371,7 @@ describe('[AM-4] one export takes one merge', () => {
   })
 })
 
-describe('[AM-5] a document that cannot be merged', () => {
+describe('a document that cannot be merged', () => {
   it('is refused if it is no export of this session', async () => {
     const { sessions, id, merge, edit, update } = await exported({ cart: [] }, ['/cart'])
     const other = await sessions.create({ cart: [] })
@@ -420,7 +420,7 @@ describe('[AM-5] a document that cannot be merged', () => {
   })
 })
 
-describe('[AM-6] the dropped edits of a merge', () => {
+describe('the dropped edits of a merge', () => {
   const DATA = {
     outline: [{ heading: 'Intro', views: 1, points: [{ text: 'a' }] }, { heading: 'End' }],
     address: { city: 'Rome', zip: 1, tags: ['home'] },

@@ -29,7 +29,7 @@ const CALLS: { readonly [call: string]: (on: Replica, id: string, options: never
 }
 
 describe('the options of session calls', () => {
-  it.each(Object.entries(CALLS))('[OPT-2] %s refuses invalid options and changes nothing', async (name, call) => {
+  it.each(Object.entries(CALLS))('%s refuses invalid options and changes nothing', async (name, call) => {
     const eu = await open()
     const { id } = await eu.create({ n: 0 })
     const { head } = eu.status()
@@ -51,7 +51,7 @@ describe('the options of session calls', () => {
     await call(eu, id, { timeout: undefined, [level]: undefined } as never)
   })
 
-  it("[OPT-2] an invalid option's error names the option, its value, the allowed values and the likely intended name", async () => {
+  it("an invalid option's error names the option, its value, the allowed values and the likely intended name", async () => {
     const eu = await open()
     const { id } = await eu.create({})
     expect(await messageOf(() => eu.update(id, {}, { wirte: 'all' } as WriteOptions))).toBe(
@@ -76,7 +76,7 @@ describe('the options of session calls', () => {
     expect(await messageOf(() => eu.get(id, (() => {}) as never))).toMatch(/the options of get are a function/)
   })
 
-  it("[OPT-2] an invalid option's error never repeats an id, a secret or a value that could be one", async () => {
+  it("an invalid option's error never repeats an id, a secret or a value that could be one", async () => {
     const eu = await open()
     const { id } = await eu.create({})
     for (const call of [
@@ -122,11 +122,11 @@ describe('the options of openReplica', () => {
     [{ ...base, peers: { us: 'us:7400' } }, `peers.us is "us:7400"; give an address such as 'ws://`],
     [{ ...base, ports: { clok: {} } }, 'Did you mean ports.clock?'],
     [{ ...base, ports: { clock: Date } }, 'ports.clock is a function; give an object with now, monotonic'],
-  ])('[OPT-2] openReplica refuses invalid options with a message that names the mistake: %j', async (options, says) => {
+  ])('openReplica refuses invalid options with a message that names the mistake: %j', async (options, says) => {
     expect(await messageOf(() => openReplica(options as never))).toContain(says)
   })
 
-  it('[OPT-2] openReplica refuses missing options, and invalid options of a transport', async () => {
+  it('openReplica refuses missing options, and invalid options of a transport', async () => {
     expect(await messageOf(() => openReplica(undefined as never))).toMatch(/the options of openReplica are undefined/)
     const clock = {
       now: () => 0,
@@ -148,7 +148,7 @@ describe('the options of openReplica', () => {
 })
 
 describe('event listeners', () => {
-  it('[OPT-2] `on` and `off` refuse an unknown event name, and a listener that is not a function', async () => {
+  it('`on` and `off` refuse an unknown event name, and a listener that is not a function', async () => {
     const eu = await open()
     for (const method of ['on', 'off'] as const) {
       expect(await messageOf(() => eu[method]('endedd' as never, () => {}))).toBe(
@@ -161,7 +161,7 @@ describe('event listeners', () => {
 })
 
 describe('durations', () => {
-  it('[OPT-1] an invalid duration is refused by the compiler and at run time', async () => {
+  it('an invalid duration is refused by the compiler and at run time', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     // @ts-expect-error there is no such unit

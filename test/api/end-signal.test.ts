@@ -10,7 +10,7 @@ afterEach(closeOpened)
 const subjectKey = 'a key for subjects, of the tests'
 
 describe('endSignal', () => {
-  it('[SIGNAL-1] endSignal aborts whenever its session ends, but not at a login, a rotation or the end of another session', async () => {
+  it('endSignal aborts whenever its session ends, but not at a login, a rotation or the end of another session', async () => {
     const eu = await open({ subjectKey })
     const socket = socketsOf(eu)
     const user = (subject: string, sid?: string) => eu.create({}, { subject, ...(sid && { auth: { sid } }) })
@@ -43,7 +43,7 @@ describe('endSignal', () => {
     await aborted(sockets[5]!.signal)
   })
 
-  it('[SIGNAL-1] endSignal aborts if the session ended after the request read it, or if the request has no session', async () => {
+  it('endSignal aborts if the session ended after the request read it, or if the request has no session', async () => {
     const eu = await open()
     const socket = socketsOf(eu)
     const [other, { id }] = [await socket((await eu.create({})).id), await eu.create({})]
@@ -56,7 +56,7 @@ describe('endSignal', () => {
     expect([later, other.signal.aborted]).toEqual([{}, false])
   })
 
-  it("[SIGNAL-1] endSignal refuses arguments that are not a request's session and a socket", async () => {
+  it("endSignal refuses arguments that are not a request's session and a socket", async () => {
     const eu = await open()
     const made = await eu.create({})
     for (const wrong of [undefined, null, made.id, made, {}])
@@ -67,7 +67,7 @@ describe('endSignal', () => {
 })
 
 describe('recentEnds', () => {
-  it('[SIGNAL-2] recentEnds lists the sessions that ended since the given positions, and returns no list for an unknown one', async () => {
+  it('recentEnds lists the sessions that ended since the given positions, and returns no list for an unknown one', async () => {
     const eu = await open()
     const first = await eu.recentEnds()
     expect(first.handles).toBeUndefined()
@@ -86,7 +86,7 @@ describe('recentEnds', () => {
 
 describe('stolen refresh tokens', () => {
   it.each([0, 10_000])(
-    '[CRED-4] a stolen refresh token is reported once both the user and the thief have rotated it again (grace: %i ms)',
+    'a stolen refresh token is reported once both the user and the thief have rotated it again (grace: %i ms)',
     async (grace) => {
       const [eu, clock] = await openStepped()
       const reported: string[] = []

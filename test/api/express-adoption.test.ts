@@ -26,7 +26,7 @@ const loggedIn = async (legacy: MemoryStore) => {
   return { browser, id }
 }
 
-describe('[EXPR-15] SojournStore with adoptFrom', () => {
+describe('SojournStore with adoptFrom', () => {
   it('adoptFrom moves a login from the previous store at its first request, with its id, data, user and idle timeout', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
@@ -52,7 +52,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(await browser.json('GET', url)).not.toHaveProperty('user')
   })
 
-  it('[EXPR-31] a user stays logged out although the previous store still has the session', async () => {
+  it('a user stays logged out although the previous store still has the session', async () => {
     const legacy = new MemoryStore()
     const { browser, id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -65,7 +65,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(store.adoption).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('[EXPR-31] `destroy` ends a session that is still in the previous store, so that an import cannot bring it back', async () => {
+  it('`destroy` ends a session that is still in the previous store, so that an import cannot bring it back', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -75,7 +75,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     await expect(eu.create({}, { id })).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'ended' })
   })
 
-  it('[EXPR-31] `clear` ends the sessions that only the previous store has, or fails', async () => {
+  it('`clear` ends the sessions that only the previous store has, or fails', async () => {
     const legacy = new MemoryStore()
     const { id } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -88,7 +88,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     expect(await store.get(id)).toBeNull()
   })
 
-  it('[EXPR-31] logging a user out everywhere also ends sessions that are still in the previous store', async () => {
+  it('logging a user out everywhere also ends sessions that are still in the previous store', async () => {
     const legacy = new MemoryStore()
     const { browser } = await loggedIn(legacy)
     const { eu } = await regionsOf(['eu'])
@@ -172,7 +172,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
       (_, done) => done(Object.assign(new Error('away'), { code: 'ENOENT', syscall: 'connect' })),
     ],
   ])(
-    '[EXPR-32] a request fails if the previous store %s, and the login is found again once that store is back',
+    'a request fails if the previous store %s, and the login is found again once that store is back',
     async (_, get) => {
       const legacy = new MemoryStore()
       const { browser } = await loggedIn(legacy)

@@ -48,7 +48,7 @@ const warnings = (): Error[] => {
 }
 
 describe('changes to the session cookie', () => {
-  it('[EXPR-6] a new maxAge is saved even if no data changed, and applies to later requests', async () => {
+  it('a new maxAge is saved even if no data changed, and applies to later requests', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const { url } = await serve(
@@ -67,51 +67,45 @@ describe('changes to the session cookie', () => {
   it.each([
     ['expires = false', (cookie: session.Cookie) => void Object.assign(cookie, { expires: false })],
     ['maxAge = null', (cookie: session.Cookie) => void Object.assign(cookie, { maxAge: null })],
-  ])(
-    '[EXPR-6] turning “remember me” off with %s shortens the session to the default lifetime',
-    async (_name, leave) => {
-      const clock = steppedClock()
-      const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
-      const routes = { '/login': login, '/remember': remember, '/leave': changing(leave), '/': show }
-      const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 30 * MINUTE_MS }, rolling: true } })
-      const browser = new Browser()
-      await browser.json('GET', `${url}/login`)
-      await browser.json('GET', `${url}/remember`)
-      const left = await browser.request('GET', `${url}/leave`)
-      expect(left.headers.getSetCookie()[0]).not.toMatch(/Expires/)
-      await left.text()
-      clock.advance(8 * MINUTE_MS)
-      const next = await browser.request('GET', url)
-      expect(next.headers.getSetCookie()[0]).not.toMatch(/Expires/)
-      expect(await next.json()).toMatchObject({ user: 'ada' })
-      clock.advance(11 * MINUTE_MS)
-      expect((await browser.json('GET', url)).user).toBeUndefined()
-    },
-  )
+  ])('turning “remember me” off with %s shortens the session to the default lifetime', async (_name, leave) => {
+    const clock = steppedClock()
+    const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
+    const routes = { '/login': login, '/remember': remember, '/leave': changing(leave), '/': show }
+    const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 30 * MINUTE_MS }, rolling: true } })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    await browser.json('GET', `${url}/remember`)
+    const left = await browser.request('GET', `${url}/leave`)
+    expect(left.headers.getSetCookie()[0]).not.toMatch(/Expires/)
+    await left.text()
+    clock.advance(8 * MINUTE_MS)
+    const next = await browser.request('GET', url)
+    expect(next.headers.getSetCookie()[0]).not.toMatch(/Expires/)
+    expect(await next.json()).toMatchObject({ user: 'ada' })
+    clock.advance(11 * MINUTE_MS)
+    expect((await browser.json('GET', url)).user).toBeUndefined()
+  })
 
   it.each([
     ['reads', () => {}],
     ['writes', (fields: SessionData) => void Object.assign(fields, { views: 1 })],
-  ])(
-    '[EXPR-6] a slow request that only %s does not undo a “remember me” that was set while it ran',
-    async (_name, act) => {
-      const clock = steppedClock()
-      const { eu } = await regionsOf(['eu'], { ports: { clock } })
-      const slow = pause()
-      const late: RequestHandler = async (req, res) => {
-        await slow.wait()
-        act(req.session as unknown as SessionData)
-        res.json({})
-      }
-      const routes = { '/login': login, '/remember': remember, '/late': late, '/': show }
-      const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 10 * MINUTE_MS } } })
-      const { browser } = await overtake(url, slow, ['/login', '/late', '/remember'])
-      clock.advance(15 * DAY_MS)
-      expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
-    },
-  )
+  ])('a slow request that only %s does not undo a “remember me” that was set while it ran', async (_name, act) => {
+    const clock = steppedClock()
+    const { eu } = await regionsOf(['eu'], { ports: { clock } })
+    const slow = pause()
+    const late: RequestHandler = async (req, res) => {
+      await slow.wait()
+      act(req.session as unknown as SessionData)
+      res.json({})
+    }
+    const routes = { '/login': login, '/remember': remember, '/late': late, '/': show }
+    const { url } = await serve(eu, routes, { session: { cookie: { maxAge: 10 * MINUTE_MS } } })
+    const { browser } = await overtake(url, slow, ['/login', '/late', '/remember'])
+    clock.advance(15 * DAY_MS)
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada' })
+  })
 
-  it("[EXPR-25] setting the cookie's expiry to the past ends the session at once", async () => {
+  it("setting the cookie's expiry to the past ends the session at once", async () => {
     const { eu } = await regionsOf(['eu'])
     const forget = changing((cookie) => {
       cookie.expires = new Date(0)
@@ -124,7 +118,7 @@ describe('changes to the session cookie', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] a cookie change and a field change from two concurrent requests are both kept', async () => {
+  it('a cookie change and a field change from two concurrent requests are both kept', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const data = { cookie: { originalMaxAge: 60_000 }, views: 1 } as unknown as SessionData
@@ -140,7 +134,7 @@ describe('changes to the session cookie', () => {
     [58_000, 58_000],
     [60_300, 60_300],
   ])(
-    '[EXP-6] a changed maxAge is saved as a new lifetime, unless it only reflects a short pause: %i ms',
+    'a changed maxAge is saved as a new lifetime, unless it only reflects a short pause: %i ms',
     async (asked, stored) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -162,7 +156,7 @@ describe('compatibility with express-session’s MemoryStore', () => {
     return { found: await store.get('sid'), store, clock }
   }
 
-  it('[EXPR-6] a session saved without a cookie is returned without one', async () => {
+  it('a session saved without a cookie is returned without one', async () => {
     const { found, store } = await get(undefined)
     expect(found).toEqual({ user: 'ada' })
     await store.set('sid', { ...found!, views: 1 })
@@ -170,14 +164,14 @@ describe('compatibility with express-session’s MemoryStore', () => {
     expect(await store.get('sid')).toEqual({ user: 'ada', views: 1 })
   })
 
-  it('[EXPR-25] a session whose cookie has a past expiry and no originalMaxAge is not found', async () => {
+  it('a session whose cookie has a past expiry and no originalMaxAge is not found', async () => {
     const { found, store } = await get({ expires: new Date(Date.now() - 1_000) })
     expect(found).toBeNull()
     expect(await store.length()).toBe(0)
     expect((await get({ expires: new Date(0).toISOString() })).found).toBeNull()
   })
 
-  it('[EXPR-25] a session whose cookie has a future expiry and no originalMaxAge ends at that time', async () => {
+  it('a session whose cookie has a future expiry and no originalMaxAge ends at that time', async () => {
     const expires = new Date(Date.now() + 20 * MINUTE_MS)
     const { found, store, clock } = await get({ expires })
     expect(found?.cookie.expires).toEqual(expires)
@@ -192,7 +186,7 @@ describe('compatibility with express-session’s MemoryStore', () => {
     ['no date', 'soon'],
     ['null', null],
     ['false', false],
-  ])('[EXPR-6] a session gets the default lifetime if its cookie’s expiry is %s', async (_name, expires) => {
+  ])('a session gets the default lifetime if its cookie’s expiry is %s', async (_name, expires) => {
     const { found, store, clock } = await get({ expires, originalMaxAge: expires instanceof Date ? Number.NaN : null })
     expect(found).toMatchObject({ user: 'ada' })
     clock.advance(DAY_MS - MINUTE_MS)
@@ -203,7 +197,7 @@ describe('compatibility with express-session’s MemoryStore', () => {
 })
 
 describe('cookies that outlive session.maxLifetime', () => {
-  it('[EXPR-24] a cookie that outlives maxLifetime is shortened in the store and in the browser, with one warning', async () => {
+  it('a cookie that outlives maxLifetime is shortened in the store and in the browser, with one warning', async () => {
     const heard = warnings()
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const { url, errors } = await serve(
@@ -227,7 +221,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-24] a later request does not extend a cookie past maxLifetime', async () => {
+  it('a later request does not extend a cookie past maxLifetime', async () => {
     warnings()
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { maxLifetime: '1h' } })
@@ -247,7 +241,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXP-7] a cookie that expires in the year 9999 is shortened to 400 days', async () => {
+  it('a cookie that expires in the year 9999 is shortened to 400 days', async () => {
     const { eu } = await regionsOf(['eu'])
     const forEver: RequestHandler = (req, res, next) => {
       req.session.cookie.expires = new Date('9999-12-31T23:59:59Z')
@@ -261,7 +255,7 @@ describe('cookies that outlive session.maxLifetime', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-6] “remember me for 30 days” works with the default options', async () => {
+  it('“remember me for 30 days” works with the default options', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const store = new SojournStore({ sessions: eu, clock })

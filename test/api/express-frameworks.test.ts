@@ -33,7 +33,7 @@ const count: Route = ({ fields }) => {
 }
 
 describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_name, framework) => {
-  it('[EXPR-1] SojournStore keeps all four fields when four concurrent requests each write one', async () => {
+  it('SojournStore keeps all four fields when four concurrent requests each write one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(4)
     const writes = Object.fromEntries(
@@ -55,7 +55,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
     expect(await browser.json('GET', url)).toEqual({ a: 'a', b: 'b', c: 'c', d: 'd', cart })
   })
 
-  it('[EXPR-1] SojournStore counts all 12 concurrent increments of a counter', async () => {
+  it('SojournStore counts all 12 concurrent increments of a counter', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(12)
     const counting: Route = async (held) => {
@@ -69,7 +69,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 12 })
   })
 
-  it('[EXPR-1] a logout during a slow request is final, and the slow request gets no error', async () => {
+  it('a logout during a slow request is final, and the slow request gets no error', async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const late: Route = async ({ fields }) => {
@@ -86,7 +86,7 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
 })
 
 describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework) => {
-  it('[EXPR-1] regenerate starts a new session and ends the previous one', async () => {
+  it('regenerate starts a new session and ends the previous one', async () => {
     const { eu } = await regionsOf(['eu'])
     const regenerate: Route = async (held) => {
       await held.regenerate()
@@ -104,7 +104,7 @@ describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework)
     expect(await eu.count()).toBe(1)
   })
 
-  it("[EXPR-1] SojournStore uses the cookie's lifetime as the session's idle timeout", async () => {
+  it("SojournStore uses the cookie's lifetime as the session's idle timeout", async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const url = await framework(eu, { '/login': login, '/': show })
@@ -118,7 +118,7 @@ describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework)
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-1] SojournStore shortens a cookie that outlives session.maxLifetime', async () => {
+  it('SojournStore shortens a cookie that outlives session.maxLifetime', async () => {
     const { eu } = await regionsOf(['eu'], { session: { maxLifetime: '1h' } })
     const url = await framework(eu, { '/login': login }, { maxAge: 90 * MINUTE_MS })
     const [cookie] = (await fetch(`${url}/login`)).headers.getSetCookie()
@@ -129,7 +129,7 @@ describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework)
 })
 
 describe('behavior specific to one framework', () => {
-  it("[EXPR-1] @fastify/session: reload picks up other requests' writes, and an increment that is saved twice counts once", async () => {
+  it("@fastify/session: reload picks up other requests' writes, and an increment that is saved twice counts once", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, counters: ['/views'] })
     const app = await fastifyApp(store, { cookie: { secure: false } })
@@ -149,7 +149,7 @@ describe('behavior specific to one framework', () => {
     expect((await app.inject({ url: '/', cookies: { [name]: value } })).json()).toMatchObject({ views: 4, other: 1 })
   })
 
-  it('[EXPR-1] koa-session: replacing the session with an object keeps its fields and those that other requests wrote', async () => {
+  it('koa-session: replacing the session with an object keeps its fields and those that other requests wrote', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const context = {}
@@ -164,14 +164,14 @@ describe('behavior specific to one framework', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[EXPR-1] koa-session: a browser-session cookie gets the default idle timeout', async () => {
+  it('koa-session: a browser-session cookie gets the default idle timeout', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const url = await underKoa()(eu, { '/login': login, '/': show }, { maxAge: 'session' })
     await expectIdleTimeout(url, clock, 5 * MINUTE_MS)
   })
 
-  it('[EXPR-7] @fastify/session: a handler that replies twice does not crash the process, even if the save fails', async () => {
+  it('@fastify/session: a handler that replies twice does not crash the process, even if the save fails', async () => {
     const { eu } = await regionsOf(['eu'])
     const uncaught = vi.fn()
     process.on('uncaughtExceptionMonitor', uncaught)

@@ -22,7 +22,7 @@ const logout: RequestHandler = (req, res, next) => req.session.destroy((error) =
 const ofAda = { genid: () => 'the id of ada' }
 const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-it('[EXPR-8] a login under an app-chosen id whose session has ended fails with SESSION_EXISTS', async () => {
+it('a login under an app-chosen id whose session has ended fails with SESSION_EXISTS', async () => {
   const { eu } = await regionsOf(['eu'])
   const saving: RequestHandler = (req, res, next) => {
     req.session.user = 'ada'
@@ -38,7 +38,7 @@ it('[EXPR-8] a login under an app-chosen id whose session has ended fails with S
   expect(await eu.get('the id of ada')).toBeUndefined()
 })
 
-it('[EXPR-8] regenerating a session under the same id fails with SESSION_EXISTS', async () => {
+it('regenerating a session under the same id fails with SESSION_EXISTS', async () => {
   const { eu } = await regionsOf(['eu'])
   const again: RequestHandler = (req, res, next) =>
     req.session.regenerate(() => {
@@ -52,7 +52,7 @@ it('[EXPR-8] regenerating a session under the same id fails with SESSION_EXISTS'
   expect(errors).toEqual([expect.objectContaining({ code: 'SESSION_EXISTS', state: 'ended' })])
 })
 
-it('[EXPR-8] saving under the id of an expired session fails until that session is purged', async () => {
+it('saving under the id of an expired session fails until that session is purged', async () => {
   const clock = steppedClock()
   const { eu } = await regionsOf(['eu'], { ports: { clock }, purgeGrace: '1d', session: { idleTimeout: '30m' } })
   const store = new SojournStore({ sessions: eu, clock })
@@ -61,7 +61,7 @@ it('[EXPR-8] saving under the id of an expired session fails until that session 
   await expect(store.set('sid', dataOf({ n: 2 }))).rejects.toMatchObject({ code: 'SESSION_EXISTS', state: 'expired' })
 })
 
-it('[EXPR-8] a slow request that read the session before a logout does not revive it, and gets no error', async () => {
+it('a slow request that read the session before a logout does not revive it, and gets no error', async () => {
   const { eu } = await regionsOf(['eu'])
   const slow = pause()
   const late: RequestHandler = async (req, res, next) => {
@@ -76,7 +76,7 @@ it('[EXPR-8] a slow request that read the session before a logout does not reviv
   expect(await eu.get('the id of ada')).toBeUndefined()
 })
 
-it('[EXPR-8] a request that created a session and saves it again after its end gets no error', async () => {
+it('a request that created a session and saves it again after its end gets no error', async () => {
   const { eu } = await regionsOf(['eu'])
   const store = new SojournStore({ sessions: eu })
   const begun = dataOf({ n: 1 })
@@ -91,7 +91,7 @@ it('[EXPR-8] a request that created a session and saves it again after its end g
   expect([await eu.get('sid'), await eu.get('other')]).toEqual([undefined, undefined])
 })
 
-it('[EXPR-8] data read under one id and saved under another starts a new session', async () => {
+it('data read under one id and saved under another starts a new session', async () => {
   const { eu } = await regionsOf(['eu'])
   const store = new SojournStore({ sessions: eu })
   await store.set('one', dataOf({ views: 1 }))

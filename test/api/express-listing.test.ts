@@ -25,7 +25,7 @@ const list = async (entries: Record<string, object> = { a: { user: 'ada' }, b: {
   return { store, other, listed: (await store.all()) as AnyData[] }
 }
 
-describe('[EXPR-42] the id of a listed session', () => {
+describe('the id of a listed session', () => {
   it('ends that session, also in another instance of the app', async () => {
     const { store, other, listed } = await list()
     await other.destroy(listed.find(({ user }) => user === 'bob').id)
@@ -64,7 +64,7 @@ describe('[EXPR-42] the id of a listed session', () => {
   })
 })
 
-describe('[EXPR-42] a position in the list', () => {
+describe('a position in the list', () => {
   it('is refused as an id, but a larger number is not', async () => {
     const { store, listed } = await list()
     for (const [position, session] of Object.entries(listed)) {

@@ -11,7 +11,7 @@ afterEach(closeOpened)
 
 const subject = (data: { user?: string }) => data.user
 
-it.each(FRAMEWORKS)('[EXPR-27] under %s, a login may follow regenerate(), and ends with its user', async (_, serve) => {
+it.each(FRAMEWORKS)('under %s, a login may follow regenerate(), and ends with its user', async (_, serve) => {
   const { eu } = await regionsOf(['eu'])
   const routes: Record<string, Route> = {
     '/cart': ({ fields }) => void Object.assign(fields, { cart: ['tea'] }),
@@ -33,7 +33,7 @@ it.each(FRAMEWORKS)('[EXPR-27] under %s, a login may follow regenerate(), and en
 it.each([
   ['the middleware', (n: number) => `the id number ${n}`],
   ['Sojourn', () => newSessionId(systemRandom)],
-])('[EXPR-27] a login under an id that %s has made follows logouts, and counts toward the limit', async (_, idOf) => {
+])('a login under an id that %s has made follows logouts, and counts toward the limit', async (_, idOf) => {
   const session = { maxPerSubject: 1, atLimit: 'refuse' } as const
   await using sessions = await openRegion({
     region: 'eu',

@@ -8,7 +8,7 @@ afterEach(closeOpened)
 
 const logout: RequestHandler = (req, res, next) => req.session.destroy((error) => (error ? next(error) : res.json({})))
 
-it('[CATCH-12] a logout during a partition ends the session of the cookie, although express-session has replaced its id', async () => {
+it('a logout during a partition ends the session of the cookie, although express-session has replaced its id', async () => {
   const regions = await regionsOf(['eu', 'us'])
   const routes = { '/': show, '/login': login, '/logout': logout }
   const [eu, us] = [await serve(regions.eu, routes), await serve(regions.us, routes)]
@@ -23,7 +23,7 @@ it('[CATCH-12] a logout during a partition ends the session of the cookie, altho
   for (const { url } of [eu, us]) expect(await thief.json('GET', url)).not.toHaveProperty('user')
 })
 
-it('[ROOM-3] during a partition, a logout without a cookie stores nothing, and too many unknown ones stop no login', async () => {
+it('during a partition, a logout without a cookie stores nothing, and too many unknown ones stop no login', async () => {
   const regions = await regionsOf(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 1 } })
   const regenerate: RequestHandler = (req, res, next) =>
     req.session.regenerate((error) => (error ? next(error) : res.json('new')))

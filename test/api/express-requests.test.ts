@@ -17,7 +17,7 @@ import {
 afterEach(closeOpened)
 
 describe('concurrent Express requests', () => {
-  it('[EXPR-1] three concurrent requests that each write one field keep all three fields', async () => {
+  it('three concurrent requests that each write one field keep all three fields', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const write: RequestHandler = async (req, res) => {
@@ -36,7 +36,7 @@ describe('concurrent Express requests', () => {
     ['a writing request', {}, true],
     ['a reading request that is resaved', { resave: true }, false],
     ['a reading request of a rolling session', { rolling: true, cookie: { maxAge: MINUTE_MS } }, false],
-  ])('[EXPR-2] a logout during %s keeps the session ended', async (_name, options, writes) => {
+  ])('a logout during %s keeps the session ended', async (_name, options, writes) => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const late: RequestHandler = async (req, res) => {
@@ -64,7 +64,7 @@ describe('concurrent Express requests', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] increments of a counter by concurrent requests add up', async () => {
+  it('increments of a counter by concurrent requests add up', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(5)
     const add: RequestHandler = async (req, res, next) => {
@@ -78,7 +78,7 @@ describe('concurrent Express requests', () => {
     expect(await browser.json('GET', url)).toMatchObject({ views: 5 })
   })
 
-  it('[EXPR-1] concurrent requests in two regions merge their fields and counters, and a logout is final in both', async () => {
+  it('concurrent requests in two regions merge their fields and counters, and a logout is final in both', async () => {
     const regions = await regionsOf(['eu', 'us'])
     const write: RequestHandler = (req, res) => {
       req.session.fields ??= {}
@@ -112,7 +112,7 @@ describe('concurrent Express requests', () => {
 })
 
 describe('a single Express request', () => {
-  it('[EXPR-2] regenerate gives the session a new id, and ends the old id in every region', async () => {
+  it('regenerate gives the session a new id, and ends the old id in every region', async () => {
     const regions = await regionsOf(['eu', 'us'])
     const regenerate: RequestHandler = (req, res, next) =>
       req.session.regenerate((error) => {
@@ -138,7 +138,7 @@ describe('a single Express request', () => {
   it.each([
     ['waits for the save', true],
     ['does not wait for the save', false],
-  ])('[EXPR-3] a request that saves, makes more changes and %s stores every change once', async (_name, waits) => {
+  ])('a request that saves, makes more changes and %s stores every change once', async (_name, waits) => {
     const { eu } = await regionsOf(['eu'])
     const twice: RequestHandler = async (req, res) => {
       req.session.views = (req.session.views ?? 0) + 1
@@ -157,7 +157,7 @@ describe('a single Express request', () => {
     }
   })
 
-  it("[EXPR-1] a request sees other requests' writes after a reload, and its later changes are saved", async () => {
+  it("a request sees other requests' writes after a reload, and its later changes are saved", async () => {
     const { eu } = await regionsOf(['eu'])
     const reload: RequestHandler = async (req, res) => {
       await eu.update(req.sessionID, { fields: { other: 1 } })
@@ -179,7 +179,7 @@ describe('a single Express request', () => {
     ),
   )
   it.each(flags)(
-    "[EXPR-4] a request reads and writes its session under each combination of express-session's options: %o",
+    "a request reads and writes its session under each combination of express-session's options: %o",
     async (options) => {
       const { eu } = await regionsOf(['eu'])
       const { url, errors } = await serve(

@@ -28,7 +28,7 @@ describe('the data that SojournStore saves', () => {
     }
   }
 
-  it('[EXPR-5] SojournStore saves data as JSON would convert it', async () => {
+  it('SojournStore saves data as JSON would convert it', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const since = new Date(1_700_000_000_000)
@@ -52,7 +52,7 @@ describe('the data that SojournStore saves', () => {
     })
   })
 
-  it('[EXPR-5] SojournStore refuses data with a cycle, and the error names the path', async () => {
+  it('SojournStore refuses data with a cycle, and the error names the path', async () => {
     const { eu } = await regionsOf(['eu'])
     const save: RequestHandler = (req, res, next) => {
       const fields: Record<string, unknown> = { good: 1 }
@@ -77,7 +77,7 @@ describe('the data that SojournStore saves', () => {
 })
 
 describe('the deadlines of an Express session', () => {
-  it("[EXPR-6] the cookie's lifetime is the idle timeout, and each request renews it", async () => {
+  it("the cookie's lifetime is the idle timeout, and each request renews it", async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock } })
     const { url } = await serve(eu, { '/login': login, '/': show }, { session: { cookie: { maxAge: 10 * MINUTE_MS } } })
@@ -92,7 +92,7 @@ describe('the deadlines of an Express session', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-24] no request extends a session past session.maxLifetime, however long its cookie lives', async () => {
+  it('no request extends a session past session.maxLifetime, however long its cookie lives', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { maxLifetime: '1h' } })
     const { url } = await serve(eu, { '/login': login, '/': show }, { session: { cookie: { maxAge: 90 * MINUTE_MS } } })
@@ -106,7 +106,7 @@ describe('the deadlines of an Express session', () => {
     expect((await browser.json('GET', url)).user).toBeUndefined()
   })
 
-  it('[EXPR-6] a browser-session cookie expires after session.idleTimeout', async () => {
+  it('a browser-session cookie expires after session.idleTimeout', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '5m' } })
     const { url } = await serve(eu, { '/login': login, '/': show })
@@ -115,7 +115,7 @@ describe('the deadlines of an Express session', () => {
 })
 
 describe('failures behind SojournStore', () => {
-  it('[EXPR-7] reads and writes fail with TIMEOUT if the session API never answers', async () => {
+  it('reads and writes fail with TIMEOUT if the session API never answers', async () => {
     const { eu } = await regionsOf(['eu'])
     const never = () => new Promise<never>(() => {})
     const { id } = await eu.create({})
@@ -137,7 +137,7 @@ describe('failures behind SojournStore', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-3] a save that misses its quorum fails, but the write is applied locally and counted once', async () => {
+  it('a save that misses its quorum fails, but the write is applied locally and counted once', async () => {
     const regions = await regionsOf(['eu', 'us'], { each: { eu: { consistency: { write: 'all', timeout: 50 } } } })
     const errors: unknown[] = []
     const twice: RequestHandler = async (req, res) => {

@@ -22,7 +22,7 @@ const ways = {
 const data = (fields: Record<string, unknown>) => ({ cookie: new session.Cookie(), fields }) as SessionData
 
 describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => {
-  it('[EXPR-7] SojournStore implements set, get, length, destroy, clear, and an `all` that returns no ids', async () => {
+  it('SojournStore implements set, get, length, destroy, clear, and an `all` that returns no ids', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     expect(await by((done) => store.get('a', done))).toBeNull()
@@ -43,7 +43,7 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
     expect(await by((done) => store.length(done))).toBe(0)
   })
 
-  it('[EXPR-6] touch renews a live session, and never creates one', async () => {
+  it('touch renews a live session, and never creates one', async () => {
     const clock = steppedClock()
     const { eu } = await regionsOf(['eu'], { ports: { clock }, session: { idleTimeout: '10m' } })
     const store = new SojournStore({ sessions: eu })
@@ -58,7 +58,7 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
     expect(await by((done) => store.all(done))).toEqual([])
   })
 
-  it('[EXPR-7] SojournStore delivers a failure to the caller with its error code', async () => {
+  it('SojournStore delivers a failure to the caller with its error code', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     await eu.close()
@@ -67,7 +67,7 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
   })
 })
 
-describe('[EXPR-7] exceptions in store callbacks', () => {
+describe('exceptions in store callbacks', () => {
   const failure = new Error('of the application')
 
   it.each(['get', 'touch', 'destroy', 'length'] as const)(

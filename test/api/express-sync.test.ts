@@ -37,8 +37,8 @@ const fleet = async () => {
   return { clock, eu, previous, store, old, both, moved, browser, at, id }
 }
 
-describe('[EXPR-17] SojournStore with syncWith', () => {
-  it('[EXPR-36] shares logins, changes and logouts with old instances, and counts only theirs', async () => {
+describe('SojournStore with syncWith', () => {
+  it('shares logins, changes and logouts with old instances, and counts only theirs', async () => {
     const { store, old, both, at, id } = await fleet()
     const registry = new Registry()
     registerSyncMetrics(store, registry)
@@ -53,7 +53,7 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
     expect(await registry.metrics()).toContain('sojourn_sync_changed_total 2')
   })
 
-  it('[EXPR-35] shows the app nothing of the sync, in the phase and after it', async () => {
+  it('shows the app nothing of the sync, in the phase and after it', async () => {
     const { eu, store, id } = await fleet()
     for (const each of [store, new SojournStore({ sessions: eu })])
       expect(JSON.stringify([await each.get(id), await each.all()])).not.toMatch(/sojourn/i)
@@ -79,18 +79,15 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
     expect((await eu.endSubject('ada')).ended).toBe(1)
   })
 
-  it.each([0, 20])(
-    '[EXPR-33] deletes the entry after endSubject, with %i minutes between requests',
-    async (minutes) => {
-      const { clock, eu, old, both, at } = await fleet()
-      for (let use = 0; use < 2; use++) {
-        clock.advance(minutes * MINUTE_MS)
-        await at(old, '/view')
-      }
-      await eu.endSubject('ada')
-      for (const instance of [both, old]) expect(await at(instance)).not.toHaveProperty('user')
-    },
-  )
+  it.each([0, 20])('deletes the entry after endSubject, with %i minutes between requests', async (minutes) => {
+    const { clock, eu, old, both, at } = await fleet()
+    for (let use = 0; use < 2; use++) {
+      clock.advance(minutes * MINUTE_MS)
+      await at(old, '/view')
+    }
+    await eu.endSubject('ada')
+    for (const instance of [both, old]) expect(await at(instance)).not.toHaveProperty('user')
+  })
 
   it.each([
     ['resave', true, '/'],
@@ -106,18 +103,15 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
     for (const instance of [saving, old]) expect(await at(instance)).toMatchObject({ user: 'ada' })
   })
 
-  it.each(['/view', '/save'])(
-    '[EXPR-34] keeps a login after %s that an instance has sought in the wrong store',
-    async (path) => {
-      const { clock, eu, old, both, moved, at, id } = await fleet()
-      await at(both, path)
-      const mistyped = new SojournStore({ sessions: eu, syncWith: new JsonStore(clock, MINUTE_MS), clock })
-      expect(await mistyped.get(id)).toBeNull()
-      for (const instance of [both, old, moved]) expect(await at(instance)).toMatchObject({ user: 'ada', id })
-    },
-  )
+  it.each(['/view', '/save'])('keeps a login after %s that an instance has sought in the wrong store', async (path) => {
+    const { clock, eu, old, both, moved, at, id } = await fleet()
+    await at(both, path)
+    const mistyped = new SojournStore({ sessions: eu, syncWith: new JsonStore(clock, MINUTE_MS), clock })
+    expect(await mistyped.get(id)).toBeNull()
+    for (const instance of [both, old, moved]) expect(await at(instance)).toMatchObject({ user: 'ada', id })
+  })
 
-  it('[EXPR-34] shows no reader a session whose entry it has found missing', async () => {
+  it('shows no reader a session whose entry it has found missing', async () => {
     const { eu, previous, store, id } = await fleet()
     previous.destroy(id)
     for (const each of [store, new SojournStore({ sessions: eu }), store])
@@ -126,20 +120,17 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
     expect(store.sync!.removed).toBe(1)
   })
 
-  it.each([false, true])(
-    '[EXPR-33] [EXPR-34] follows a restored entry, unless its user was logged out meanwhile: %s',
-    async (isEnded) => {
-      const { eu, previous, store, id } = await fleet()
-      const backup = previous.read(id)
-      previous.destroy(id)
-      await store.get(id)
-      if (isEnded) await eu.endSubject('ada')
-      previous.set(id, backup)
-      expect((await store.get(id))?.user).toBe(isEnded ? undefined : 'ada')
-    },
-  )
+  it.each([false, true])('follows a restored entry, unless its user was logged out meanwhile: %s', async (isEnded) => {
+    const { eu, previous, store, id } = await fleet()
+    const backup = previous.read(id)
+    previous.destroy(id)
+    await store.get(id)
+    if (isEnded) await eu.endSubject('ada')
+    previous.set(id, backup)
+    expect((await store.get(id))?.user).toBe(isEnded ? undefined : 'ada')
+  })
 
-  it('[EXPR-33] finds no session right after endSubject', async () => {
+  it('finds no session right after endSubject', async () => {
     const { eu, previous, store, id } = await fleet()
     await eu.endSubject('ada')
     expect([await store.get(id), previous.read(id)]).toEqual([null, null])
@@ -186,7 +177,7 @@ describe('[EXPR-17] SojournStore with syncWith', () => {
 describe.each([
   ['fails', () => Promise.reject(new Error('away'))],
   ['never calls back', async () => {}],
-])('[EXPR-18] if the previous store %s', (_, fault) => {
+])('if the previous store %s', (_, fault) => {
   it.each([
     ['get', '/'],
     ['set', '/view'],

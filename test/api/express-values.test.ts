@@ -47,7 +47,7 @@ const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields })
 
 describe('values that JSON cannot represent', () => {
   it.each(ODD)(
-    '[EXPR-5] a value that JSON cannot represent is saved as JSON would convert it: %s',
+    'a value that JSON cannot represent is saved as JSON would convert it: %s',
     async (_what, odd, found) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -58,7 +58,7 @@ describe('values that JSON cannot represent', () => {
     },
   )
 
-  it('[EXPR-5] a bigint, which JSON refuses, and the key __proto__ fail the save', async () => {
+  it('a bigint, which JSON refuses, and the key __proto__ fail the save', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     for (const odd of [2n, Object(2n), JSON.parse('{"__proto__":{"isAdmin":true}}')])
@@ -66,7 +66,7 @@ describe('values that JSON cannot represent', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[EXPR-5] a login succeeds although its session holds values that JSON cannot represent', async () => {
+  it('a login succeeds although its session holds values that JSON cannot represent', async () => {
     const { eu } = await regionsOf(['eu'])
     const oddLogin: RequestHandler = (req, res, next) => {
       const fields = ODD.map(([what, odd]) => [what, odd])
@@ -83,7 +83,7 @@ describe('values that JSON cannot represent', () => {
     expect(errors).toEqual([])
   })
 
-  it('[EXPR-5] session fields named `constructor` and `prototype` survive later requests', async () => {
+  it('session fields named `constructor` and `prototype` survive later requests', async () => {
     const { eu } = await regionsOf(['eu'])
     const write: RequestHandler = (req, res) => {
       Object.assign(req.session, { constructor: 'mine', prototype: { a: 1 }, toString: 'kept' })
@@ -104,7 +104,7 @@ describe('values that JSON cannot represent', () => {
     expect((await eu.get(seen.id))?.data).toMatchObject({ constructor: 'mine', toString: 'kept', views: 2 })
   })
 
-  it('[EXPR-5] SojournStore stores any value as JSON would write it, except for the key __proto__', async () => {
+  it('SojournStore stores any value as JSON would write it, except for the key __proto__', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const odd = fc.constantFrom(
@@ -142,7 +142,7 @@ describe('values that JSON cannot represent', () => {
 const positiveZero = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
 describe('the size limit', () => {
-  it('[EXPR-5] [EXPR-12] a session that is too large fails its request with an error that lists its largest fields and their sizes', async () => {
+  it('a session that is too large fails its request with an error that lists its largest fields and their sizes', async () => {
     const { eu } = await regionsOf(['eu'], { limits: { maxSessionBytes: 4_000 } })
     const save: RequestHandler = (req, res) => {
       Object.assign(req.session, {

@@ -25,7 +25,7 @@ const handlesOf = async (sessions: Replica, subject: string): Promise<string[]> 
   (await listed(sessions, subject)).map(({ handle }) => handle)
 
 describe('handles and ids', () => {
-  it("[API-1] a generated id consists of a locator and a secret, and the session's handle is the hash of the locator", async () => {
+  it("a generated id consists of a locator and a secret, and the session's handle is the hash of the locator", async () => {
     const eu = await open()
     const made = await eu.create({ n: 1 })
     expect(made.id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
@@ -49,7 +49,7 @@ describe('handles and ids', () => {
     expect((await eu.elevate(nextId, invalid)).id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
   })
 
-  it('[WEB-48] ending the predecessor of a step-up fails after a logout, but not after a displacement', async () => {
+  it('ending the predecessor of a step-up fails after a logout, but not after a displacement', async () => {
     const eu = await open({ subjectKey })
     const forSuccessor = withContext({ reason: 'rotated' } as const, { hasSuccessor: true })
     const endedBy = async (reason: EndReason) => {
@@ -68,35 +68,28 @@ describe('handles and ids', () => {
     await refuses(eu.end(revoked.id, forSuccessor), 'SESSION_NOT_FOUND')
   })
 
-  it.each(['endOldest', 'refuse'] as const)(
-    '[SUBJ-3] with %s, a session and its successor are one device',
-    async (atLimit) => {
-      const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit } })
-      const logIn = (subject: string, firstHandle?: string) => {
-        clock.advance(1)
-        return eu.create({}, withContext({ subject }, { firstHandle }))
-      }
-      const phone = await logIn('ada')
-      const laptop = await logIn('ada')
-      const successor = await logIn('ada', laptop.handle)
-      // The limit is checked in the background, in the order of the logins. So wait until it has acted for another user.
-      const oldest = await logIn('bob')
-      await logIn('bob')
-      if (atLimit === 'refuse') await refuses(logIn('ada'), 'SUBJECT_LIMIT')
-      else await logIn('bob').then(() => until(async () => !(await eu.isLive(oldest.handle)), 'the displacement'))
-      await eu.end(laptop.id, { reason: 'rotated' })
-      expect((await listed(eu, 'ada')).map(({ handle, firstHandle }) => [handle, firstHandle])).toEqual([
-        [phone.handle, undefined],
-        [successor.handle, laptop.handle],
-      ])
-      const states: SessionHandles[] = [
-        successor,
-        (await eu.get(successor.id))!,
-        await eu.update(successor.id, { n: 1 }),
-      ]
-      for (const { firstHandle } of states) expect(firstHandle).toBe(laptop.handle)
-    },
-  )
+  it.each(['endOldest', 'refuse'] as const)('with %s, a session and its successor are one device', async (atLimit) => {
+    const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit } })
+    const logIn = (subject: string, firstHandle?: string) => {
+      clock.advance(1)
+      return eu.create({}, withContext({ subject }, { firstHandle }))
+    }
+    const phone = await logIn('ada')
+    const laptop = await logIn('ada')
+    const successor = await logIn('ada', laptop.handle)
+    // The limit is checked in the background, in the order of the logins. So wait until it has acted for another user.
+    const oldest = await logIn('bob')
+    await logIn('bob')
+    if (atLimit === 'refuse') await refuses(logIn('ada'), 'SUBJECT_LIMIT')
+    else await logIn('bob').then(() => until(async () => !(await eu.isLive(oldest.handle)), 'the displacement'))
+    await eu.end(laptop.id, { reason: 'rotated' })
+    expect((await listed(eu, 'ada')).map(({ handle, firstHandle }) => [handle, firstHandle])).toEqual([
+      [phone.handle, undefined],
+      [successor.handle, laptop.handle],
+    ])
+    const states: SessionHandles[] = [successor, (await eu.get(successor.id))!, await eu.update(successor.id, { n: 1 })]
+    for (const { firstHandle } of states) expect(firstHandle).toBe(laptop.handle)
+  })
 
   it('[WEB-3] a step-up that moves an adopted session names it as the first of its device', async () => {
     const eu = await open({ subjectKey })
@@ -105,7 +98,7 @@ describe('handles and ids', () => {
     expect(await listed(eu, 'ada')).toMatchObject([{ handle, firstHandle: adopted.handle }])
   })
 
-  it('[API-1] an id with the right locator and a wrong secret does not open the session in any call', async () => {
+  it('an id with the right locator and a wrong secret does not open the session in any call', async () => {
     const eu = await open({ subjectKey })
     const { id, handle } = await eu.create({ n: 1 }, { subject: 'ada' })
     const wrong = `${id.slice(0, 22)}.${'A'.repeat(22)}`
@@ -121,7 +114,7 @@ describe('handles and ids', () => {
     expect(await eu.get(id)).toMatchObject({ data: { n: 1 }, subject: 'ada' })
   })
 
-  it('[SUBJ-1] an integer subject is the same as its text form, and other numbers are refused as subjects', async () => {
+  it('an integer subject is the same as its text form, and other numbers are refused as subjects', async () => {
     const eu = await open({ subjectKey })
     const { handle } = await eu.create({}, { subject: '7' })
     expect(await listed(eu, 7)).toMatchObject([{ handle }])
@@ -129,7 +122,7 @@ describe('handles and ids', () => {
     expect(await eu.endSubject(7)).toMatchObject({ ended: 1 })
   })
 
-  it('[API-1] a session reports its last use, and has no device or authentication details without a subject', async () => {
+  it('a session reports its last use, and has no device or authentication details without a subject', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const made = await eu.create({})
     expect([made.subject, made.device, made.auth]).toEqual([undefined, undefined, undefined])
@@ -140,7 +133,7 @@ describe('handles and ids', () => {
     expect((await eu.get(made.id))!.lastUsedAt).toBe(touched.lastUsedAt)
   })
 
-  it('[API-1] isLive tells whether the session with a given handle is live in this region', async () => {
+  it('isLive tells whether the session with a given handle is live in this region', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const [one, other] = [await eu.create({}), await eu.create({}, { idleTimeout: '1m' })]
     expect([await eu.isLive(one.handle), await eu.isLive(other.handle)]).toEqual([true, true])
@@ -155,7 +148,7 @@ describe('handles and ids', () => {
 })
 
 describe('create with a subject', () => {
-  it('[API-1] create stores the subject, the device and the authentication details', async () => {
+  it('create stores the subject, the device and the authentication details', async () => {
     const eu = await open({ subjectKey })
     const time = Date.now() - 5_000
     const auth = { time, acr: 'aal2', amr: ['pwd', 'otp'] }
@@ -163,7 +156,7 @@ describe('create with a subject', () => {
     expect(await eu.get(id)).toMatchObject({ subject: 'ada@example.net', device: 'Firefox on Linux', auth })
   })
 
-  it('[API-1] create sets auth.time to now by default, and never to a future time', async () => {
+  it('create sets auth.time to now by default, and never to a future time', async () => {
     const [eu, clock] = await openStepped({ subjectKey })
     const before = clock.now()
     const { auth } = await eu.create({}, { subject: 'ada' })
@@ -177,7 +170,7 @@ describe('create with a subject', () => {
     expect(ahead.auth!.time).toBeLessThanOrEqual(clock.now())
   })
 
-  it('[API-1] create refuses an invalid subject, device or method, without repeating the subject in the message', async () => {
+  it('create refuses an invalid subject, device or method, without repeating the subject in the message', async () => {
     const eu = await open({ subjectKey })
     const subject = 'x'.repeat(257)
     await refuses(eu.create({}, { subject: 'x\ud800' }), 'INVALID_OPTION', { option: 'subject' })
@@ -198,7 +191,7 @@ describe('create with a subject', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[OPT-2] an id passed as a handle or as a write position is refused, and the message does not repeat it', async () => {
+  it('an id passed as a handle or as a write position is refused, and the message does not repeat it', async () => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada' })
     const calls = [
@@ -217,7 +210,7 @@ describe('create with a subject', () => {
     }
   })
 
-  it('[API-1] calls with a subject are refused if no subject key is configured', async () => {
+  it('calls with a subject are refused if no subject key is configured', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     await refuses(eu.create({}, { subject: 'ada' }), 'INVALID_OPTION', { option: 'subject' })
@@ -228,7 +221,7 @@ describe('create with a subject', () => {
 })
 
 describe('elevate', () => {
-  it('[API-1] elevate binds the session to a subject under a new id, keeps its handle, and invalidates the old id at once', async () => {
+  it('elevate binds the session to a subject under a new id, keeps its handle, and invalidates the old id at once', async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: IDLE })
     const made = await eu.create({ cart: { tea: 1 } })
     clock.advance(15 * MINUTE)
@@ -251,7 +244,7 @@ describe('elevate', () => {
     expect(await eu.get(login.id)).toBeUndefined()
   })
 
-  it('[API-1] elevate moves a session with a middleware-chosen id to a new handle', async () => {
+  it('elevate moves a session with a middleware-chosen id to a new handle', async () => {
     const eu = await open({ subjectKey })
     const made = await eu.create({ n: 1 }, { id: 'chosen by middleware' })
     const login = await eu.elevate(made.id, { subject: 'ada' })
@@ -261,7 +254,7 @@ describe('elevate', () => {
     expect(await handlesOf(eu, 'ada')).toEqual([login.handle])
   })
 
-  it('[API-1] elevate keeps nothing of the previous login when it logs another user in', async () => {
+  it('elevate keeps nothing of the previous login when it logs another user in', async () => {
     const eu = await open({ subjectKey })
     const first = await eu.create({}, { subject: 'ada', device: 'phone' })
     const second = await eu.elevate(first.id, { subject: 'eve' })
@@ -274,7 +267,7 @@ describe('elevate', () => {
 })
 
 describe('rotate', () => {
-  it('[CRED-2] [CRED-5] concurrent calls of rotate each return a working id, up to the number of ids that a session can hold', async () => {
+  it('[CRED-2] concurrent calls of rotate each return a working id, up to the number of ids that a session can hold', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     const tabs = await Promise.all(Array.from({ length: 128 }, () => eu.rotate(id, { grace: '10m' })))
@@ -282,7 +275,7 @@ describe('rotate', () => {
     expect(await Promise.all([id, ...tabs.map((tab) => tab.id)].map((each) => eu.get(each)))).not.toContain(undefined)
   })
 
-  it('[API-1] rotate issues a new id for the same session, and by default invalidates the old one at once', async () => {
+  it('rotate issues a new id for the same session, and by default invalidates the old one at once', async () => {
     const eu = await open()
     const old = await eu.create({ n: 1 })
     const emitted = listen(eu, 'reused')
@@ -296,7 +289,7 @@ describe('rotate', () => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('[API-1] after a rotation with a grace period, both ids open the session until that period ends', async () => {
+  it('after a rotation with a grace period, both ids open the session until that period ends', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const old = await eu.create({ n: 0 })
     const emitted = listen(eu, 'reused')
@@ -312,7 +305,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toMatchObject({ data: { n: 2 } })
   })
 
-  it('[API-1] rotating the old id again cannot extend its grace period', async () => {
+  it('rotating the old id again cannot extend its grace period', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id } = await eu.create({})
     await eu.rotate(id, { grace: '10m' })
@@ -323,7 +316,7 @@ describe('rotate', () => {
     expect(await eu.get(second.id)).toBeDefined()
   })
 
-  it("[API-1] with reuse: 'end', using a replaced id after its grace period ends the session", async () => {
+  it("with reuse: 'end', using a replaced id after its grace period ends the session", async () => {
     const eu = await open({ reuse: 'end' })
     const { id, handle } = await eu.create({})
     const ended = listen(eu, 'ended')
@@ -337,7 +330,7 @@ describe('rotate', () => {
 })
 
 describe('the sessions of a subject', () => {
-  it("[API-1] a subject's sessions are listed with device, region and times, but without ids or data", async () => {
+  it("a subject's sessions are listed with device, region and times, but without ids or data", async () => {
     const eu = await open({ subjectKey })
     const auth = { time: systemClock.now() - HOUR, acr: 'aal2', amr: ['pwd'] }
     const one = await eu.create({ secret: 1 }, { subject: 'ada', device: 'phone', auth })
@@ -357,7 +350,7 @@ describe('the sessions of a subject', () => {
 
   // Shards have no common order within a millisecond.
   if (!isSharded)
-    it("[SUBJ-1] a subject's sessions are listed in login order, even if the logins share a millisecond", async () => {
+    it("a subject's sessions are listed in login order, even if the logins share a millisecond", async () => {
       for (const callsAMillisecond of [1, 2, 3, 4, 5, 6, 7, 40]) {
         let calls = 0
         const start = systemClock.now()
@@ -373,7 +366,7 @@ describe('the sessions of a subject', () => {
       }
     })
 
-  it('[API-1] all 600 sessions of a subject are listed, and the caller may stop early', async () => {
+  it('all 600 sessions of a subject are listed, and the caller may stop early', async () => {
     const eu = await open({ subjectKey })
     for (let n = 0; n < 600; n++) await eu.create({}, { subject: 'ada' })
     expect(new Set(await handlesOf(eu, 'ada')).size).toBe(600)
@@ -382,7 +375,7 @@ describe('the sessions of a subject', () => {
     expect(seen).toBe(3)
   })
 
-  it('[API-1] endHandle ends the session with the given handle, with the given reason', async () => {
+  it('endHandle ends the session with the given handle, with the given reason', async () => {
     const eu = await open({ subjectKey })
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
@@ -394,7 +387,7 @@ describe('the sessions of a subject', () => {
     await refuses(eu.endHandle('no handle'), 'INVALID_OPTION', { option: 'handle' })
   })
 
-  it('[API-1] endOthers ends all sessions of a subject except the one whose id was given', async () => {
+  it('endOthers ends all sessions of a subject except the one whose id was given', async () => {
     const eu = await open({ subjectKey })
     const sessions = []
     for (let n = 0; n < 4; n++) sessions.push(await eu.create({ n }, { subject: 'ada' }))
@@ -408,7 +401,7 @@ describe('the sessions of a subject', () => {
     await refuses(eu.endOthers('nobody has it'), 'SESSION_NOT_FOUND')
   })
 
-  it('[API-1] endSubject ends all sessions of a subject except the listed ones, and does not affect a later login', async () => {
+  it('endSubject ends all sessions of a subject except the listed ones, and does not affect a later login', async () => {
     const eu = await open({ subjectKey })
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     expect(await eu.endSubject('ada', { except: [other.handle] })).toEqual({ ended: 1, regions: { eu: 'held' } })
@@ -428,7 +421,7 @@ describe('the sessions of a subject', () => {
 const handle = (_: string, n: number) => n.toString(16).padStart(32, '0')
 
 describe('the limit of sessions per subject', () => {
-  it("[API-1] atLimit: 'endOldest' ends the oldest login when a subject has too many sessions", async () => {
+  it("atLimit: 'endOldest' ends the oldest login when a subject has too many sessions", async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: { maxPerSubject: 2, atLimit: 'endOldest' } })
     const ended = listen(eu, 'ended')
     const sessions = []
@@ -444,7 +437,7 @@ describe('the limit of sessions per subject', () => {
     expect(await eu.get(sessions[0]!.id)).toBeUndefined()
   })
 
-  it("[API-1] atLimit: 'refuse' fails a new login with SUBJECT_LIMIT, but lets an existing session log in again", async () => {
+  it("atLimit: 'refuse' fails a new login with SUBJECT_LIMIT, but lets an existing session log in again", async () => {
     const eu = await open({ subjectKey, session: { maxPerSubject: 2, atLimit: 'refuse' } })
     const one = await eu.create({}, { subject: 'ada' })
     await eu.create({}, { subject: 'ada' })
@@ -459,7 +452,7 @@ describe('the limit of sessions per subject', () => {
 })
 
 describe('logins across regions', () => {
-  it("[API-1] a logout's receipt lists the regions that it reached, and a disconnected region learns of it later", async () => {
+  it("a logout's receipt lists the regions that it reached, and a disconnected region learns of it later", async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu, us, ap } = regions
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await us.create({}, { subject: 'ada' })]
@@ -478,7 +471,7 @@ describe('logins across regions', () => {
     for (const region of regions.all) expect(await handlesOf(region, 'ada')).toEqual([one.handle])
   })
 
-  it('[API-1] ending a session fails if the quorum cannot be met, but the session still ends locally', async () => {
+  it('ending a session fails if the quorum cannot be met, but the session still ends locally', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { eu } = regions
     const { handle, id } = await eu.create({}, { subject: 'ada' })
@@ -487,7 +480,7 @@ describe('logins across regions', () => {
     expect(await eu.get(id)).toBeUndefined()
   })
 
-  it('[API-1] get with `after` sees a write made in another region', async () => {
+  it('get with `after` sees a write made in another region', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const made = await eu.create({ n: 0 })
@@ -504,7 +497,7 @@ describe('logins across regions', () => {
   })
 })
 
-it('[SUBJ-1] a login takes an integer as its subject, which is the same user as its digits', async () => {
+it('a login takes an integer as its subject, which is the same user as its digits', async () => {
   const eu = await open({ subjectKey })
   const first = await eu.create({}, { subject: 42 })
   const second = await eu.elevate((await eu.create({})).id, { subject: 42 })

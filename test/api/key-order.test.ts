@@ -12,7 +12,7 @@ afterEach(closeOpened)
 const textOf = (session: { readonly data: object } | undefined) => JSON.stringify(session?.data)
 
 describe('the order of keys', () => {
-  it('[DATA-4] after each kind of write, both regions give the JSON text that was written', async () => {
+  it('after each kind of write, both regions give the JSON text that was written', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const random = seeded(1)
     for (let count = runs(15); count > 0; count--) {
@@ -34,14 +34,14 @@ describe('the order of keys', () => {
     }
   })
 
-  it('[DATA-4] the first edit of an array keeps the order of the keys in a new item', async () => {
+  it('the first edit of an array keeps the order of the keys in a new item', async () => {
     await using regions = await openRegions(['eu'])
     const { id } = await regions.eu.create({ cart: [{ name: 'tea', price: 1 }] })
     const session = await regions.eu.update(id, (draft) => void draft.cart.push({ price: 2, name: 'jam' }))
     expect(textOf(session)).toBe('{"cart":[{"name":"tea","price":1},{"price":2,"name":"jam"}]}')
   })
 
-  it('[DATA-4] a restart keeps the order', async () => {
+  it('a restart keeps the order', async () => {
     const location = await temporary()
     const before = await open({ location })
     const { id } = await before.create({ tea: 1, milk: [{ sku: 1, price: 2 }] })
@@ -50,7 +50,7 @@ describe('the order of keys', () => {
     expect(textOf(await (await open({ location })).get(id))).toBe(text)
   })
 
-  it('[DATA-4] a patch and an increment add their keys at the end, and a login keeps the order', async () => {
+  it('a patch and an increment add their keys at the end, and a login keeps the order', async () => {
     const eu = await open({ subjectKey: 'thirty-two or more characters for subjects' })
     const { id } = await eu.create({ tea: 1, seen: { milk: 1 } }, { id: 'an id that middleware chose' })
     await eu.update(id, { tea: 2, sugar: { white: 1, brown: 2 } })

@@ -27,7 +27,7 @@ const signedIn = async (region: Replica, header: string) => {
   return read && region.get<{ cart: Record<string, number> }>(read.id, { after: read.after, timeout: '2s' })
 }
 
-test("[CRED-3] [CUT-1] [SUBJ-1] a password change ends a user's other logins in every region, even in one that is cut off at the time", async () => {
+test("[CRED-3] [CUT-1] a password change ends a user's other logins in every region, even in one that is cut off at the time", async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'])
   const { eu, us, ap } = regions
 
@@ -91,7 +91,7 @@ test("[CRED-3] [CUT-1] [SUBJ-1] a password change ends a user's other logins in 
   for (const region of regions.all) expect(await region.get(back.id)).toMatchObject({ subject: 'ada' })
 })
 
-test('[JWT-2] a token that a replica verifies is refused soon after another region ends its session', async () => {
+test('a token that a replica verifies is refused soon after another region ends its session', async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'])
   const { privateKey } = generateKeyPairSync('ed25519')
   const common = { issuer: 'https://shop.example', audience: 'https://api.shop.example' }

@@ -3,7 +3,7 @@ import { sessionHandler } from 'sojourn/fetch'
 import { expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 
-it('[WEB-55] [WEB-58] a save that misses its quorum is stored, and its session replaces a dead cookie', async () => {
+it('a save that misses its quorum is stored, and its session replaces a dead cookie', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { id } = await regions.eu.create({})
   await regions.eu.end(id, { reason: 'revoked' })

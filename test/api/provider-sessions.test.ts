@@ -52,14 +52,14 @@ describe("logout by the identity provider's sid", () => {
     await refuses(eu.endSubject(undefined, { sid: '' }), 'INVALID_OPTION', { option: 'subject' })
   })
 
-  it('[LOGOUT-3] a logout by an unknown sid leaves the sessions with another sid alone, also when it is repeated', async () => {
+  it('a logout by an unknown sid leaves the sessions with another sid alone, also when it is repeated', async () => {
     const eu = await open({ subjectKey })
     const [plain, phone] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada', auth })]
     for (const ended of [1, 0]) expect(await eu.endSubject('ada', { sid: 'forgotten' })).toMatchObject({ ended })
     expect([await eu.isLive(plain.handle), await eu.isLive(phone.handle)]).toEqual([false, true])
   })
 
-  it('[LOGOUT-3] a logout at the provider that names only the user ends all sessions, and refuses older logins', async () => {
+  it('a logout at the provider that names only the user ends all sessions, and refuses older logins', async () => {
     const eu = await open({ subjectKey })
     const time = systemClock.now() - 5_000
     for (const login of [{}, { auth }]) await eu.create({}, { subject: 'ada', ...login })
@@ -70,7 +70,7 @@ describe("logout by the identity provider's sid", () => {
       expect(await eu.get((await eu.create({}, login)).id)).toBeDefined()
   })
 
-  it('[WEB-51] a step-up without a sid keeps that of the session, which only the middleware can read', async () => {
+  it('a step-up without a sid keeps that of the session, which only the middleware can read', async () => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada', auth })
     const steppedUp = await eu.elevate(id, { subject: 'ada', auth: { acr: 'gold' } })
@@ -81,7 +81,7 @@ describe("logout by the identity provider's sid", () => {
     expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
   })
 
-  it('[WEB-30] rebind keeps the id and the login, and ends a session whose user has been logged out since', async () => {
+  it('rebind keeps the id and the login, and ends a session whose user has been logged out since', async () => {
     const eu = await open({ subjectKey, session: { maxPerSubject: 1, atLimit: 'refuse' } })
     const [named, unnamed] = [await eu.create({}, { subject: 'a@shop', device: 'phone', auth }), await eu.create({})]
     const rebound = await eu.elevate(named.id, { subject: 'ada', rebind: true })
@@ -93,7 +93,7 @@ describe("logout by the identity provider's sid", () => {
     expect(await eu.endSubject(undefined, auth)).toMatchObject({ ended: 1 })
   })
 
-  it('[WEB-30] a rebind that keeps the subject and the sid is no login', async () => {
+  it('a rebind that keeps the subject and the sid is no login', async () => {
     const eu = await open({ subjectKey })
     const [{ id }, logins] = [await eu.create({}, { subject: 'ada', auth }), listen(eu, 'elevated')]
     for (const subject of ['ada', 'bob']) await eu.elevate(id, { subject, auth, rebind: true })
@@ -101,7 +101,7 @@ describe("logout by the identity provider's sid", () => {
     expect(logins).toHaveLength(1)
   })
 
-  it('[WEB-30] a session that is imported without its user ends when it is bound, after an earlier logout', async () => {
+  it('a session that is imported without its user ends when it is bound, after an earlier logout', async () => {
     const eu = await open({ subjectKey })
     await eu.endSubject('ada')
     const [ada, bob] = [await eu.create({}, { loggedInAt: 0 }), await eu.create({}, { loggedInAt: 0 })]
@@ -150,7 +150,7 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     },
   )
 
-  it('[NET-18] endSubject, a login and endAll take effect in that order, even if they are not awaited', async () => {
+  it('endSubject, a login and endAll take effect in that order, even if they are not awaited', async () => {
     const eu = await open({ subjectKey })
     const ended = eu.endSubject('ada')
     const made = eu.create({}, { subject: 'ada' })
@@ -159,7 +159,7 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     await ended
   })
 
-  it('[NET-18] endAll ends the sessions that were created just before it, and spares those created just after it', async () => {
+  it('endAll ends the sessions that were created just before it, and spares those created just after it', async () => {
     const eu = await open({ subjectKey })
     // The scan begins with the lowest keys, so it reaches these before the journal has them.
     const ids = Array.from({ length: 2_000 }, (_, n) => `id ${n}`).filter((id) => sessionKey(id).startsWith('00'))
@@ -172,7 +172,7 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     expect(await eu.get((await later).id)).toBeDefined()
   })
 
-  it('[NET-18] elevate, endOthers and endHandle take effect in that order, even if they are not awaited', async () => {
+  it('elevate, endOthers and endHandle take effect in that order, even if they are not awaited', async () => {
     const eu = await open({ subjectKey })
     const [phone, laptop] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     const ended = [eu.elevate(phone.id, { subject: 'ada' }), eu.endOthers(laptop.id), eu.endHandle(laptop.handle)]
@@ -194,7 +194,7 @@ describe('[NET-16] the order of calls that are not awaited', () => {
     ['ada', {}],
     [undefined, auth],
   ])(
-    '[NET-18] a login survives an earlier call that ends sessions, even if that call was not awaited',
+    'a login survives an earlier call that ends sessions, even if that call was not awaited',
     async (subject, options) => {
       const eu = await open({ subjectKey })
       const ended = eu.endSubject(subject, options)
@@ -236,7 +236,7 @@ describe('logout by sid across regions', () => {
   })
 
   it.each([auth.sid, EVERY_SID])(
-    '[LOGOUT-3] a logout ends an older login that a region stores before it hears of the logout: %#',
+    'a logout ends an older login that a region stores before it hears of the logout: %#',
     async (sid) => {
       await using regions = await openRegions(['eu', 'us'])
       const { eu, us } = regions

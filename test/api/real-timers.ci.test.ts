@@ -58,7 +58,7 @@ describe('the events of a replica', () => {
 })
 
 describe('two regions', () => {
-  it('[API-1] a renewal restores a session that the other region has purged', async () => {
+  it('a renewal restores a session that the other region has purged', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us'], { disk: true, maxClockSkew: '1d', ports: { clock } })
     const { id } = await regions.eu.create({ n: 1 }, { idleTimeout: '30m' })
@@ -84,7 +84,7 @@ describe('two regions', () => {
 })
 
 describe('openReplica', () => {
-  it('[API-1] a replica opens and serves calls even if a peer is down', async () => {
+  it('a replica opens and serves calls even if a peer is down', async () => {
     const eu = await open({
       secret: SECRET,
       peers: { us: `ws://127.0.0.1:${await freePort()}` },

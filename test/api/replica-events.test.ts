@@ -7,7 +7,7 @@ import { until } from '#support/until.js'
 afterEach(closeOpened)
 
 describe('the events of a replica', () => {
-  it('[API-1] session events are emitted in every region, with their origin and without ids', async () => {
+  it('session events are emitted in every region, with their origin and without ids', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'created', 'updated', 'ended'))
@@ -33,7 +33,7 @@ describe('the events of a replica', () => {
     expect(JSON.stringify([atEu, atUs])).not.toContain(id)
   })
 
-  it('[API-1] every region emits and counts an expiry soon after it happens', async () => {
+  it('every region emits and counts an expiry soon after it happens', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const [atEu, atUs] = [eu, us].map((replica) => listen(replica, 'expired'))
@@ -53,7 +53,7 @@ describe('the events of a replica', () => {
     expect(await us.count()).toBe(1)
   })
 
-  it('[API-1] an expiry is emitted soon, even if the session was created during a sweep for expired sessions', async () => {
+  it('an expiry is emitted soon, even if the session was created during a sweep for expired sessions', async () => {
     const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
     await Promise.all(
       Array.from({ length: 25 }, async (_, index) => {
@@ -68,7 +68,7 @@ describe('the events of a replica', () => {
     )
   })
 
-  it('[API-1] a replica emits the changes of its links until the listener is removed', async () => {
+  it('a replica emits the changes of its links until the listener is removed', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     const emitted = listen(eu, 'link')
@@ -90,7 +90,7 @@ describe('the events of a replica', () => {
 })
 
 describe('two regions', () => {
-  it('[API-1] two regions each see every write of the other', async () => {
+  it('two regions each see every write of the other', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const both = async (id: string) => {

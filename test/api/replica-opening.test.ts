@@ -10,7 +10,7 @@ import { all, closeOpened, EVERYTHING, open, refuses, temporary } from '#support
 afterEach(closeOpened)
 
 describe("a replica's directory", () => {
-  it('[API-1] a replica keeps its sessions and tombstones when its directory is reopened', async () => {
+  it('a replica keeps its sessions and tombstones when its directory is reopened', async () => {
     const location = await temporary()
     const first = await open({ location })
     const kept = await first.create(EVERYTHING)
@@ -32,7 +32,7 @@ describe("a replica's directory", () => {
     expect((await second.get(kept.id))?.data).toStrictEqual({ ...EVERYTHING, more: true })
   })
 
-  it("[API-1] a replica's directory cannot be opened twice at once", async () => {
+  it("a replica's directory cannot be opened twice at once", async () => {
     const location = await temporary()
     const first = await open({ location })
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -40,7 +40,7 @@ describe("a replica's directory", () => {
     await open({ location })
   })
 
-  it("[API-1] a replica's directory never contains a session id or a part of one", async () => {
+  it("a replica's directory never contains a session id or a part of one", async () => {
     await using regions = await openRegions(['eu', 'us'], { disk: true })
     const { eu, us } = regions
     const ids: string[] = []
@@ -80,7 +80,7 @@ describe("a replica's directory", () => {
 
 if (isEmbedded)
   describe('closing a replica', () => {
-    it('[API-1] every call on a closed replica fails with REPLICA_CLOSED', async () => {
+    it('every call on a closed replica fails with REPLICA_CLOSED', async () => {
       const eu = await open()
       const { id } = await eu.create({})
       await eu.close()
@@ -106,7 +106,7 @@ if (isEmbedded)
       expect(eu.status()).toMatchObject({ region: 'eu', sessions: 1, head: 1 })
     })
 
-    it('[API-1] a replica stores its pending writes before it closes', async () => {
+    it('a replica stores its pending writes before it closes', async () => {
       const location = await temporary()
       const eu = await open({ location })
       const made = Array.from({ length: 100 }, (_, n) => eu.create({ n }, { id: `id ${n}` }))
@@ -115,7 +115,7 @@ if (isEmbedded)
       expect(await (await open({ location })).count()).toBe(100)
     })
 
-    it('[API-1] a replica closes at the end of `await using`', async () => {
+    it('a replica closes at the end of `await using`', async () => {
       let kept: Replica
       {
         await using eu = await openReplica({ region: 'eu', location: ':memory:' })
@@ -182,11 +182,11 @@ if (isEmbedded)
     ]
 
     for (const [option, options] of BAD_OPTIONS)
-      it(`[API-1] openReplica rejects an invalid ${option} option: ${JSON.stringify(options).slice(0, 70)}`, async () => {
+      it(`openReplica rejects an invalid ${option} option: ${JSON.stringify(options).slice(0, 70)}`, async () => {
         await refuses(openReplica(options as ReplicaOptions), 'INVALID_OPTION', { option })
       })
 
-    it('[API-1] openReplica refuses a port that is in use, and leaves the directory unlocked', async () => {
+    it('openReplica refuses a port that is in use, and leaves the directory unlocked', async () => {
       const location = await temporary()
       const first = await open({ ...linked, listen: { port: 0 } })
       const { port } = first.address!
@@ -194,7 +194,7 @@ if (isEmbedded)
       await open({ location })
     })
 
-    it('[API-1] openReplica refuses a location that is not a directory with STORE_FAILED', async () => {
+    it('openReplica refuses a location that is not a directory with STORE_FAILED', async () => {
       const location = await temporary()
       await writeFile(join(location, 'file'), 'x')
       await refuses(openReplica({ ...base, location: join(location, 'file') }), 'STORE_FAILED')

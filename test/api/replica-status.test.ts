@@ -7,7 +7,7 @@ import { until } from '#support/until.js'
 afterEach(closeOpened)
 
 describe('the status of a replica', () => {
-  it("[API-1] a replica's status reports its identity, its session counts and its links", async () => {
+  it("a replica's status reports its identity, its session counts and its links", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ a: 1 })
@@ -96,7 +96,7 @@ describe('the status of a replica', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it("[API-1] a replica's status reports a disconnected peer and how far it lags", async () => {
+  it("a replica's status reports a disconnected peer and how far it lags", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu } = regions
     await regions.cut('eu', 'us')
@@ -107,7 +107,7 @@ describe('the status of a replica', () => {
     await until(() => eu.status().links.us!.unacked === 0, 'the acks')
   })
 
-  it("[API-1] a replica's status counts bytes, cache hits and misses, and catch-ups that read the whole feed", async () => {
+  it("a replica's status counts bytes, cache hits and misses, and catch-ups that read the whole feed", async () => {
     await using regions = await openRegions(['eu', 'us'], { limits: { maxRecentCommits: 2, maxCacheEntries: 1 } })
     const { eu } = regions
     const ids: string[] = []
@@ -139,7 +139,7 @@ describe('the status of a replica', () => {
     expect([1, 2]).toContain(eu.status().totals.fullCatchUps - before.totals.fullCatchUps)
   })
 
-  it("[API-1] a replica's status shows that the region is isolated, until it rejoins", async () => {
+  it("a replica's status shows that the region is isolated, until it rejoins", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     eu.isolate()
@@ -153,7 +153,7 @@ describe('the status of a replica', () => {
     expect(await eu.get(id)).toBeDefined()
   })
 
-  it("[API-1] a replica's status names the region and its listening address", async () => {
+  it("a replica's status names the region and its listening address", async () => {
     const eu = await open({ listen: { port: 0 }, secret: SECRET })
     expect(eu.region).toBe('eu')
     expect(eu.address).toEqual({ host: '127.0.0.1', port: expect.any(Number) })
@@ -163,7 +163,7 @@ describe('the status of a replica', () => {
 })
 
 describe('the limits on pending writes', () => {
-  it('[API-1] a commit beyond maxPendingCommits is refused with OVERLOADED and not written', async () => {
+  it('a commit beyond maxPendingCommits is refused with OVERLOADED and not written', async () => {
     const eu = await open({ limits: { maxPendingCommits: 3 } })
     const { id } = await eu.create({ n: 0 })
     const results = await Promise.allSettled(Array.from({ length: 10 }, () => eu.increment(id, '/n')))
@@ -175,7 +175,7 @@ describe('the limits on pending writes', () => {
     await eu.increment(id, '/n')
   })
 
-  it('[API-1] maxPendingBytes bounds pending commits, and writes that wait for a quorum', async () => {
+  it('maxPendingBytes bounds pending commits, and writes that wait for a quorum', async () => {
     const text = 'x'.repeat(2_000)
     const eu = await open({ limits: { maxPendingBytes: 5_000 } })
     const results = await Promise.allSettled(Array.from({ length: 10 }, () => eu.create({ text })))
@@ -198,7 +198,7 @@ describe('the limits on pending writes', () => {
     expect(await lonely.count()).toBe(3)
   })
 
-  it('[API-1] reads and refused calls do not count against the limits on pending writes', async () => {
+  it('reads and refused calls do not count against the limits on pending writes', async () => {
     const eu = await open({ limits: { maxPendingCommits: 1 } })
     const { id } = await eu.create({ n: 0 })
     const write = eu.increment(id, '/n')

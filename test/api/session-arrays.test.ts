@@ -82,7 +82,7 @@ const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quant
 
 describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-6] arrays that are declared in `merge` keep concurrent edits under %s',
+    'arrays that are declared in `merge` keep concurrent edits under %s',
     async (app) => {
       const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
       const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
@@ -122,7 +122,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
-    '[DOC-10] a line that two requests create with different times keeps its counter under %s',
+    'a line that two requests create with different times keeps its counter under %s',
     async (app) => {
       const browser = await APPS[app](await WAYS[way]!(), { cart: {} }, { counters: ['/cart/*/quantity'] })
       const addAt = (addedAt: number) => (session: Draft) => {
@@ -137,7 +137,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-6] overlapping requests under %s merge their edits of declared arrays exactly as a region does',
+    'overlapping requests under %s merge their edits of declared arrays exactly as a region does',
     async (app) => {
       const sessions = await WAYS[way]!()
       const random = seeded(way.length + app.length)
@@ -155,7 +155,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each([{ counters: ['/cart/*/quantity'] }, { merge: ['/cart'] }])(
-    '[LIST-2] a request can remove an array element after an earlier save (options: %j)',
+    'a request can remove an array element after an earlier save (options: %j)',
     async (declared) => {
       const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
       const { session, save } = await browser()
@@ -186,7 +186,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
 })
 
 describe('array edits within a request', () => {
-  it('[LIST-3] a request that saves an array twice keeps the edits that other requests made before and between its saves', async () => {
+  it('a request that saves an array twice keeps the edits that other requests made before and between its saves', async () => {
     const browser = await APPS.middleware(await WAYS['a replica']!(), { cart: [line('tea')] }, { merge: ['/cart'] })
     const { session, save } = await browser()
     await overlap(browser, ({ cart }) => cart.push(line('cup')))
@@ -198,7 +198,7 @@ describe('array edits within a request', () => {
     expect((await browser()).session.cart).toEqual([line('tray'), line('tea'), line('cup'), line('pot', 2)])
   })
 
-  it('[LIST-3] a request inserts an array element only once, even if the reply to its save is lost', async () => {
+  it('a request inserts an array element only once, even if the reply to its save is lost', async () => {
     const { replica } = await opened.serve()
     let isLost = true
     const replace: SessionApi['replace'] = async (...args) => {
@@ -236,7 +236,7 @@ it.each([
   },
 )
 
-it('[LIST-10] the merge metadata of an edited large array does not push its session over the size limit', async () => {
+it('the merge metadata of an edited large array does not push its session over the size limit', async () => {
   const { replica } = await opened.serve({ region: { limits: { maxSessionBytes: 65_536 } } })
   const { id } = await replica.create({ cart: Array.from({ length: 1_000 }, (_, at) => line(`line ${at}`)) })
   const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))

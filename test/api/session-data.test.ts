@@ -36,7 +36,7 @@ const cycle = (): object => {
 }
 
 describe('session data', () => {
-  it('[API-1] session data is read back exactly as it was written', async () => {
+  it('session data is read back exactly as it was written', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id, data } = await regions.eu.create(EVERYTHING)
     expect(data).toStrictEqual(EVERYTHING)
@@ -51,7 +51,7 @@ describe('session data', () => {
     expect(copy.data).toStrictEqual(EVERYTHING)
   })
 
-  it('[DATA-2] session data from another JavaScript realm is stored like data from this one', async () => {
+  it('session data from another JavaScript realm is stored like data from this one', async () => {
     const eu = await open()
     const make =
       '({ at: new Date(5), in: { list: [{ a: new Date(6) }], raw: Uint8Array.of(7), none: Object.create(null) } })'
@@ -76,7 +76,7 @@ describe('session data', () => {
     )
   })
 
-  it('[DATA-2] session data of an unsupported type is refused, whichever realm created it', async () => {
+  it('session data of an unsupported type is refused, whichever realm created it', async () => {
     const eu = await open()
     for (const what of [
       'new Map()',
@@ -93,7 +93,7 @@ describe('session data', () => {
         await refuses(eu.create({ made }), 'INVALID_DATA', { path: '/made' }, what)
   })
 
-  it('[API-1] session data is deep-frozen, and shares nothing with the caller’s objects', async () => {
+  it('session data is deep-frozen, and shares nothing with the caller’s objects', async () => {
     const eu = await open()
     const mine = { list: [1, { a: 1 }], object: { x: 1 }, date: new Date(5), bytes: Uint8Array.of(1) }
     const { id, data } = await eu.create(mine)
@@ -115,7 +115,7 @@ describe('session data', () => {
     }).toThrow(TypeError)
   })
 
-  it('[API-1] a returned session is a snapshot that later writes do not change', async () => {
+  it('a returned session is a snapshot that later writes do not change', async () => {
     const eu = await open()
     const first = await eu.create<{ n: number }>({ n: 1 })
     const second = await eu.update<{ n: number }>(first.id, { n: 2 })
@@ -123,7 +123,7 @@ describe('session data', () => {
     expect([first.data.n, second.data.n, (await eu.get(first.id))?.data.n]).toEqual([1, 2, 3])
   })
 
-  it('[API-1] every write refuses invalid data with a pointer to the value, and writes nothing', async () => {
+  it('every write refuses invalid data with a pointer to the value, and writes nothing', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 'before' })
     const { head } = eu.status()
@@ -146,7 +146,7 @@ describe('session data', () => {
     expect((await eu.get(id))?.data).toEqual({ a: 'before' })
   })
 
-  it('[API-1] a write that would exceed the size limit is refused, with the limit in the error', async () => {
+  it('a write that would exceed the size limit is refused, with the limit in the error', async () => {
     const eu = await open({ limits: { maxSessionBytes: 2_000 } })
     const { id } = await eu.create({ a: 'x'.repeat(1_000) })
     const tooLarge = ['SESSION_TOO_LARGE', { limit: 2_000 }] as const
@@ -157,7 +157,7 @@ describe('session data', () => {
     await eu.update(id, { a: null, b: 'x'.repeat(1_000) })
   })
 
-  it('[API-1] an oversized session accepts every write that does not make it grow', async () => {
+  it('an oversized session accepts every write that does not make it grow', async () => {
     // Two regions add data at the same time, each within the limit.
     await using regions = await openRegions(['eu', 'us'], { limits: { maxSessionBytes: 2_000 } })
     const { eu, us } = regions
@@ -190,7 +190,7 @@ describe('session data', () => {
     expect(await us.end(moved.id)).toBe(true)
   })
 
-  it('[API-1] a rotation is atomic, even if only one commit may be pending', async () => {
+  it('a rotation is atomic, even if only one commit may be pending', async () => {
     const eu = await open({ limits: { maxPendingCommits: 1 } })
     const { id } = await eu.create({ a: 1 })
     const next = await eu.rotate(id)
@@ -199,7 +199,7 @@ describe('session data', () => {
     expect((await eu.get(next.id))?.data).toEqual({ a: 1 })
   })
 
-  it('[API-1] session data that is nested deeper than maxDepth is refused', async () => {
+  it('session data that is nested deeper than maxDepth is refused', async () => {
     const eu = await open({ limits: { maxDepth: 3 } })
     const { id } = await eu.create({ a: { b: { c: 1 } } })
     await refuses(eu.create({ a: { b: { c: { d: 1 } } } }), 'INVALID_DATA')
@@ -214,7 +214,7 @@ describe('update', () => {
     return { eu, id }
   }
 
-  it('[API-1] update saves changes to the draft, or the value that the function returns', async () => {
+  it('update saves changes to the draft, or the value that the function returns', async () => {
     const { eu, id } = await fresh({ cart: { items: { x: 1 } }, list: [1] })
     const changed = await eu.update(id, (draft) => {
       draft.cart.items.y = 2
@@ -227,7 +227,7 @@ describe('update', () => {
     expect((await eu.get(id))?.data).toEqual(replaced.data)
   })
 
-  it('[API-1] update takes a JSON merge patch (RFC 7396, with the cases of its appendix)', async () => {
+  it('update takes a JSON merge patch (RFC 7396, with the cases of its appendix)', async () => {
     const cases: readonly (readonly [target: object, patch: object, result: object])[] = [
       [{ a: 'b' }, { a: 'c' }, { a: 'c' }],
       [{ a: 'b' }, { b: 'c' }, { a: 'b', b: 'c' }],
@@ -252,7 +252,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] update renews the session, unless touch is false', async () => {
+  it('update renews the session, unless touch is false', async () => {
     const [eu, clock] = await openStepped()
     const { id, expiresAt } = await eu.create({ n: 0 })
     clock.advance(10 * MINUTE)
@@ -270,7 +270,7 @@ describe('update', () => {
     }
   })
 
-  it('[API-1] update writes nothing if nothing changes', async () => {
+  it('update writes nothing if nothing changes', async () => {
     const { eu, id } = await fresh({ a: { b: [1, { c: 2 }] }, date: new Date(1), bytes: Uint8Array.of(1) })
     const { head } = eu.status()
     const untouched = { touch: false }
@@ -282,7 +282,7 @@ describe('update', () => {
     expect(eu.status().head).toBeLessThanOrEqual(head + 1)
   })
 
-  it('[API-1] update fails with SESSION_NOT_FOUND for an unknown, ended or expired session', async () => {
+  it('update fails with SESSION_NOT_FOUND for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     const ended = await eu.create({})
     await eu.end(ended.id)
@@ -303,13 +303,13 @@ describe('update', () => {
     expect(eu.status().head).toBe(head)
   })
 
-  it('[API-1] concurrent calls of update do not overwrite each other', async () => {
+  it('concurrent calls of update do not overwrite each other', async () => {
     const { eu, id } = await fresh({})
     await Promise.all(Array.from({ length: 50 }, (_, n) => eu.update(id, { [`field${n}`]: n })))
     expect(Object.keys((await eu.get(id))!.data).length).toBe(50)
   })
 
-  it('[API-1] update rethrows an error of its function and writes nothing', async () => {
+  it('update rethrows an error of its function and writes nothing', async () => {
     const { eu, id } = await fresh({ n: 0 })
     const boom = new Error('boom')
     await expect(
@@ -321,7 +321,7 @@ describe('update', () => {
     expect((await eu.get(id))?.data).toEqual({ n: 0 })
   })
 
-  it('[API-1] update refuses an async function, which would read and write at different times', async () => {
+  it('update refuses an async function, which would read and write at different times', async () => {
     const { eu, id } = await fresh({ n: 0 })
     const later = async (draft: { n: number }) => {
       draft.n = 1
@@ -332,7 +332,7 @@ describe('update', () => {
 })
 
 describe('replace', () => {
-  it('[API-1] replace writes only the differences from the base that the caller read', async () => {
+  it('replace writes only the differences from the base that the caller read', async () => {
     const eu = await open()
     const { id, data: read } = await eu.create({ a: 1, b: { x: 1, y: 1 }, gone: 1 })
     await eu.update(id, { a: 2, b: { z: 1 }, c: 1 })
@@ -340,13 +340,13 @@ describe('replace', () => {
     expect(data).toEqual({ a: 2, b: { x: 2, y: 1, z: 1 }, c: 1 })
   })
 
-  it('[API-1] replace overwrites all data if no base is given', async () => {
+  it('replace overwrites all data if no base is given', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1, b: { x: 1 } })
     expect((await eu.replace(id, { b: { y: 1 } })).data).toEqual({ b: { y: 1 } })
   })
 
-  it('[API-1] replace writes a change of a counter as an increment', async () => {
+  it('replace writes a change of a counter as an increment', async () => {
     const eu = await open()
     const counters = ['/views', '/deep/er']
     const { id, data: read } = await eu.create({ views: 1, deep: { er: 5 } })
@@ -368,7 +368,7 @@ describe('replace', () => {
     },
   )
 
-  it('[API-1] replace refuses counters that are not JSON pointers', async () => {
+  it('replace refuses counters that are not JSON pointers', async () => {
     const eu = await open()
     const { id } = await eu.create({ a: 1 })
     for (const bad of ['views', '', '/~2', '/__proto__/x', 7])
@@ -378,7 +378,7 @@ describe('replace', () => {
 })
 
 describe('increment', () => {
-  it('[API-1] increment adds 1 or the given amount, and creates a missing field', async () => {
+  it('increment adds 1 or the given amount, and creates a missing field', async () => {
     const eu = await open()
     const { id } = await eu.create({ n: 5, 'a/b': 1 })
     expect((await eu.increment(id, '/n')).data.n).toBe(6)
@@ -389,7 +389,7 @@ describe('increment', () => {
     expect((await eu.get(id))?.data.n).toBe(16)
   })
 
-  it('[COUNT-2] increment refuses a path through a value that is not an object, and names the pointer and the value', async () => {
+  it('increment refuses a path through a value that is not an object, and names the pointer and the value', async () => {
     const eu = await open()
     const data = {
       list: [1, [2]],
@@ -430,7 +430,7 @@ describe('increment', () => {
     expect((await eu.increment(id, '/toString/valueOf')).data.toString).toEqual({ valueOf: 1 })
   })
 
-  it('[COUNT-1] a counter that two regions pushed past 2^53 reads as 2^53 - 1, and can still be decreased', async () => {
+  it('a counter that two regions pushed past 2^53 reads as 2^53 - 1, and can still be decreased', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const max = Number.MAX_SAFE_INTEGER
@@ -453,7 +453,7 @@ describe('increment', () => {
     expect((await us.get(id))!.data).toEqual({ n: max })
   })
 
-  it('[API-1] increment refuses an invalid amount, an invalid path, and a field that is not an integer', async () => {
+  it('increment refuses an invalid amount, an invalid path, and a field that is not an integer', async () => {
     const eu = await open()
     const { id } = await eu.create({ text: 'x', half: 0.5, list: [], object: {}, max: Number.MAX_SAFE_INTEGER })
     const { head } = eu.status()

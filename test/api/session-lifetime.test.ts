@@ -17,7 +17,7 @@ import {
 afterEach(closeOpened)
 
 describe('the configured lifetimes', () => {
-  it('[OPT-3] [API-1] a configured idle timeout above maxLifetime is refused, but the default one is shortened to fit', async () => {
+  it('a configured idle timeout above maxLifetime is refused, but the default one is shortened to fit', async () => {
     const refused = openReplica({
       region: 'eu',
       location: ':memory:',
@@ -38,7 +38,7 @@ describe('the configured lifetimes', () => {
 })
 
 describe('create', () => {
-  it('[API-1] create returns a session with an id of 256 random bits, its data and its times', async () => {
+  it('create returns a session with an id of 256 random bits, its data and its times', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '10m', maxLifetime: '1h' } })
     const before = clock.now()
     const session = await eu.create({ user: 'ada' })
@@ -50,7 +50,7 @@ describe('create', () => {
     expect((await eu.create({})).id).not.toBe(session.id)
   })
 
-  it('[API-1] create accepts an id, an idle timeout and a lifetime, and caps the deadline at the lifetime', async () => {
+  it('create accepts an id, an idle timeout and a lifetime, and caps the deadline at the lifetime', async () => {
     const eu = await open({ session: { idleTimeout: '10m', maxLifetime: '1h' } })
     const session = await eu.create({}, { id: 'chosen', idleTimeout: 1_000 })
     expect(session.id).toBe('chosen')
@@ -59,7 +59,7 @@ describe('create', () => {
     expect(short.expiresAt).toBe(short.createdAt + 30 * MINUTE)
   })
 
-  it('[API-1] create refuses an id that is in use, and reports the state of its session', async () => {
+  it('create refuses an id that is in use, and reports the state of its session', async () => {
     const [eu, clock] = await openStepped()
     await eu.create({}, { id: 'a' })
     await refuses(eu.create({}, { id: 'a' }), 'SESSION_EXISTS', { state: 'live' })
@@ -77,14 +77,14 @@ describe('create', () => {
     await refuses(eu.create({}, { id: 'c' }), 'SESSION_EXISTS', { state: 'ended' })
   })
 
-  it('[API-1] create refuses the second of two calls with the same id in one tick', async () => {
+  it('create refuses the second of two calls with the same id in one tick', async () => {
     const eu = await open()
     const results = await Promise.allSettled([eu.create({ n: 1 }, { id: 'a' }), eu.create({ n: 2 }, { id: 'a' })])
     expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected'])
     expect((await eu.get('a'))?.data).toEqual({ n: 1 })
   })
 
-  it('[API-1] create refuses invalid options and names them', async () => {
+  it('create refuses invalid options and names them', async () => {
     const eu = await open({ session: { maxLifetime: '1h' } })
     const refusedWith = (options: object, option: string) =>
       refuses(eu.create({}, options), 'INVALID_OPTION', { option }, JSON.stringify(options))
@@ -101,7 +101,7 @@ describe('create', () => {
 })
 
 describe('get', () => {
-  it('[API-1] `get` returns undefined for an unknown, ended or expired session', async () => {
+  it('`get` returns undefined for an unknown, ended or expired session', async () => {
     const [eu, clock] = await openStepped()
     expect(await eu.get('unknown')).toBeUndefined()
     const { id } = await eu.create({ a: 1 }, { idleTimeout: '1h' })
@@ -114,14 +114,14 @@ describe('get', () => {
     expect(await eu.get(ended.id)).toBeUndefined()
   })
 
-  it('[API-1] `get` does not renew the session', async () => {
+  it('`get` does not renew the session', async () => {
     const [eu, clock] = await openStepped()
     const { id, expiresAt } = await eu.create({})
     clock.advance(10 * MINUTE)
     expect((await eu.get(id))?.expiresAt).toBe(expiresAt)
   })
 
-  it('[API-1] `get` refuses an id that is not a string', async () => {
+  it('`get` refuses an id that is not a string', async () => {
     const eu = await open()
     for (const id of [undefined, 7, {}] as string[])
       await refuses(eu.get(id), 'INVALID_OPTION', { option: 'id' }, String(id).slice(0, 10))
@@ -167,7 +167,7 @@ describe('touch', () => {
     expect((await eu.touch(short.id))!.expiresAt).toBeLessThanOrEqual(clock.now() + 2 * MINUTE)
   })
 
-  it('[API-1] touch renews the session, but skips the write if the deadline would barely move', async () => {
+  it('touch renews the session, but skips the write if the deadline would barely move', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m' } })
     const { id } = await eu.create({})
     clock.advance(10 * MINUTE)
@@ -185,7 +185,7 @@ describe('touch', () => {
     expect(eu.status().head).toBe(head + 1)
   })
 
-  it('[API-1] touch keeps a session alive for a full idle timeout after its last use', async () => {
+  it('touch keeps a session alive for a full idle timeout after its last use', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m' } })
     const { id } = await eu.create({})
     for (const minutes of [0.1, 0.5, 0.9, 1.1, 3, 19.9, 0.2]) {
@@ -197,7 +197,7 @@ describe('touch', () => {
     }
   })
 
-  it('[API-1] touch can set a new idle timeout, which later renewals keep', async () => {
+  it('touch can set a new idle timeout, which later renewals keep', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '9h' } })
     const { id } = await eu.create({})
     const longer = (await eu.touch(id, { idleTimeout: '2h' }))!
@@ -209,7 +209,7 @@ describe('touch', () => {
     await refuses(eu.touch(id, { idleTimeout: 'soon' as Duration }), 'INVALID_OPTION', { option: 'idleTimeout' })
   })
 
-  it('[API-1] touch never extends a session past its absolute lifetime', async () => {
+  it('touch never extends a session past its absolute lifetime', async () => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
     const { id, createdAt } = await eu.create({})
     for (let minutes = 0; minutes < 55; minutes += 5) {
@@ -224,7 +224,7 @@ describe('touch', () => {
 })
 
 describe('end', () => {
-  it('[API-1] `end` returns whether the session was live, and keeps the reason of the first end', async () => {
+  it('`end` returns whether the session was live, and keeps the reason of the first end', async () => {
     const [eu, clock] = await openStepped()
     const emitted = listen(eu, 'ended')
     const { id } = await eu.create({ a: 1 })
@@ -236,14 +236,14 @@ describe('end', () => {
     expect(emitted[0]).toEqual(['ended', { handle: sessionKey(id), origin: 'local', reason: 'revoked' }])
   })
 
-  it('[API-1] `end` leaves no tombstone for an id that all regions confirm as unknown', async () => {
+  it('`end` leaves no tombstone for an id that all regions confirm as unknown', async () => {
     await using regions = await openRegions(['eu', 'us'])
     expect(await regions.eu.end('unknown')).toBe(false)
     expect(regions.eu.status()).toMatchObject({ tombstones: 0, head: 0 })
     await regions.eu.create({}, { id: 'unknown' })
   })
 
-  it('[API-1] `end` leaves a tombstone for an id that a disconnected region may have, and ends the session there later', async () => {
+  it('`end` leaves a tombstone for an id that a disconnected region may have, and ends the session there later', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     await regions.cut('eu', 'us')
@@ -257,7 +257,7 @@ describe('end', () => {
     expect(await us.end('elsewhere')).toBe(false)
   })
 
-  it('[API-1] `end` refuses an unknown reason', async () => {
+  it('`end` refuses an unknown reason', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     for (const reason of ['bored', '', 1, null] as never[]) {
@@ -272,7 +272,7 @@ describe('rotate', () => {
   it.each([
     ['that the store made goes on under its handle', undefined],
     ['that middleware chose goes on under another one', 'chosen'],
-  ])('[API-1] rotate keeps the data and the lifetime, and invalidates the old id: an id %s', async (_what, chosen) => {
+  ])('rotate keeps the data and the lifetime, and invalidates the old id: an id %s', async (_what, chosen) => {
     const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
     const emitted = listen(eu, 'created', 'rotated', 'ended')
     const old = await eu.create({ ...EVERYTHING }, chosen === undefined ? {} : { id: chosen })
@@ -305,7 +305,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toBeUndefined()
   })
 
-  it('[API-1] rotate keeps the session’s own idle timeout', async () => {
+  it('rotate keeps the session’s own idle timeout', async () => {
     const [eu, clock] = await openStepped()
     const { id } = await eu.create({}, { idleTimeout: '5m' })
     const rotated = await eu.rotate(id)
@@ -314,7 +314,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toBeUndefined()
   })
 
-  it('[API-1] rotate refuses the second of two calls with the same id in one tick', async () => {
+  it('rotate refuses the second of two calls with the same id in one tick', async () => {
     const eu = await open()
     const { id } = await eu.create({})
     const results = await Promise.allSettled([eu.rotate(id), eu.rotate(id)])
@@ -324,7 +324,7 @@ describe('rotate', () => {
 })
 
 describe('calls on all sessions', () => {
-  it('[API-1] a region counts its sessions, and lists them in key order without ids', async () => {
+  it('a region counts its sessions, and lists them in key order without ids', async () => {
     const [eu, clock] = await openStepped()
     const made = await Promise.all(Array.from({ length: 300 }, (_, n) => eu.create({ n })))
     await eu.end(made[0]!.id)
@@ -349,7 +349,7 @@ describe('calls on all sessions', () => {
     }
   })
 
-  it('[API-1] a scan of all sessions works during writes, and can be abandoned', async () => {
+  it('a scan of all sessions works during writes, and can be abandoned', async () => {
     const eu = await open()
     for (let n = 0; n < 300; n++) await eu.create({ n })
     for await (const _ of eu.sessions()) break
@@ -362,7 +362,7 @@ describe('calls on all sessions', () => {
     expect(await eu.count()).toBe(305)
   })
 
-  it('[API-1] one call ends all sessions', async () => {
+  it('one call ends all sessions', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const emitted = listen(us, 'ended')

@@ -41,7 +41,7 @@ describe('objects in two regions', () => {
     expect([ada, bob]).toContainEqual((await atOneTime({ user: { id: 9, seen: 1 } }, login(ada), login(bob))).user)
   })
 
-  it('[DOC-7] an edit of a user object is dropped if that object is concurrently deleted or replaced', async () => {
+  it('an edit of a user object is dropped if that object is concurrently deleted or replaced', async () => {
     const see = (draft: Held) => {
       draft.user!.seen = 5
     }
@@ -54,7 +54,7 @@ describe('objects in two regions', () => {
     })
   })
 
-  it('[DOC-8] carts that two regions create concurrently merge into one', async () => {
+  it('carts that two regions create concurrently merge into one', async () => {
     const add = (item: string) => (draft: Held) => {
       draft.cart ??= {}
       draft.cart[item] = 1
@@ -98,7 +98,7 @@ describe('objects in concurrent requests of one region', () => {
     res.json({})
   }
 
-  it("[DOC-7] a slow request's edit of the previous user does not appear in the new user", async () => {
+  it("a slow request's edit of the previous user does not appear in the new user", async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const see: RequestHandler = async (req, res) => {
@@ -135,7 +135,7 @@ describe('objects in concurrent requests of one region', () => {
     ]).toContainEqual(user)
   })
 
-  it('[DOC-8] declared carts that concurrent requests create merge into one', async () => {
+  it('declared carts that concurrent requests create merge into one', async () => {
     const { eu } = await regionsOf(['eu'])
     const all = gate(3)
     const add: RequestHandler = async (req, res) => {

@@ -9,7 +9,7 @@ const subjectKey = 'a key for subjects, of the tests'
 const IDLE = { idleTimeout: '20m', maxLifetime: '1h', touchGranularity: 0 } as const
 
 describe('updateHandle', () => {
-  it("[API-2] patches a user's sessions, and keeps their ids and subject", async () => {
+  it("patches a user's sessions, and keeps their ids and subject", async () => {
     const eu = await open({ subjectKey })
     const chosen = await eu.create({ role: 'reader', hint: 1, cart: { tea: 1 } }, { id: 'chosen', subject: 'ada' })
     const created = await eu.create({ role: 'reader', hint: 1, cart: { tea: 1 } }, { subject: 'ada' })
@@ -25,7 +25,7 @@ describe('updateHandle', () => {
     expect((await eu.get(other.id))?.data).toEqual({ role: 'reader' })
   })
 
-  it('[API-2] renews the session only with touch', async () => {
+  it('renews the session only with touch', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id, handle, expiresAt } = await eu.create({})
     clock.advance(10 * MINUTE)
@@ -36,7 +36,7 @@ describe('updateHandle', () => {
     expect((await eu.get(id))?.expiresAt).toBeGreaterThanOrEqual(expiresAt + 10 * MINUTE)
   })
 
-  it('[API-2] neither creates a session, nor revives one', async () => {
+  it('neither creates a session, nor revives one', async () => {
     const [eu, clock] = await openStepped({ subjectKey, session: IDLE })
     const expired = await eu.create({}, { idleTimeout: '5m' })
     const ended = await eu.create({})
@@ -50,7 +50,7 @@ describe('updateHandle', () => {
     }
   })
 
-  it('[API-2] refuses an id, a function and invalid data', async () => {
+  it('refuses an id, a function and invalid data', async () => {
     const eu = await open()
     const { id, handle } = await eu.create({ n: 1 })
     await refuses(eu.updateHandle(id, { n: 2 }), 'INVALID_OPTION', { option: 'handle' })
@@ -60,7 +60,7 @@ describe('updateHandle', () => {
     expect((await eu.get(id))?.data).toEqual({ n: 1 })
   })
 
-  it('[API-2] [NET-16] keeps its order with calls by id, and is seen by the next read', async () => {
+  it('[NET-16] keeps its order with calls by id, and is seen by the next read', async () => {
     const eu = await open()
     const { id, handle } = await eu.create({ n: 0 })
     await eu.get(id)
@@ -70,7 +70,7 @@ describe('updateHandle', () => {
     expect([isUpdated, read?.data]).toEqual([true, { n: 2 }])
   })
 
-  it('[API-2] waits for its quorum, and an error does not show the session', async () => {
+  it('waits for its quorum, and an error does not show the session', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { id, handle } = await regions.eu.create({ role: 'reader' }, { write: 'all' })
     await regions.us.updateHandle(handle, { role: 'editor' }, { write: 'all' })

@@ -8,7 +8,7 @@ import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-describe('[CUT-7] endHandle with a subject', () => {
+describe('endHandle with a subject', () => {
   it("ends only that user's session", async () => {
     const eu = await open({ secret: SECRET })
     const [own, others, visitors] = [
@@ -37,7 +37,7 @@ describe('[CUT-7] endHandle with a subject', () => {
   })
 })
 
-it('[CUT-3] after a change of the key, endSubject fails until the hidden logins are gone', async () => {
+it('after a change of the key, endSubject fails until the hidden logins are gone', async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey: 'the first key of subjects' })
   const { id } = await before.create({}, { subject: 'ada' })
@@ -48,7 +48,7 @@ it('[CUT-3] after a change of the key, endSubject fails until the hidden logins 
   expect(await after.endSubject('ada')).toMatchObject({ ended: 0 })
 })
 
-it("[API-1] `ended` and `expired` name the session's user in every region", async () => {
+it("`ended` and `expired` name the session's user in every region", async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { eu, us } = regions
   const heard = [eu, us].map((region) => listen(region, 'ended', 'expired'))
@@ -67,7 +67,7 @@ it("[API-1] `ended` and `expired` name the session's user in every region", asyn
     ])
 })
 
-describe('[JWT-6] an old refresh token', () => {
+describe('an old refresh token', () => {
   const start = async (reuse?: 'refuse') => {
     const clock = steppedClock()
     const sessions = await open({ secret: SECRET, reuse, ports: { clock } })

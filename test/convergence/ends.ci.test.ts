@@ -96,7 +96,7 @@ const play = (kind: Kind, gap: Gap, { seed, partitionSeconds, restarts }: Case) 
     if (partitionSeconds > IDLE_TIMEOUT + PURGE_GRACE) reached('an end that outlasted the idle timeout')
   })
 
-test('[END-1] [CUT-1] [CATCH-12] [EXP-4] every kind of end outlives the session that a partitioned region keeps in use, without the journal', () =>
+test('[END-1] [CUT-1] [EXP-4] every kind of end outlives the session that a partitioned region keeps in use, without the journal', () =>
   fc.assert(
     fc.asyncProperty(cases, async (each) => {
       for (const kind of Object.keys(ENDS) as Kind[]) for (const gap of gapsOf(kind)) await play(kind, gap, each)

@@ -124,7 +124,7 @@ test('[EXP-1] [EXP-4] a region reports each expiry once and on time, and purges 
     { numRuns: runs(120) },
   ))
 
-test('[CLOCK-3] [EXP-4] a clock that jumps ahead for a moment costs no session and no tombstone', () =>
+test('[EXP-4] a clock that jumps ahead for a moment costs no session and no tombstone', () =>
   fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 11, max: 60 }), (days, seconds) => {
       let errorMs = 0
@@ -145,7 +145,7 @@ test('[CLOCK-3] [EXP-4] a clock that jumps ahead for a moment costs no session a
 
 const lifetimes = fc.array(fc.integer({ min: 1, max: MAX_LIFETIME }), { minLength: 1, maxLength: 4 })
 
-test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its session could be live, and is then purged', () =>
+test('[EXP-4] a tombstone that a read has found corrupt stays while its session could be live, and is then purged', () =>
   fc.assert(
     fc.asyncProperty(fc.nat(), fc.nat(MAX_LIFETIME - 1), fc.boolean(), (seed, downSeconds, losesIndex) =>
       withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
@@ -172,7 +172,7 @@ test('[EXP-4] [ROT-1] a tombstone that a read has found corrupt stays while its 
     { numRuns: runs(20) },
   ))
 
-test('[EXP-4] [ROT-1] a tombstone also stays if garbage collection is the first to find it corrupt', () =>
+test('[EXP-4] a tombstone also stays if garbage collection is the first to find it corrupt', () =>
   fc.assert(
     fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: MAX_LIFETIME }), (seed, idleSeconds) =>
       withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
@@ -190,7 +190,7 @@ test('[EXP-4] [ROT-1] a tombstone also stays if garbage collection is the first 
     { numRuns: runs(20) },
   ))
 
-test('[CLOCK-4] [EXP-1] a region that starts with its clock ahead expires nothing while it waits for a peer', () =>
+test('[EXP-1] a region that starts with its clock ahead expires nothing while it waits for a peer', () =>
   fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 15 }), (days, seconds) =>
       withRegions(['eu', 'us'], { seed: 0, session: { idleTimeout: '12h' } }, async (regions, { time }) => {

@@ -52,7 +52,7 @@ const damage = (directory: string, [kind, how]: Loss, age: number): void => {
   }
 }
 
-test('[ROT-3] [ROT-4] [ROT-5] [END-1] a region that has lost files of LevelDB gets every write and every logout back, without anti-entropy', () =>
+test('[END-1] a region that has lost files of LevelDB gets every write and every logout back, without anti-entropy', () =>
   fc.assert(
     fc.asyncProperty(cases, async ({ losses, rounds }) => {
       await using regions = await openRegions(['eu', 'us'], { disk: true })

@@ -134,7 +134,7 @@ const mergeData = (writes: readonly LoggedWrite[]) => {
   const themes = ofTheme.flatMap((write) =>
     ofTheme.some(({ seen }) => seen.includes(write)) ? [] : (write.theme ?? []),
   )
-  // [LIST-1] [LIST-2] [DOC-3] Each item stays until it is removed, and increments add up.
+  // [LIST-1] [DOC-3] Each item stays until it is removed, and increments add up.
   const items = writes.flatMap(({ added = [] }) => added)
   const cart = items.filter((item) => !writes.some(({ removed }) => removed === item))
   const views = writes.reduce((sum, { views = 0 }) => sum + views, 0) || undefined

@@ -220,7 +220,7 @@ const WAY_NAMES = {
 
 for (const way of WAYS)
   test(
-    `[QUO-10] [QUO-18] with overlapping quorums, calls in a row have the results of one store, also in a busy session, ${WAY_NAMES[way]}`,
+    `[QUO-10] with overlapping quorums, calls in a row have the results of one store, also in a busy session, ${WAY_NAMES[way]}`,
     () =>
       fc.assert(
         fc.asyncProperty(
@@ -258,7 +258,7 @@ const patchField = (patch: AnyData, model: AnyData, name: string, value: unknown
 
 for (const way of WAYS)
   test(
-    `[QUO-16] [QUO-17] with quorums in single calls, the later write holds, and reads see it, ${WAY_NAMES[way]}`,
+    `with quorums in single calls, the later write holds, and reads see it, ${WAY_NAMES[way]}`,
     () =>
       fc.assert(
         fc.asyncProperty(

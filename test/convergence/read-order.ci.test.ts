@@ -77,7 +77,7 @@ const play = async (transport: 'socket' | 'fetch', history: readonly Step[]) => 
   assert.deepEqual(faults, [])
 }
 
-test('[QUO-18] [NET-16] overlapping calls see every write that was confirmed before they were made, and keep the order of their sender', () =>
+test('[NET-16] overlapping calls see every write that was confirmed before they were made, and keep the order of their sender', () =>
   fc.assert(
     fc.asyncProperty(
       fc.constantFrom('socket', 'socket', 'fetch'),

@@ -90,7 +90,7 @@ export class Shopper {
     this.#session.add(call.at, this.#now, { renewal, login: { id, device: undefined, deadline } })
   }
 
-  /** [QUO-1] [QUO-9] A read succeeds exactly if its region has links to enough others. */
+  /** [QUO-1] A read succeeds exactly if its region has links to enough others. */
   async #read({ at, level }: Call): Promise<void> {
     const { regions } = this.#cluster
     const { id, state } = this.#session.stateIn(at, this.#now)
@@ -135,7 +135,7 @@ export class Shopper {
     if (renewal) this.#session.add(call.at, this.#now, { renewal })
   }
 
-  /** [EXP-3] [EXP-5] A use is written unless the deadline is already a whole timeout away. */
+  /** [EXP-5] A use is written unless the deadline is already a whole timeout away. */
   #renewal({ renewal }: LivePrediction, timeout = renewal.timeout, granularity = this.#granularity): Write['renewal'] {
     const isSkipped = timeout === renewal.timeout && renewal.deadline >= this.#now + timeout
     return isSkipped ? undefined : { timeout, deadline: this.#now + timeout + granularity }

@@ -30,7 +30,7 @@ const visitor = async (routes: Record<string, Handler> = {}) => {
   return { cookiesOf, clock, json: (path: string) => browser.json('GET', url + path) }
 }
 
-describe('[WEB-31] a cookie that ends with the browser', () => {
+describe('a cookie that ends with the browser', () => {
   it.each([
     ['expires', false],
     ['expires', null],

@@ -30,7 +30,7 @@ const APPS = Object.entries(ADAPTERS).flatMap(([name, adapter]) => [
 ])
 
 it.each(APPS)(
-  '[WEB-6] [WEB-40] with %s, answered logins, logouts and writes hold in random browsing, which without overlap has the results of express-session',
+  '[WEB-6] with %s, answered logins, logouts and writes hold in random browsing, which without overlap has the results of express-session',
   { timeout: 0 },
   async (_, adapter) => {
     const world = new World()

@@ -98,16 +98,16 @@ describe.each(Object.entries<Start>(APPS))('in %s', (_, start) => {
     ['public, max-age=5', undefined, ['private, max-age=5', 'private, max-age=5']],
     [false, undefined, ['private', null]],
     [false, 'max-age=5', ['private, max-age=5', 'max-age=5']],
-  ] as const)("[WEB-60] cacheControl: %j turns the app's %j into %j", async (cacheControl, own, expected) => {
+  ] as const)("cacheControl: %j turns the app's %j into %j", async (cacheControl, own, expected) => {
     expect(await sentHeader(start, 'cache-control', own, { cacheControl })).toEqual(expected)
   })
 
-  it('[WEB-61] a CDN is told to revalidate a page, but not to store a cookie', async () => {
+  it('a CDN is told to revalidate a page, but not to store a cookie', async () => {
     expect(await sentHeader(start, 'cdn-cache-control', 'no-cache')).toEqual([null, 'no-cache'])
   })
 })
 
-it.each([true, '', 'private\r\nx: y'])('[WEB-60] cacheControl: %j is refused', async (cacheControl) => {
+it.each([true, '', 'private\r\nx: y'])('cacheControl: %j is refused', async (cacheControl) => {
   const { sessions } = await regionOfTest()
   expect(() => onExpress({ sessions, cacheControl } as never)).toThrow(/cacheControl.*or false/)
 })
@@ -122,14 +122,14 @@ it.each([
   ['edge-control', '!no-store, dca=esi', ['dca=esi', 'dca=esi']],
   ['x-litespeed-cache-control', 'no-cache,esi=on', ['no-cache,esi=on', 'no-cache,esi=on']],
   ['cdn-cache-control', 'must-revalidate', [null, null]],
-])('[WEB-61] %s: %s is sent as %j', async (name, value, expected) => {
+])('%s: %s is sent as %j', async (name, value, expected) => {
   expect(await sentHeader(APPS.Fetch, name, value)).toEqual(expected)
 })
 
 it.each([
   [ESI, 'private, s-maxage=0'],
   [`no-store, ${ESI}`, 'private'],
-])('[WEB-61] beside Surrogate-Control: %s, a page is kept out of Varnish by %j', async (value, expected) => {
+])('beside Surrogate-Control: %s, a page is kept out of Varnish by %j', async (value, expected) => {
   const start: Start = (options) => APPS.Express(options, { 'surrogate-control': value })
   expect(await sentHeader(start, 'cache-control')).toEqual([expected, expected])
 })
@@ -139,7 +139,7 @@ it.each([
   ['Accept, Origin', 'Accept, Origin, Cookie'],
   ['cookie', 'cookie'],
   ['*', '*'],
-])('[WEB-61] beside Surrogate-Control, Vary: %s becomes %s', async (own, expected) => {
+])('beside Surrogate-Control, Vary: %s becomes %s', async (own, expected) => {
   const start: Start = (options, headers) => APPS.Express(options, { ...headers, 'surrogate-control': ESI })
   expect(await sentHeader(start, 'vary', own)).toEqual([expected, expected])
 })
@@ -147,7 +147,7 @@ it.each([
 it.each([
   [{ 'x-varnish': '7' }, `${ESI}, no-store`],
   [{}, ESI],
-])('[WEB-61] a Node.js request with the headers %j gets Surrogate-Control: %s', async (headers, expected) => {
+])('a Node.js request with the headers %j gets Surrogate-Control: %s', async (headers, expected) => {
   const app = fastify().register(onFastify, { sessions: (await regionOfTest()).sessions })
   app.get('/', ({ session }, reply) => {
     Object.assign(session, { user: 'ada' })

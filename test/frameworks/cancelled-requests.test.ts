@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest'
 import { temporary } from '#support/regions/replica.js'
 import { until } from '#support/until.js'
 
-it('[HEALTH-8] in an overloaded app, a cancelled request keeps its place before later writes', async () => {
+it('in an overloaded app, a cancelled request keeps its place before later writes', async () => {
   const clock = { ...systemClock }
   const options = { region: 'eu', location: await temporary(), expectEmpty: true, ports: { clock } }
   await using sessions = await openRegion(options)

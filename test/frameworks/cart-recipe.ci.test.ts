@@ -150,7 +150,7 @@ const tableOf = (inOneRegion: readonly string[], inTwoRegions: readonly string[]
 describe.each(Object.entries(MOUNTS))('[README-1] the recipe for a cart with %s', (_, mount) => {
   const shopOfTest = async () => startShop(mount, (await regionOfTest()).sessions)
 
-  it('[MATRIX-2] gives the expected results for each pair of requests, in both orders', async () => {
+  it('gives the expected results for each pair of requests, in both orders', async () => {
     const table = tableOf(await resultsInOneRegion(await shopOfTest()), await resultsInTwoRegions(mount))
     expect(table).toBe(RESULTS)
   })

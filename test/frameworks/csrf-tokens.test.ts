@@ -41,7 +41,7 @@ const STATUS_IN: Record<string, (options: MiddlewareOptions) => Promise<number>>
   },
 }
 
-it.each(Object.entries(STATUS_IN))('[CSRF-1] the token of an ended session gets 403 in %s', async (_, statusIn) => {
+it.each(Object.entries(STATUS_IN))('the token of an ended session gets 403 in %s', async (_, statusIn) => {
   const { sessions } = await regionOfTest()
   expect(await statusIn({ sessions })).toBe(403)
 })

@@ -109,7 +109,7 @@ describe('the devices page', () => {
     expect((await new Browser().request('GET', `${url}/devices`)).status).toBe(401)
   })
 
-  it('[WEB-70] the devices page tells a browser that a request from another site has logged nobody out', async () => {
+  it('the devices page tells a browser that a request from another site has logged nobody out', async () => {
     const { id, handle } = await sessions.create({}, { subject: 'fay' })
     const answer = devicesHandler({ sessions })
     const headers = { ...PAGE, 'sec-fetch-site': 'cross-site', origin: 'https://evil.example' }
@@ -152,7 +152,7 @@ describe('the devices page', () => {
   })
 })
 
-describe('[WEB-70] the message after a logout', () => {
+describe('the message after a logout', () => {
   const URL = 'https://shop.example/devices'
 
   /** Returns the page that a browser ends on. A query that names a device to end is posted. */
@@ -198,7 +198,7 @@ describe('[WEB-70] the message after a logout', () => {
   })
 })
 
-describe('[WEB-71] the last use of a device', () => {
+describe('the last use of a device', () => {
   const [MINUTE, HOUR] = [60_000, 3_600_000]
 
   /** Returns the page's words about another remembered device, which is in use this long after its recorded use. */

@@ -111,7 +111,7 @@ it('[WEB-5] over HTTP/2, a failed save at the end of a stream resets it with an 
   await expect(client.request({ ':path': '/' }).toArray()).rejects.toThrow('NGHTTP2_INTERNAL_ERROR')
 })
 
-it("[WEB-16] a redirect that a hook returns for SvelteKit's __data.json keeps the cookie", async () => {
+it("a redirect that a hook returns for SvelteKit's __data.json keeps the cookie", async () => {
   const handle = onSvelteKit(optionsOf((await regionOfTest()).sessions))
   const event = { request: new Request('http://localhost/__data.json'), locals: {} as AnyData, isDataRequest: true }
   const resolve = () => {

@@ -22,13 +22,13 @@ const poster = async (options: Partial<MiddlewareOptions>) => {
   return (path: string) => browser.request('POST', url + path, {}, FROM_PROVIDER)
 }
 
-it('[WEB-4] a function exempts requests from the check of their origin, and the error names it', async () => {
+it('a function exempts requests from the check of their origin, and the error names it', async () => {
   const post = await poster({ checkOrigin: (req) => req.path !== '/saml' })
   const [saml, pay] = [await post('/saml'), await post('/pay')]
   expect([saml.status, pay.status, await pay.text()]).toEqual([200, 403, expect.stringContaining('checkOrigin')])
 })
 
-it('[WEB-4] a function that returns nothing or throws exempts no request', async () => {
+it('a function that returns nothing or throws exempts no request', async () => {
   expect((await (await poster({ checkOrigin: (() => {}) as never }))('/pay')).status).toBe(403)
   const checkOrigin = () => {
     throw new Error('a mistake')
@@ -36,7 +36,7 @@ it('[WEB-4] a function that returns nothing or throws exempts no request', async
   expect((await (await poster({ checkOrigin, guestsWhenAway: true }))('/pay')).ok).toBe(false)
 })
 
-it('[WEB-4] a link from another site opens the session also if the method is unknown, as in Next.js', async () => {
+it('a link from another site opens the session also if the method is unknown, as in Next.js', async () => {
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({ user: 'ada' })
   const middleware = new SessionMiddleware({ sessions })
@@ -51,19 +51,16 @@ it.each([
   ['HEAD', 'same-site', 403],
   ['GET', 'same-origin', 200],
   ['POST', 'cross-site', 200],
-])(
-  '[WEB-4] a %s without Origin (%s) that method-override makes a DELETE gets status %d',
-  async (method, site, status) => {
-    const { sessions } = await regionOfTest()
-    const methodOverride = createRequire(import.meta.url)('method-override')
-    const app = express()
-      .set('env', 'test')
-      .use(methodOverride('_method', { methods: [method] }), session({ sessions }))
-    const { url, stop } = await serving(app.delete('/', (_req, res) => res.end()).listen(0, '127.0.0.1'))
-    const headers = { cookie: `__Host-sid=${(await sessions.create({})).id}`, 'sec-fetch-site': site }
-    expect((await fetch(`${url}/?_method=DELETE`, { method, headers }).finally(stop)).status).toBe(status)
-  },
-)
+])('a %s without Origin (%s) that method-override makes a DELETE gets status %d', async (method, site, status) => {
+  const { sessions } = await regionOfTest()
+  const methodOverride = createRequire(import.meta.url)('method-override')
+  const app = express()
+    .set('env', 'test')
+    .use(methodOverride('_method', { methods: [method] }), session({ sessions }))
+  const { url, stop } = await serving(app.delete('/', (_req, res) => res.end()).listen(0, '127.0.0.1'))
+  const headers = { cookie: `__Host-sid=${(await sessions.create({})).id}`, 'sec-fetch-site': site }
+  expect((await fetch(`${url}/?_method=DELETE`, { method, headers }).finally(stop)).status).toBe(status)
+})
 
 it.each([
   ['http://shop.test', 'sid', {}, true],
@@ -73,7 +70,7 @@ it.each([
   // The cookie of a previous middleware may have no SameSite.
   ['http://shop.test', 'connect.sid', {}, false],
   ['https://shop.test', '__Host-sid', {}, false],
-])('[WEB-4] at %s, a form with `Origin: null`, the cookie %s and %j passes: %s', async (url, name, more, passes) => {
+])('at %s, a form with `Origin: null`, the cookie %s and %j passes: %s', async (url, name, more, passes) => {
   const { sessions } = await regionOfTest()
   const session = await sessions.create({})
   const adoptFrom = { idIn: () => session.id, find: async () => session } as never

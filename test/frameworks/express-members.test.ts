@@ -20,7 +20,7 @@ const visitor = async (...setup: Parameters<typeof sessionApp>) => {
   return Object.assign((path: string) => browser.json('GET', app.url + path), app, { browser, status })
 }
 
-describe('[WEB-7] req.sessionID', () => {
+describe('req.sessionID', () => {
   it('req.sessionID is created when it is first read, and stays the same for that browser', async () => {
     const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })
     await get('/')
@@ -73,7 +73,7 @@ describe('[WEB-7] req.sessionID', () => {
   })
 })
 
-describe("[WEB-7] other members of express-session's API", () => {
+describe("other members of express-session's API", () => {
   it("cookie.maxAge and cookie.expires set the session's lifetime", async () => {
     const get = await visitor({
       '/life': ({ session }) => session.cookie.maxAge,
@@ -111,9 +111,9 @@ describe("[WEB-7] other members of express-session's API", () => {
   })
 })
 
-describe('[WEB-8] fields named like session methods', () => {
+describe('fields named like session methods', () => {
   it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])(
-    '[WEB-41] a new field named like a member fails its request, unless `fields` lists it: %s',
+    'a new field named like a member fails its request, unless `fields` lists it: %s',
     async (name) => {
       const routes = { '/set': sloppy(`req.session.${name} = 'mine'`), '/get': ((req) => req.session[name]) as Handler }
       await expect((await visitor(routes))('/set')).rejects.toThrow(new RegExp(`500.*option fields: .*${name}`, 's'))
@@ -193,7 +193,7 @@ describe('[WEB-8] fields named like session methods', () => {
   })
 })
 
-describe('[WEB-42] flash messages', () => {
+describe('flash messages', () => {
   const own: Handler = (req, _res, next) => {
     req.flash = (...message: unknown[]) => req.session.flash(...message)
     next()
@@ -242,7 +242,7 @@ describe('[WEB-42] flash messages', () => {
   })
 })
 
-describe("[WEB-7] the members of express-session's store", () => {
+describe("the members of express-session's store", () => {
   it('generate and regenerate give the request a new session', async () => {
     const get = await visitor({
       '/id': (req) => req.sessionID,
@@ -260,7 +260,7 @@ describe("[WEB-7] the members of express-session's store", () => {
     ['a shallow copy', (listed: object) => ({ ...listed })],
     ['a deep copy', (listed: object) => structuredClone(listed)],
     ['a copy with a cookie', (listed: object) => ({ ...listed, cookie: {} })],
-  ])('[EXPR-42] set refuses %s of a listed session under its position', async (_, copyOf) => {
+  ])('set refuses %s of a listed session under its position', async (_, copyOf) => {
     const get = await visitor({
       '/copy': async ({ sessionStore: store }) => {
         const [listed] = await store.all()
@@ -279,7 +279,7 @@ describe("[WEB-7] the members of express-session's store", () => {
   })
 })
 
-it("[WEB-43] the callback of save() gets an error for a visitor's login after the headers", async () => {
+it("the callback of save() gets an error for a visitor's login after the headers", async () => {
   const saveLate =
     (fields: object): Handler =>
     async (req, res) => {

@@ -14,7 +14,7 @@ const ADVANCES = {
 }
 
 it.each(['before', 'after'].flatMap((when) => Object.entries(ADVANCES).map((way) => [when, ...way] as const)))(
-  '[RUN-5] with timers that are faked %s it opens, a region in memory serves, expires sessions by %s, and closes',
+  'with timers that are faked %s it opens, a region in memory serves, expires sessions by %s, and closes',
   async (when, _name, advance) => {
     if (when === 'before') vi.useFakeTimers()
     await using sessions = await openRegion({ region: 'eu', location: ':memory:' })

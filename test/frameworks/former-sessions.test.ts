@@ -32,7 +32,7 @@ const moved = async (options: Parameters<typeof session>[0]) => {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
+describe("Sojourn's middleware with adoptFrom", () => {
   it.each([undefined, 10 * MINUTE_MS])(
     'the new cookie has a lifetime only if the former had one: %s',
     async (maxAge) => {
@@ -47,7 +47,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     },
   )
 
-  it('[EXPR-31] adoptFrom moves a login to a new cookie at its first request, and a logout is then final', async () => {
+  it('adoptFrom moves a login to a new cookie at its first request, and a logout is then final', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -69,7 +69,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect(adoptFrom).toMatchObject({ adopted: 1, failed: 0 })
   })
 
-  it('[EXPR-31] `req.sessionStore.destroy` ends a login that is still in the previous store', async () => {
+  it('`req.sessionStore.destroy` ends a login that is still in the previous store', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -80,7 +80,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({})
   })
 
-  it('[WEB-41] the middleware keeps an adopted field that hides a session method', async () => {
+  it('the middleware keeps an adopted field that hides a session method', async () => {
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })
     const browser = new Browser()
@@ -90,7 +90,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada', resetMaxAge: true })
   })
 
-  it('[EXPR-32] a login is not lost while the previous store fails', async () => {
+  it('a login is not lost while the previous store fails', async () => {
     const store = new MemoryStore()
     const { eu } = await regionsOf(['eu'])
     const legacy = await serve(eu, { '/login': login }, { session: { store } })
@@ -131,7 +131,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     expect((await browser.json('GET', url)).before).toEqual({ user: 'ada' })
   })
 
-  it('[EXPR-32] the previous store is asked only for ids with a valid signature', async () => {
+  it('the previous store is asked only for ids with a valid signature', async () => {
     const { eu } = await regionsOf(['eu'])
     const asked: string[] = []
     const store = { get: async (id: string) => void asked.push(id) }

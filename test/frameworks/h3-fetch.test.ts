@@ -23,7 +23,7 @@ const visitor = async (onError?: (error: unknown, event: AnyData) => Response) =
   }
 }
 
-it('[WEB-16] [WEB-53] the answer of onError has the cookie of a login, and its changes are saved', async () => {
+it('the answer of onError has the cookie of a login, and its changes are saved', async () => {
   const visit = await visitor((_, { context }) => Response.json(Object.assign(context.session, { errors: 1 })))
   await visit((session) => Object.assign(session, { cart: 'tea' }))
   await visit((session) => {
@@ -33,7 +33,7 @@ it('[WEB-16] [WEB-53] the answer of onError has the cookie of a login, and its c
   expect(await visit((session) => ({ ...session }))).toEqual({ cart: 'tea', user: 'ada', errors: 1 })
 })
 
-it('[WEB-16] a change inside a stream of Node.js is saved at its end', async () => {
+it('a change inside a stream of Node.js is saved at its end', async () => {
   const visit = await visitor()
   await visit((session) => Object.assign(session, { cart: 'tea' }))
   async function* parts(session: AnyData) {
@@ -45,7 +45,7 @@ it('[WEB-16] a change inside a stream of Node.js is saved at its end', async () 
   expect(await visit((session) => session.result)).toBe(42)
 })
 
-it('[WEB-11] the headers that the app has prepared let no CDN store a response with the cookie', async () => {
+it('the headers that the app has prepared let no CDN store a response with the cookie', async () => {
   let prepared!: Headers
   await (await visitor())((session, { res }) => {
     session.seen = true
@@ -56,7 +56,7 @@ it('[WEB-11] the headers that the app has prepared let no CDN store a response w
   expect([...prepared]).toEqual([['cache-control', 'no-store']])
 })
 
-it('[WEB-16] without the private symbol of `HTTPResponse`, h3 gets a redirect unchanged, and the cookie of its login', async () => {
+it('without the private symbol of `HTTPResponse`, h3 gets a redirect unchanged, and the cookie of its login', async () => {
   const visit = await visitor()
   const redirect = { status: 302, headers: new Headers({ location: '/' }) }
   const answer = await visit((session) => {

@@ -105,7 +105,7 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression %s t
   describe.each(Object.entries(ROUTES))('%s', (path, [, body]) => {
     const answer = { status: 200, encoding: place === 'without' ? null : 'gzip', body }
 
-    it('[WEB-38] a route gives the same response whether or not the session is saved', async () => {
+    it('a route gives the same response whether or not the session is saved', async () => {
       expect(await get(path)).toEqual({ ...answer, cookies: 0 })
       expect(await get(`${path}?change=/login`)).toEqual({ ...answer, cookies: 1 })
     })
@@ -121,7 +121,7 @@ describe.each(['without', 'before', 'after'] as const)('[WEB-5] compression %s t
 it.each<[string, ErrorRequestHandler]>([
   ['status', ({ code }, _req, res, _next) => void res.status(503).send(code)],
   ['writeHead', ({ code }, _req, res, _next) => void res.writeHead(503).end(code)],
-])("[WEB-5] [WEB-10] the error handler's response is sent if a logout fails twice: %s", async (_, handler) => {
+])("[WEB-5] the error handler's response is sent if a logout fails twice: %s", async (_, handler) => {
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({ user: 'ada' }, { subject: 'ada' })
   vi.spyOn(sessions, 'end').mockRejectedValue(new SojournError('UNAVAILABLE', 'away'))
@@ -138,7 +138,7 @@ it.each<[string, ErrorRequestHandler]>([
   expect(logged.mock.calls).toEqual([[expect.objectContaining({ code: 'UNAVAILABLE' })]])
 })
 
-it('[WEB-38] a response waits for the sessions of two apps, if one is mounted in the other', async () => {
+it('a response waits for the sessions of two apps, if one is mounted in the other', async () => {
   const app = express().use((_req, res, next) => {
     for (const name of ['outer', 'inner']) holdResponse(res, async () => [`${name}=1`], next)
     res.write('one')
@@ -150,7 +150,7 @@ it('[WEB-38] a response waits for the sessions of two apps, if one is mounted in
   expect([response.headers.getSetCookie(), await response.text()]).toEqual([['inner=1', 'outer=1'], 'onetwo'])
 })
 
-it('[WEB-38] a piped body ends if the response has no high-water mark, as under serverless-http', async () => {
+it('a piped body ends if the response has no high-water mark, as under serverless-http', async () => {
   const app = express().use((_req, res, next) => {
     holdResponse(Object.defineProperty(res, 'writableHighWaterMark', { value: undefined }), async () => [], next)
     Readable.from(['one', 'two']).pipe(res)
@@ -195,11 +195,11 @@ it.each<[string, RequestHandler]>([
       Reflect.get(socket, 'server').closeIdleConnections()
     },
   ],
-])('[WEB-38] an ended response leaves, even if the app then %s', async (_, handler) => {
+])('an ended response leaves, even if the app then %s', async (_, handler) => {
   expect(await bodyOf(slowHold, handler)).toBe('one')
 })
 
-it('[WEB-38] a compressor can still write while the end of its response is held', async () => {
+it('a compressor can still write while the end of its response is held', async () => {
   const stream: RequestHandler = async (_req, res) => {
     res.type('text').write(LONG)
     await turn()
@@ -208,7 +208,7 @@ it('[WEB-38] a compressor can still write while the end of its response is held'
   expect(await bodyOf(compression({ threshold: 0 }), slowHold, stream)).toBe(`${LONG}one`)
 })
 
-it('[WEB-38] with store.follow, a response looks ended while its save runs', async () => {
+it('with store.follow, a response looks ended while its save runs', async () => {
   const store = new SojournStore({ sessions: (await regionOfTest()).sessions })
   const following = store.follow(
     expressSession({ store, secret: 'of this test', resave: false, saveUninitialized: false }),

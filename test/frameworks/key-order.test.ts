@@ -37,7 +37,7 @@ const textsWith = async (middleware: AnyData): Promise<string[]> => {
   return texts
 }
 
-it('[DATA-4] SojournStore and the middleware give each request the text that express-session gives', async () => {
+it('SojournStore and the middleware give each request the text that express-session gives', async () => {
   const { sessions } = await regionOfTest()
   const options = { secret: 'a secret', resave: false, saveUninitialized: false }
   const expected = await textsWith(expressSession(options))
@@ -45,7 +45,7 @@ it('[DATA-4] SojournStore and the middleware give each request the text that exp
   expect(await textsWith(session({ sessions }))).toEqual(expected)
 })
 
-it("[DATA-4] a request that only moves a key saves that, and express-session's cookie stays first", async () => {
+it("a request that only moves a key saves that, and express-session's cookie stays first", async () => {
   const { url, sessions } = await sessionApp({
     '/set': ({ session }) => Object.assign(session, { tea: 1, milk: 2 }),
     '/move': ({ session }) => delete session.tea && Object.assign(session, { tea: 1 }),

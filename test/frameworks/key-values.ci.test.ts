@@ -9,7 +9,7 @@ import { until } from '#support/until.js'
 
 const MINUTE_MS = 60_000
 
-describe('[KV-1] key-value storage in two regions', () => {
+describe('key-value storage in two regions', () => {
   const clock = steppedClock()
   let regions: Awaited<ReturnType<typeof openRegions<'eu' | 'us'>>>
   beforeAll(async () => {
@@ -46,7 +46,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     }
   }
 
-  it("[KV-10] Better Auth's session list has all concurrent first logins, also from two regions", async () => {
+  it("Better Auth's session list has all concurrent first logins, also from two regions", async () => {
     const [eu, us] = [userOf('bob'), userOf('bob', 'us')]
     await regions.cut('eu', 'us')
     await Promise.all([eu.list('a', []), eu.list('b', []), us.list('c', [])])
@@ -54,7 +54,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     for (const { names } of [eu, us]) await until(async () => (await names()).join('') === 'abc', 'all logins')
   })
 
-  it("[KV-10] Better Auth's session list keeps a login whose session is not stored yet, until its ttl ends", async () => {
+  it("Better Auth's session list keeps a login whose session is not stored yet, until its ttl ends", async () => {
     const user = userOf('cyd')
     await user.list('a', [], 600)
     await user.list('b', [], 60)
@@ -63,7 +63,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     expect(await user.names()).toEqual(['a'])
   })
 
-  it("[KV-10] Better Auth's session list shows a renewed login once, and keeps a login that overlaps the last logout", async () => {
+  it("Better Auth's session list shows a renewed login once, and keeps a login that overlaps the last logout", async () => {
     const user = userOf('dan')
     await user.list('a', [], 60)
     await user.store('a')
@@ -98,7 +98,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     }
   })
 
-  it('[KV-1] of two objects that regions set, the later one stays whole, and a delete wins over a change', async () => {
+  it('of two objects that regions set, the later one stays whole, and a delete wins over a change', async () => {
     const [eu, us] = [
       sojournDriver({ sessions: regions.eu, ttl: 600 }),
       sojournDriver({ sessions: regions.us, ttl: 600 }),
@@ -176,7 +176,7 @@ describe('[KV-1] key-value storage in two regions', () => {
     expect(counts.sort()).toEqual([1, 2, 3])
   })
 
-  it("[KV-10] [KV-11] Better Auth's storage keeps concurrent logins, and a deleted session stays deleted", async () => {
+  it("Better Auth's storage keeps concurrent logins, and a deleted session stays deleted", async () => {
     const storage = secondaryStorage({ sessions: regions.eu })
     const expiresAt = clock.now() + 10 * MINUTE_MS
     const [first, phone, laptop] = ['a', 'b', 'c'].map((letter) => ({ token: letter.repeat(32), expiresAt }))
@@ -193,27 +193,24 @@ describe('[KV-1] key-value storage in two regions', () => {
   })
 })
 
-describe('[KV-1] a sign-out of Better Auth', () => {
+describe('a sign-out of Better Auth', () => {
   const [token, value] = ['t'.repeat(32), JSON.stringify({ session: { userId: 'ada' } })]
 
-  it.each(['is on its way', 'is being refreshed'])(
-    '[KV-11] holds for a session that %s in another region',
-    async (state) => {
-      const clock = steppedClock()
-      const regions = await openRegions(['eu', 'us'], { ports: { clock }, session: { maxLifetime: '1h' } })
-      onTestFinished(() => regions.close())
-      const [eu, us] = [secondaryStorage({ sessions: regions.eu }), secondaryStorage({ sessions: regions.us })]
-      if (state === 'is being refreshed') {
-        await us.set(token, value, 3_600)
-        await until(() => eu.get(token), 'the login')
-        clock.advance(1_000)
-      }
-      await Promise.all([us.set(token, value, 3_600), eu.delete(token)])
-      await Promise.all([regions.us.create({}, { write: 'all' }), regions.eu.create({}, { write: 'all' })])
-      clock.advance(2 * MINUTE_MS)
-      expect([await eu.get(token), await us.get(token)]).toEqual([null, null])
-    },
-  )
+  it.each(['is on its way', 'is being refreshed'])('holds for a session that %s in another region', async (state) => {
+    const clock = steppedClock()
+    const regions = await openRegions(['eu', 'us'], { ports: { clock }, session: { maxLifetime: '1h' } })
+    onTestFinished(() => regions.close())
+    const [eu, us] = [secondaryStorage({ sessions: regions.eu }), secondaryStorage({ sessions: regions.us })]
+    if (state === 'is being refreshed') {
+      await us.set(token, value, 3_600)
+      await until(() => eu.get(token), 'the login')
+      clock.advance(1_000)
+    }
+    await Promise.all([us.set(token, value, 3_600), eu.delete(token)])
+    await Promise.all([regions.us.create({}, { write: 'all' }), regions.eu.create({}, { write: 'all' })])
+    clock.advance(2 * MINUTE_MS)
+    expect([await eu.get(token), await us.get(token)]).toEqual([null, null])
+  })
 
   it('finds a session whose user has half of an emoji in the name', async () => {
     const storage = secondaryStorage({ sessions: (await regionOfTest()).sessions })
@@ -223,8 +220,8 @@ describe('[KV-1] a sign-out of Better Auth', () => {
   })
 })
 
-describe("[KV-1] the lifetime of Better Auth's values", () => {
-  it('[KV-13] a rate limit starts over after each endAll', async () => {
+describe("the lifetime of Better Auth's values", () => {
+  it('a rate limit starts over after each endAll', async () => {
     const { sessions, clock } = await regionOfTest()
     const count = () => secondaryStorage({ sessions }).increment('sign-in', 2_000_000)
     for (let round = 0; round < 3; round++) {

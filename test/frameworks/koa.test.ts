@@ -70,7 +70,7 @@ for (const [name, start] of [
   })
 }
 
-it('[WEB-87] session.maxAge sets the lifetime as in koa-session, unless it is one of the fields', async () => {
+it('session.maxAge sets the lifetime as in koa-session, unless it is one of the fields', async () => {
   await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
   const answerTo = async (maxAge: unknown, fields: string[] = []) => {
     const app = new Koa().use(session({ sessions, fields })).use((ctx) => {
@@ -106,7 +106,7 @@ it('assigning an object to ctx.session replaces its data and keeps its methods, 
   expect([bodies.slice(1), await sessions.count()]).toEqual([[{ cart: ['tea'] }, { cart: ['tea'] }, {}], 0])
 })
 
-it('[WEB-7] a socket whose context has no response gets its session', async () => {
+it('a socket whose context has no response gets its session', async () => {
   await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
   const { id } = await sessions.create({ user: 'ada' })
   const ctx: AnyData = { req: { method: 'GET', headers: { upgrade: 'websocket', cookie: `__Host-sid=${id}` } } }

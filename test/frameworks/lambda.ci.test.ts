@@ -70,11 +70,11 @@ for (const [name, createApp, wrap] of [
   ['Fastify behind @fastify/aws-lambda', fastifyApp, fastifyLambda],
 ] as const) {
   const start = onLambda((sessions) => wrap(createApp(sessions)))
-  describeFramework(`[WEB-59] ${name}`, start)
-  describeAnswers(`[WEB-59] ${name}`, start, STATUSES)
+  describeFramework(`${name}`, start)
+  describeAnswers(`${name}`, start, STATUSES)
 }
 describeFramework(
-  '[WEB-59] Hono behind its Lambda adapter',
+  'Hono behind its Lambda adapter',
   onLambda((sessions) => handle(honoApp(sessions))),
 )
 
@@ -90,7 +90,7 @@ describe.each([
   ['serverless-http', serverlessHttp],
   ['serverless-express', serverlessExpress],
 ])('behind %s', (_, wrap) => {
-  it('[WEB-38] a response that the adapter already awaits looks ended during its save', async () => {
+  it('a response that the adapter already awaits looks ended during its save', async () => {
     const flags: boolean[] = []
     const app = express().use(onExpress({ sessions: (await regionOfTest()).sessions }), async (req, res) => {
       await turn()
@@ -100,7 +100,7 @@ describe.each([
     expect([await (await visitorOf(wrap(app)))(), flags]).toEqual(['page', [true]])
   })
 
-  it('[WEB-59] behind a Lambda adapter, a region can ask whether the request has gone', async () => {
+  it('behind a Lambda adapter, a region can ask whether the request has gone', async () => {
     const { sessions } = await regionOfTest()
     const getNow = vi.spyOn(sessions as AnyData, 'getNow')
     const app = express().use(onExpress({ sessions }), (req, res) => res.end(req.session.id && 'page'))
@@ -115,7 +115,7 @@ it.each<[string, Wrap]>([
   ['@fastify/aws-lambda', fastifyLambda],
   ['serverless-http', (app) => serverlessHttp(app.server)],
   ['serverless-express', (app) => serverlessExpress(app.routing)],
-])("[WEB-59] behind %s, a Fastify guard's raw answer arrives, and stops the request", async (_, wrap) => {
+])("behind %s, a Fastify guard's raw answer arrives, and stops the request", async (_, wrap) => {
   const handler = vi.fn(() => 'secret')
   const app = fastify()
   await app.register(onFastify, { sessions: (await regionOfTest()).sessions })

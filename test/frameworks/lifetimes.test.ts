@@ -78,7 +78,7 @@ describe.each([
     [{}, 60, undefined],
     [{}, 30, 30],
     [{ maxLifetime: '30d' } as const, 60, 30],
-  ])('[EXP-7] with the options %j, an active login for %i days ends on day %s', async (session, days, end) => {
+  ])('with the options %j, an active login for %i days ends on day %s', async (session, days, end) => {
     const { get, dayOfLogout } = await visitor(session)
     await get('/cart')
     await get(`/login?days=${days}`)
@@ -88,7 +88,7 @@ describe.each([
   it.each([
     ['/remember', { subject }],
     ['/remember?edit=1', {}],
-  ])('[WEB-86] a stored session that asks for 60 days at %s keeps its id and its login', async (path, options) => {
+  ])('a stored session that asks for 60 days at %s keeps its id and its login', async (path, options) => {
     const { get, dayOfLogout, clock, replica } = await visitor({}, options)
     const logins = async () => {
       const auths = []
@@ -109,7 +109,7 @@ describe.each([
     ['/remember', '/logout', '/', null],
     ['/logout', '/remember', '/', null],
     ['/cart', '/remember', '/items', 1],
-  ])('[WEB-86] %s and %s both take effect if they overlap', async (slowPath, fastPath, path, result) => {
+  ])('%s and %s both take effect if they overlap', async (slowPath, fastPath, path, result) => {
     const { get, replica, beforeSave } = await visitor({}, {})
     await get('/login')
     beforeSave.run = () => {
@@ -123,7 +123,7 @@ describe.each([
   it.each([
     [{}, way === 'SojournStore' ? 'ada' : null],
     [{ idleTimeout: '30m' } as const, null],
-  ])('[EXPR-6] with the options %j and no maxAge, the user after 23 hours is %s', async (session, user) => {
+  ])('with the options %j and no maxAge, the user after 23 hours is %s', async (session, user) => {
     const { get, clock } = await visitor(session)
     await get('/login')
     clock.advance(23 * 60 * MINUTE_MS)
@@ -139,14 +139,14 @@ describe('the cookie of the middleware', () => {
     return { cookiesOf, clock, json: (path: string) => browser.json('GET', url + path) }
   }
 
-  it('[WEB-31] ends with the browser by default, also after a user who was remembered', async () => {
+  it('ends with the browser by default, also after a user who was remembered', async () => {
     const { cookiesOf } = await visitor()
     expect(maxAgeIn(await cookiesOf('/login'))).toBeUndefined()
     expect(maxAgeIn(await cookiesOf('/login?days=1'))).toBeGreaterThanOrEqual(86_400)
     expect(maxAgeIn(await cookiesOf('/login?user=bob'))).toBeUndefined()
   })
 
-  it('[WEB-85] ends at a date, although requests read and write, unless the app moves that', async () => {
+  it('ends at a date, although requests read and write, unless the app moves that', async () => {
     const { cookiesOf, clock, json } = await visitor({
       '/refresh': ({ session }) => {
         session.user = 'ada'
@@ -180,7 +180,7 @@ describe("React Router's storage", () => {
     return { commit, clock }
   }
 
-  it('[WEB-31] lets a cookie outlast the browser only for a login with a maxAge', async () => {
+  it('lets a cookie outlast the browser only for a login with a maxAge', async () => {
     const { commit } = await visitor(DEFAULTS)
     expect(await commit({ user: 'ada' })).toBeUndefined()
     await commit({}, { maxAge: 60 * 86_400 })
@@ -188,13 +188,13 @@ describe("React Router's storage", () => {
     expect(await commit({ user: 'bob' })).toBeUndefined()
   })
 
-  it("[WEB-31] follows the region's idle timeout, unless a login has `maxAge: undefined`", async () => {
+  it("follows the region's idle timeout, unless a login has `maxAge: undefined`", async () => {
     const { commit } = await visitor({ session: { idleTimeout: '7d' } })
     expect(await commit({ cart: 1 })).toBe(30 * 86_400)
     expect(await commit({ user: 'ada' }, { maxAge: undefined })).toBeUndefined()
   })
 
-  it('[WEB-85] keeps a deadline at later commits', async () => {
+  it('keeps a deadline at later commits', async () => {
     const { commit, clock } = await visitor(DEFAULTS)
     expect(await commit({ user: 'ada' }, { expires: new Date(clock.now() + 60 * MINUTE_MS) })).toBe(3_600)
     clock.advance(40 * MINUTE_MS)
@@ -206,7 +206,7 @@ describe('a logout everywhere', () => {
   it.each([
     ['long sessions', {}],
     ['only short sessions', { maxLifetime: '30d' } as const],
-  ])('[CUT-6] of a region with %s outlasts a partition of 100 days', async (_, session) => {
+  ])('of a region with %s outlasts a partition of 100 days', async (_, session) => {
     const clock = steppedClock()
     await withRegions(['eu', 'us', 'ap'], { seed: 1, ports: { clock }, each: { eu: { session } } }, async (regions) => {
       await regions.cutOff('ap')
@@ -226,7 +226,7 @@ describe('a logout everywhere', () => {
   })
 })
 
-describe('[WEB-86] a session that is prolonged during a partition', () => {
+describe('a session that is prolonged during a partition', () => {
   const prolonging = withContext({ idleTimeout: '60d' } as const, { prolongs: true })
 
   it.each([{ subject: 'ada' }, {}])('keeps the edits of other regions, and is no login, with %j', async (login) => {
@@ -266,7 +266,7 @@ describe('[WEB-86] a session that is prolonged during a partition', () => {
 })
 
 describe('the values of unstorage and Better Auth', () => {
-  it('[KV-12] need a ttl that a session can have, unless they are sessions', async () => {
+  it('need a ttl that a session can have, unless they are sessions', async () => {
     const { sessions } = await regionOfTest()
     const driver = sojournDriver({ sessions })
     const refusal = { code: 'INVALID_OPTION', option: 'ttl' }
@@ -279,7 +279,7 @@ describe('the values of unstorage and Better Auth', () => {
     await secondaryStorage({ sessions, ttl: 60 }).set('api-key:nightly', 'key')
   })
 
-  it('[KV-12] need none for the rate limits of Better Auth 1.2, which only production has', async () => {
+  it('need none for the rate limits of Better Auth 1.2, which only production has', async () => {
     const storage = secondaryStorage({ sessions: (await regionOfTest()).sessions })
     const key = '127.0.0.1/sign-in/email'
     const counter = JSON.stringify({ key, count: 1, lastRequest: 1 })
@@ -287,7 +287,7 @@ describe('the values of unstorage and Better Auth', () => {
     expect(await storage.get(key)).toBe(counter)
   })
 
-  it("[EXP-7] last for 90 days, also a key that had less, and a user's list of logins", async () => {
+  it("last for 90 days, also a key that had less, and a user's list of logins", async () => {
     const { sessions, clock } = await regionOfTest()
     const storage = secondaryStorage({ sessions })
     for (const days of [1, 90]) {
@@ -300,7 +300,7 @@ describe('the values of unstorage and Better Auth', () => {
     expect(await storage.get('active-sessions-ada')).toContain('for-90-days')
   })
 
-  it.each([false, true])('[KV-17] clear deletes only those of its driver, with listed: %s', async (listed) => {
+  it.each([false, true])('clear deletes only those of its driver, with listed: %s', async (listed) => {
     const { sessions } = await regionOfTest()
     const driver = sojournDriver({ sessions, ttl: 60, listed })
     const other = sojournDriver({ sessions, ttl: 60, listed, base: 'unstorage:other' })

@@ -22,7 +22,7 @@ const cookieFor = async (
   return (await handle(new Request(url, { headers }))).headers.get('set-cookie')
 }
 
-describe('[COOKIE-7] without cookie options', () => {
+describe('without cookie options', () => {
   it('an Express app on localhost keeps its session in a cookie without Secure', async () => {
     const { url } = await sessionApp({}, { cookie: undefined })
     const browser = new Browser()
@@ -49,7 +49,7 @@ describe('[COOKIE-7] without cookie options', () => {
   })
 })
 
-it('[COOKIE-7] no request relaxes a configured cookie, or any cookie in production', async () => {
+it('no request relaxes a configured cookie, or any cookie in production', async () => {
   expect(await cookieFor('http://localhost', {}, { cookie: { sameSite: 'strict' } })).toMatch(SECURE)
   vi.stubEnv('NODE_ENV', 'production')
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
@@ -60,7 +60,7 @@ it('[COOKIE-7] no request relaxes a configured cookie, or any cookie in producti
   expect(await cookieFor('http://localhost')).toMatch(SECURE)
 })
 
-describe('[COOKIE-8] behind a proxy that hides itself on some routes', () => {
+describe('behind a proxy that hides itself on some routes', () => {
   const FORWARDED = { 'x-forwarded-proto': 'https' }
 
   it.each([
@@ -70,7 +70,7 @@ describe('[COOKIE-8] behind a proxy that hides itself on some routes', () => {
     ['1.1', 'Sec-Fetch-Site: same-origin\r\nReferer: https://shop.invalid/', SECURE],
     ['1.1', 'Sec-Fetch-Site: same-origin\r\nOrigin: null', PLAIN],
     ['1.1', 'Sec-Fetch-Site: cross-site\r\nReferer: https://provider.invalid/', PLAIN],
-  ])('[COOKIE-7] after one request of HTTP/%s with %j, cookies match %s', async (version, headers, expected) => {
+  ])('after one request of HTTP/%s with %j, cookies match %s', async (version, headers, expected) => {
     const { url } = await sessionApp({}, { cookie: undefined })
     const socket = connect(Number(new URL(url).port), '127.0.0.1')
     socket.write(`GET / HTTP/${version}\r\nHost: localhost\r\nConnection: close\r\n${headers}\r\n\r\n`)

@@ -122,7 +122,7 @@ const APPS: Record<string, App> = {
 }
 
 it.each(Object.entries(APPS))(
-  '[WEB-53] in %s, the cookie of a saved login leaves with the response to a later error, which is reported',
+  'in %s, the cookie of a saved login leaves with the response to a later error, which is reported',
   async (_name, start) => {
     const reported: unknown[] = []
     using _ = vi.spyOn(console, 'error').mockImplementation((error) => void reported.push(error))
@@ -139,7 +139,7 @@ it.each(Object.entries(APPS))(
   },
 )
 
-it('[WEB-53] a response that a Fetch handler throws after a saved login is thrown on, with the cookie', async () => {
+it('a response that a Fetch handler throws after a saved login is thrown on, with the cookie', async () => {
   const { sessions } = await regionOfTest()
   const handle = fetchHandler(sessions, Response.redirect('http://localhost/home', 302))
   const thrown = await handle(new Request('http://localhost/login')).then(
@@ -149,7 +149,7 @@ it('[WEB-53] a response that a Fetch handler throws after a saved login is throw
   expect([thrown?.status, thrown?.headers.getSetCookie()]).toEqual([302, [expect.stringMatching(/^sid=./)]])
 })
 
-it('[WEB-53] the response to an error after a saved login has the status that the error names', async () => {
+it('the response to an error after a saved login has the status that the error names', async () => {
   using _ = vi.spyOn(console, 'error').mockImplementation(() => {})
   const { sessions } = await regionOfTest()
   const handle = fetchHandler(sessions, Object.assign(new Error('confirm your address'), { status: 403 }))

@@ -24,7 +24,7 @@ const replacing = (sessions: SessionApi, name: string, call: (original: () => Pr
     },
   })
 
-describe("[WEB-9] requests without the browser's current session", () => {
+describe("requests without the browser's current session", () => {
   it.each<[string, Handler]>([
     ['assigns the user', ({ session }) => Object.assign(session, { user: 'ada' })],
     ['regenerates', (req) => req.session.regenerate().then(() => Object.assign(req.session, { user: 'ada' }))],
@@ -79,18 +79,15 @@ describe('[WEB-3] logins', () => {
   it.each([
     ['the usual limit', {}, 530_000],
     ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
-  ])(
-    '[WEB-33] a login whose data exceeds %s fails, and leaves the anonymous session as it was',
-    async (_, region, bytes) => {
-      const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
-      const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
-      const browser = new Browser()
-      await browser.json('GET', `${url}/cart`)
-      expect((await browser.request('GET', `${url}/large`)).status).toBe(413)
-      expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
-      expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
-    },
-  )
+  ])('a login whose data exceeds %s fails, and leaves the anonymous session as it was', async (_, region, bytes) => {
+    const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
+    const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/cart`)
+    expect((await browser.request('GET', `${url}/large`)).status).toBe(413)
+    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
+    expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
+  })
 
   it('a login as another user keeps the data, but resets "remember me"', async () => {
     const { url, clock } = await sessionApp({
@@ -123,20 +120,20 @@ describe('store failures during a request', () => {
     times-- > 0 ? Promise.reject(new SojournError('UNAVAILABLE', 'away')) : call()
   const CLEARED = [expect.stringMatching(/^__Host-sid=;/)]
 
-  it('[WEB-10] a request retries a failed logout before it responds', async () => {
+  it('a request retries a failed logout before it responds', async () => {
     const { sessions, visit } = await opened('end', failing(1))
     await expect(visit.session.destroy()).rejects.toThrow('UNAVAILABLE')
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
   })
 
-  it('[WEB-10] a request fails if its logout fails twice, and still clears the cookie', async () => {
+  it('a request fails if its logout fails twice, and still clears the cookie', async () => {
     const { visit } = await opened('end', failing(2))
     visit.session.destroy()
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
     expect(visit.failureCookies()).toEqual(CLEARED)
   })
 
-  it('[WEB-10] a logout ends the session even if a failed read made the request treat the user as anonymous', async () => {
+  it('a logout ends the session even if a failed read made the request treat the user as anonymous', async () => {
     const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
@@ -163,7 +160,7 @@ describe('store failures during a request', () => {
     expect((await sessionCookie().find({ cookie }, sessions))?.subject).toBe('bob')
   })
 
-  it('[WEB-9] a request whose save fails does not renew the cookie, because a login may have replaced it', async () => {
+  it('a request whose save fails does not renew the cookie, because a login may have replaced it', async () => {
     const { visit } = await opened('replace', failing(1))
     visit.session.views++
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
@@ -171,7 +168,7 @@ describe('store failures during a request', () => {
   })
 
   it.each(['before the next request', 'after it', 'never'])(
-    '[WEB-34] a visitor whose login times out keeps the cart, and logs in as one device, if it applies %s',
+    'a visitor whose login times out keeps the cart, and logs in as one device, if it applies %s',
     async (when) => {
       const { sessions } = await regionOfTest()
       let lateLogin: (() => Promise<unknown>) | undefined
@@ -199,36 +196,33 @@ describe('store failures during a request', () => {
     ['login', 'reaches no server', 503],
     ['step-up', 'reaches the store', 200],
     ['step-up', 'reaches no server', 503],
-  ])(
-    '[WEB-34] a %s whose answer is lost keeps the session, as one device, if its retry %s',
-    async (call, retry, status) => {
-      const { sessions } = await regionOfTest()
-      let attempts = Number.POSITIVE_INFINITY
-      const losing = replacing(sessions, 'elevate', async (elevate) => {
-        if (++attempts === 2 && retry === 'reaches no server') throw new SojournError('UNAVAILABLE', 'no server')
-        const elevated = await elevate()
-        if (attempts === 1) throw new SojournError('CONNECTION_LOST', 'the server is gone', { mayHaveApplied: true })
-        return elevated
-      })
-      const stepUp: Handler = ({ session }) => Object.assign(session, { auth: { acr: 'mfa' } })
-      const { url } = await sessionApp(
-        { '/cart': cart, '/step-up': stepUp },
-        { sessions: losing, auth: ({ auth }) => auth },
-      )
-      const browser = new Browser()
-      await browser.json('GET', `${url}/cart`)
-      if (call === 'step-up') await browser.json('GET', `${url}/login`)
-      attempts = 0
-      expect((await browser.request('GET', `${url}/${call}`)).status).toBe(status)
-      expect(attempts).toBe(2)
-      if (status !== 200) await browser.json('GET', `${url}/${call}`)
-      const auth = call === 'step-up' ? { acr: 'mfa' } : undefined
-      expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada', auth })
-      expect(await sessions.count()).toBe(1)
-    },
-  )
+  ])('a %s whose answer is lost keeps the session, as one device, if its retry %s', async (call, retry, status) => {
+    const { sessions } = await regionOfTest()
+    let attempts = Number.POSITIVE_INFINITY
+    const losing = replacing(sessions, 'elevate', async (elevate) => {
+      if (++attempts === 2 && retry === 'reaches no server') throw new SojournError('UNAVAILABLE', 'no server')
+      const elevated = await elevate()
+      if (attempts === 1) throw new SojournError('CONNECTION_LOST', 'the server is gone', { mayHaveApplied: true })
+      return elevated
+    })
+    const stepUp: Handler = ({ session }) => Object.assign(session, { auth: { acr: 'mfa' } })
+    const { url } = await sessionApp(
+      { '/cart': cart, '/step-up': stepUp },
+      { sessions: losing, auth: ({ auth }) => auth },
+    )
+    const browser = new Browser()
+    await browser.json('GET', `${url}/cart`)
+    if (call === 'step-up') await browser.json('GET', `${url}/login`)
+    attempts = 0
+    expect((await browser.request('GET', `${url}/${call}`)).status).toBe(status)
+    expect(attempts).toBe(2)
+    if (status !== 200) await browser.json('GET', `${url}/${call}`)
+    const auth = call === 'step-up' ? { acr: 'mfa' } : undefined
+    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada', auth })
+    expect(await sessions.count()).toBe(1)
+  })
 
-  it('[WEB-39] an increment counts once if the request saves again after a lost reply', async () => {
+  it('an increment counts once if the request saves again after a lost reply', async () => {
     let calls = 0
     const lost = async (call: () => Promise<never>) => {
       const written = await call()
@@ -243,24 +237,21 @@ describe('store failures during a request', () => {
     expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
   })
 
-  it.each([true, false])(
-    "[WEB-39] a save whose reply is lost keeps another request's item (written: %s)",
-    async (isWritten) => {
-      let calls = 0
-      const lost = async (call: () => Promise<never>) => {
-        if (++calls > 1) return call()
-        if (isWritten) await call()
-        throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
-      }
-      const { sessions, id, visit } = await opened('replace', lost, { merge: ['/cart'] })
-      await sessions.update<{ cart?: string[] }>(id, (data) => void Object.assign(data, { cart: ['theirs'] }))
-      Object.assign(visit.session, { cart: ['ours'] })
-      await expect(visit.close()).rejects.toThrow('CONNECTION_LOST')
-      expect((await sessions.get(id))?.data.cart).toContain('theirs')
-    },
-  )
+  it.each([true, false])("a save whose reply is lost keeps another request's item (written: %s)", async (isWritten) => {
+    let calls = 0
+    const lost = async (call: () => Promise<never>) => {
+      if (++calls > 1) return call()
+      if (isWritten) await call()
+      throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
+    }
+    const { sessions, id, visit } = await opened('replace', lost, { merge: ['/cart'] })
+    await sessions.update<{ cart?: string[] }>(id, (data) => void Object.assign(data, { cart: ['theirs'] }))
+    Object.assign(visit.session, { cart: ['ours'] })
+    await expect(visit.close()).rejects.toThrow('CONNECTION_LOST')
+    expect((await sessions.get(id))?.data.cart).toContain('theirs')
+  })
 
-  it('[WEB-1] an increment counts once if too few regions confirm the save', async () => {
+  it('an increment counts once if too few regions confirm the save', async () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })
     }
@@ -276,21 +267,18 @@ describe('the session cookie', () => {
   it.each([
     ['signed', CONTRACT_OPTIONS.cookie],
     ['unsigned', { url: 'http://localhost' }],
-  ])(
-    '[WEB-35] the cookie is sent again once after a background job has renewed the session (%s cookie)',
-    async (_, cookie) => {
-      const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
-      const browser = new Browser()
-      await browser.json('GET', `${url}/login`)
-      const id = await browser.json('GET', `${url}/id`)
-      clock.advance(20 * MINUTE_MS)
-      await sessions.touch(id)
-      const sent = async () => pairsOf(await browser.request('GET', url)).length
-      expect([await sent(), await sent()]).toEqual([1, 0])
-    },
-  )
+  ])('the cookie is sent again once after a background job has renewed the session (%s cookie)', async (_, cookie) => {
+    const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    const id = await browser.json('GET', `${url}/id`)
+    clock.advance(20 * MINUTE_MS)
+    await sessions.touch(id)
+    const sent = async () => pairsOf(await browser.request('GET', url)).length
+    expect([await sent(), await sent()]).toEqual([1, 0])
+  })
 
-  it('[WEB-9] [WEB-35] a client that ignores a renewed cookie gets it again without another renewal, while its id is valid', async () => {
+  it('a client that ignores a renewed cookie gets it again without another renewal, while its id is valid', async () => {
     const { sessions, clock } = await regionOfTest()
     const { id } = await sessions.create({ cart: 1 })
     const middleware = new SessionMiddleware({ sessions, clock })
@@ -327,7 +315,7 @@ describe('the session cookie', () => {
     [{ 'cache-control': 'public, no-cache' }, 'private, no-cache', true],
     [{ 'cache-control': 'public, max-age=0, s-maxage=60' }, 'private, max-age=0', false],
   ])(
-    '[WEB-11] the cookie is never sent in a response that a shared cache may store: %j',
+    'the cookie is never sent in a response that a shared cache may store: %j',
     async (headers, control, isRenewed) => {
       const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
       const browser = new Browser()
@@ -343,7 +331,7 @@ describe('the session cookie', () => {
     },
   )
 
-  it('[WEB-4] writes from the origin in cookie.url are allowed behind a proxy that changes Host', async () => {
+  it('writes from the origin in cookie.url are allowed behind a proxy that changes Host', async () => {
     const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)

@@ -67,7 +67,7 @@ describe('the session middleware of every framework', () => {
     expect(opened).toBe(2)
   })
 
-  it('[WEB-2] with guestsWhenAway, the middleware treats users as anonymous during an outage, and saves nothing for them', async () => {
+  it('with guestsWhenAway, the middleware treats users as anonymous during an outage, and saves nothing for them', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, guestsWhenAway: true })
     await browser.visit((session) => Object.assign(session, { name: 'Ada' }))
@@ -121,7 +121,7 @@ describe('the session middleware of every framework', () => {
     expect([await browser.visit(all), dropped]).toEqual([{ user: 'ada' }, ['away']])
   })
 
-  it('[CATCH-12] `regenerate`, with which Passport logs out, ends a session that has not arrived', async () => {
+  it('`regenerate`, with which Passport logs out, ends a session that has not arrived', async () => {
     const { eu, us, cut, heal, settled } = await open()
     const browser = browse({ sessions: eu })
     await cut('eu', 'us')
@@ -133,7 +133,7 @@ describe('the session middleware of every framework', () => {
     expect(await eu.count()).toBe(0)
   })
 
-  it('[QUO-8] [CATCH-12] with `follow`, a logout is stored although the region of the login has fallen silent', async () => {
+  it('[QUO-8] with `follow`, a logout is stored although the region of the login has fallen silent', async () => {
     regions = await openRegions(['eu', 'us'], { each: { us: { consistency: { timeout: 100 } } } })
     const { eu, us } = regions
     const guest = await eu.create({})
@@ -218,7 +218,7 @@ describe('the session middleware of every framework', () => {
   it.each([
     ['before it was written', false],
     ['after it was written', true],
-  ])('[WEB-39] the middleware applies a write exactly once if the server dies %s', async (_when, isWritten) => {
+  ])('the middleware applies a write exactly once if the server dies %s', async (_when, isWritten) => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user, counters: ['/count'] })
     const lossy = new Proxy(eu, {

@@ -48,7 +48,7 @@ const start = async (options: Partial<RegionOptions>, more: Partial<MiddlewareOp
   }
 }
 
-it('[SECRET-1] with cookieKeys, an id opens its session only with a valid signature', async () => {
+it('with cookieKeys, an id opens its session only with a valid signature', async () => {
   const app = await start({ secret: OLD })
   const cookie = await app.login()
   const [bare] = cookie.split('!')
@@ -56,7 +56,7 @@ it('[SECRET-1] with cookieKeys, an id opens its session only with a valid signat
   expect(await app.usersOf(cookie, bare!, forged)).toEqual(['ada', null, null])
 })
 
-it('[SECRET-1] cookieKeys are the same in every region and version, and undefined without a secret', async () => {
+it('cookieKeys are the same in every region and version, and undefined without a secret', async () => {
   await using keyed = await openRegion({ region: 'us', location: ':memory:', secret: OLD, subjectKey: NEW })
   await using keyless = await openRegion({ region: 'us', location: ':memory:', acceptedSecret: OLD })
   // From `openssl kdf`.
@@ -66,7 +66,7 @@ it('[SECRET-1] cookieKeys are the same in every region and version, and undefine
   expect(keyless.cookieKeys).toBeUndefined()
 })
 
-it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies without logging an active user out', async () => {
+it('a rolling deploy with acceptUnsigned starts signing cookies without logging an active user out', async () => {
   const before = await start({ secret: OLD }, { signed: false })
   const during = await start({ secret: OLD }, { cookie: { acceptUnsigned: true } })
   const [unsigned, fresh] = [await before.login(), await during.login()]
@@ -78,7 +78,7 @@ it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies witho
   expect(await after.usersOf(renewed, fresh, unsigned)).toEqual(['ada', 'ada', null])
 })
 
-it('[SECRET-3] a rolling rotation of the secret logs no active user out, and then refuses cookies of the old secret', async () => {
+it('a rolling rotation of the secret logs no active user out, and then refuses cookies of the old secret', async () => {
   let app = await start({ secret: OLD })
   const first = await app.login()
   let cookies = [first]
@@ -97,7 +97,7 @@ it('[SECRET-3] a rolling rotation of the secret logs no active user out, and the
   expect(await app.usersOf(...cookies)).toEqual(cookies.map(() => null))
 })
 
-it('[SECRET-3] a metric counts each request whose cookie the old secret has signed', async () => {
+it('a metric counts each request whose cookie the old secret has signed', async () => {
   const before = await start({ secret: OLD })
   const old = await before.login()
   await before.sessions.close()

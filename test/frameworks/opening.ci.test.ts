@@ -32,7 +32,7 @@ const regionsInDirectory = async () => {
   }
 }
 
-describe('[OPEN-1] the option `sessions` of SojournStore', () => {
+describe('the option `sessions` of SojournStore', () => {
   it('a `sessions` function is called once, at the first request', async () => {
     const { eu } = await regionsOf(['eu'])
     const sessions = vi.fn(async () => eu)
@@ -67,7 +67,7 @@ describe('[OPEN-1] the option `sessions` of SojournStore', () => {
   })
 })
 
-describe('[OPEN-1] hot reloads', () => {
+describe('hot reloads', () => {
   it("a hot reload keeps the app's member of the region, and the previous module keeps working", async () => {
     vi.stubEnv('NODE_ENV', 'development')
     const open = await regionsInDirectory()
@@ -102,7 +102,7 @@ describe('[OPEN-1] hot reloads', () => {
   })
 })
 
-it('[OPEN-1] a `sessions` function that opens many regions in memory causes a warning, and one that reuses its region does not', async () => {
+it('a `sessions` function that opens many regions in memory causes a warning, and one that reuses its region does not', async () => {
   const open = await regionsInDirectory()
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warned.mockRestore())
@@ -115,7 +115,7 @@ it('[OPEN-1] a `sessions` function that opens many regions in memory causes a wa
   expect(warnings()).toHaveLength(1)
 })
 
-it('[OPEN-1] a region with a relative location stays in its directory when the working directory changes', async () => {
+it('a region with a relative location stays in its directory when the working directory changes', async () => {
   const open = await regionsInDirectory()
   const [first, second] = [await open('eu'), await open('eu')]
   const { id } = await first.create({ user: 'ada' })

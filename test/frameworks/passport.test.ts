@@ -122,7 +122,7 @@ describe.each(Object.entries(APPS))('Passport under %s', (_name, start) => {
   })
 })
 
-describe('[WEB-45] a request that goes on after keepSessionInfo', () => {
+describe('a request that goes on after keepSessionInfo', () => {
   const login = (req: AnyRequest, user: string, options = {}) => promisify(req.login).call(req, user, options)
   const logout = (req: AnyRequest, options = {}) => promisify(req.logout).call(req, options)
 
@@ -159,7 +159,7 @@ describe('[WEB-45] a request that goes on after keepSessionInfo', () => {
   })
 })
 
-describe('[WEB-54] a regenerated session keeps its lifetime only if it gets all fields of the previous one', () => {
+describe('a regenerated session keeps its lifetime only if it gets all fields of the previous one', () => {
   const WEEK_MS = 604_800_000
   const DEFAULT_MS = 1_800_000
 

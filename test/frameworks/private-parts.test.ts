@@ -23,7 +23,7 @@ const hideSymbol = (hidden: string) => {
   return onMiss
 }
 
-it("[WEB-38] without Fastify's private timer, a guard's reply is sent and saved, and the handler does not run", async () => {
+it("without Fastify's private timer, a guard's reply is sent and saved, and the handler does not run", async () => {
   const onMiss = hideSymbol('fastify.request.timeoutTimer')
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({})

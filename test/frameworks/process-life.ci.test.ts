@@ -122,14 +122,14 @@ const ADAPTERS: Record<string, (options: MiddlewareOptions) => Promise<[Access, 
   },
 }
 
-describe.each(Object.entries(ADAPTERS))('[OPEN-2] the region of an app on %s', (_name, start) => {
+describe.each(Object.entries(ADAPTERS))('the region of an app on %s', (_name, start) => {
   const startApp = async (options: MiddlewareOptions) => {
     const [access, { url, stop }] = await start(options)
     onTestFinished(async () => void (await stop()))
     return { access, get: (browser: Browser, path = '/') => browser.json('GET', url + path), url }
   }
 
-  it('[OPEN-3] [OPEN-4] a request without a cookie opens the region, which the adapter hands out and closes', async () => {
+  it('a request without a cookie opens the region, which the adapter hands out and closes', async () => {
     const { options, opened } = await appOptions()
     const { access, get } = await startApp(options)
     expect(options.sessions).not.toHaveBeenCalled()
@@ -142,7 +142,7 @@ describe.each(Object.entries(ADAPTERS))('[OPEN-2] the region of an app on %s', (
     expect(options.sessions).toHaveBeenCalledTimes(1)
   })
 
-  it('[OPEN-4] of two apps with one region, only the last drains it, and only the last closes it', async () => {
+  it('of two apps with one region, only the last drains it, and only the last closes it', async () => {
     const { options } = await appOptions()
     const [shop, admin] = [await startApp(options), await startApp(options)]
     const [region] = await Promise.all([shop.access.sessions(), admin.access.sessions()])
@@ -155,7 +155,7 @@ describe.each(Object.entries(ADAPTERS))('[OPEN-2] the region of an app on %s', (
     await expect(region.count()).rejects.toThrow('REPLICA_CLOSED')
   })
 
-  it('[SECRET-1] with `signed`, the first request after a restart needs a cookie that the secret has signed', async () => {
+  it('with `signed`, the first request after a restart needs a cookie that the secret has signed', async () => {
     const { options } = await appOptions()
     const [before, browser] = [await startApp(options), new Browser()]
     const login = await browser.request('GET', `${before.url}/login?name=ada`)
@@ -167,7 +167,7 @@ describe.each(Object.entries(ADAPTERS))('[OPEN-2] the region of an app on %s', (
   })
 })
 
-describe('[OPEN-2] one region for each process', () => {
+describe('one region for each process', () => {
   const handlerOf = (options: MiddlewareOptions) =>
     sessionHandler(options, ({ url }, session) => respondTo(url, session))
 
@@ -193,7 +193,7 @@ describe('[OPEN-2] one region for each process', () => {
     expect(warned()).toContain('is open with other options')
   })
 
-  it('[OPEN-4] Fastify closes the region with the last app that uses it, and never one that the app opened', async () => {
+  it('Fastify closes the region with the last app that uses it, and never one that the app opened', async () => {
     const { options } = await appOptions()
     const own = await options.sessions()
     const apps = [fastify(), fastify(), fastify()]
@@ -206,7 +206,7 @@ describe('[OPEN-2] one region for each process', () => {
     await expect(region!.count()).rejects.toThrow('REPLICA_CLOSED')
   })
 
-  it('[OPEN-4] a region that the app has opened closes with the last of its middlewares, or else before the exit', async () => {
+  it('a region that the app has opened closes with the last of its middlewares, or else before the exit', async () => {
     const { options } = await appOptions()
     const [region, forgotten] = [await options.sessions(), await options.sessions()]
     const [first, second] = [onExpress({ sessions: region }), onKoa({ sessions: region })]
@@ -221,13 +221,13 @@ describe('[OPEN-2] one region for each process', () => {
     await expect(forgotten.count()).rejects.toThrow('REPLICA_CLOSED')
   })
 
-  it('[PROC-27] a region that opens after the stop has begun is drained', async () => {
+  it('a region that opens after the stop has begun is drained', async () => {
     const handler = handlerOf((await appOptions()).options)
     handler.drain()
     expect((await handler.sessions()).health().isHealthy).toBe(false)
   })
 
-  it('[PROC-27] Fastify drains the region before it waits for an open request', async () => {
+  it('Fastify drains the region before it waits for an open request', async () => {
     const app = fastify()
     const [entered, released] = [deferred(), deferred<string>()]
     await app.register(onFastify, (await appOptions()).options)
@@ -245,7 +245,7 @@ describe('[OPEN-2] one region for each process', () => {
     await Promise.all([(await response).text(), closing])
   })
 
-  it('[LIVE-12] the read of a session can tell when its request has gone', async () => {
+  it('the read of a session can tell when its request has gone', async () => {
     const handler = handlerOf((await appOptions()).options)
     const cookie = (await handler(new Request('http://localhost/login?name=ada'))).headers.getSetCookie()[0]!
     const [getNow, browser] = [vi.spyOn(await handler.sessions(), 'getNow'), new AbortController()]
@@ -260,7 +260,7 @@ describe('[OPEN-2] one region for each process', () => {
     expect(isAborted()).toBe(true)
   })
 
-  it.each(['SVELTEKIT_FORK', 'IS_RR_BUILD_REQUEST'])('[OPEN-3] a build with %s opens nothing', async (variable) => {
+  it.each(['SVELTEKIT_FORK', 'IS_RR_BUILD_REQUEST'])('a build with %s opens nothing', async (variable) => {
     vi.stubEnv(variable, 'yes')
     const { options } = await appOptions()
     const handler = handlerOf(options)
@@ -292,7 +292,7 @@ describe('[OPEN-2] one region for each process', () => {
   it.each([
     ['the middleware', (options: MiddlewareOptions) => onExpress(options)],
     ['SojournStore', ({ sessions }: MiddlewareOptions) => new SojournStore({ sessions })],
-  ])('[OPEN-3] in production, a health check that never reaches %s opens the region', async (_, make) => {
+  ])('in production, a health check that never reaches %s opens the region', async (_, make) => {
     vi.stubEnv('NODE_ENV', 'production')
     // Otherwise, a timer would print this warning during the next file of this process.
     onTestFinished(printUnsafe)
@@ -332,7 +332,7 @@ describe('[OPEN-2] one region for each process', () => {
   })
 })
 
-it("[CONTEXT-1] listeners of signals and of the region never run in another request's async context", async () => {
+it("listeners of signals and of the region never run in another request's async context", async () => {
   const user = new AsyncLocalStorage<string>()
   const { options } = await appOptions()
   const signals = new Map<string, AbortSignal>()

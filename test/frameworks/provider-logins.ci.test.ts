@@ -19,7 +19,7 @@ const MOUNTS = {
     expressSession({ store: new SojournStore(options), secret: 'a secret', resave: false, saveUninitialized: false }),
 }
 
-describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mount) => {
+describe.each(Object.entries(MOUNTS))('the option `auth` of %s', (_, mount) => {
   const start = async (options: object = {}, region?: Replica) => {
     const sessions = region ?? (await regionOfTest()).sessions
     const app = express().use(express.json(), mount({ sessions, ...LOGINS, ...options }))
@@ -61,7 +61,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
 
   describe.each(['', '/unsaved'])('at the path %j', (path) => {
     it.each([{ sid: 'second' }, { acr: 'gold' }, { amr: ['pwd', 'otp'] }])(
-      '[WEB-46] changing the claims to %j counts as a new login',
+      'changing the claims to %j counts as a new login',
       async (changed) => {
         const { sessions, post, devices } = await start()
         const [phone, laptop] = [new Browser(), new Browser()]
@@ -79,7 +79,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     )
   })
 
-  it('[WEB-46] a refresh that omits or reorders claims is not a new login', async () => {
+  it('a refresh that omits or reorders claims is not a new login', async () => {
     const { post, devices } = await start()
     const phone = new Browser()
     await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'] } })
@@ -89,7 +89,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     expect(await devices()).toMatchObject([{ acr: 'gold' }])
   })
 
-  it('[WEB-46] a claim that returns after a refresh without it is not a new login', async () => {
+  it('a claim that returns after a refresh without it is not a new login', async () => {
     const { post } = await start()
     const phone = new Browser()
     const claims = { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'm'.repeat(100)] }
@@ -106,7 +106,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     ],
     [{ amr: [null, 'otp', {}], acr: {}, sid: 's'.repeat(600), iat: 'noon' }, { amr: ['otp'] }],
     [{ amr: Array(20).fill('pwd'), sid: 7, iat: 9e9 }, { amr: Array(16).fill('pwd') }],
-  ])('[WEB-52] claims of an unusual form do not fail a login: %#', async (claims, auth) => {
+  ])('claims of an unusual form do not fail a login: %#', async (claims, auth) => {
     const { post, devices } = await start()
     expect(await post(new Browser(), { claims: { sub: 'ada', ...claims } })).toBe('ada')
     expect(await devices()).toEqual([{ ...auth, time: expect.any(Number) }])
@@ -117,7 +117,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     ['', { note: 'x'.repeat(9_000) }],
     ['/regenerated', {}],
   ])(
-    '[WEB-51] a step-up without `sid` ends with its provider session, also after a refresh without one: %#',
+    'a step-up without `sid` ends with its provider session, also after a refresh without one: %#',
     async (path, more) => {
       const { sessions, post } = await start()
       const [phone, laptop] = [new Browser(), new Browser()]
@@ -132,7 +132,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     },
   )
 
-  it('[LOGOUT-3] a login whose ID token is older than the logout of its `sid` fails', async () => {
+  it('a login whose ID token is older than the logout of its `sid` fails', async () => {
     const { sessions, post, devices } = await start()
     const claims = { sub: 'ada', sid: 'phone', iat: Math.floor(systemClock.now() / 1_000) - 60 }
     await sessions.endSubject('ada', { sid: 'phone' })
@@ -143,7 +143,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
   it.each([
     ['added', { subject: undefined, auth: undefined }],
     ['changed', { subject: (data: AnyData) => data.claims && `${data.claims.sub}@shop` }],
-  ])('[WEB-30] after `subject` was %s, a logout reaches active and idle sessions', async (_how, former) => {
+  ])('after `subject` was %s, a logout reaches active and idle sessions', async (_how, former) => {
     const before = await start(former)
     const { sessions, post, devices } = await start({}, before.sessions)
     const [active, idle, bob] = [new Browser(), new Browser(), new Browser()]
@@ -157,7 +157,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     expect([await post(active), await post(idle), await post(bob)]).toEqual([null, null, 'bob'])
   })
 
-  it('[WEB-30] after `auth` was added, a logout by `sid` reaches the session', async () => {
+  it('after `auth` was added, a logout by `sid` reaches the session', async () => {
     const { sessions, clock } = await regionOfTest()
     const before = await start({ auth: undefined }, sessions)
     const { post } = await start({}, sessions)
@@ -184,7 +184,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
   })
 })
 
-it('[WEB-15] a session adopted from a previous store can be ended by its `sid`', async () => {
+it('a session adopted from a previous store can be ended by its `sid`', async () => {
   const { sessions } = await regionOfTest()
   const adoptFrom = { get: async (sid: string) => ({ claims: { sub: 'ada', sid } }) }
   const store = new SojournStore({ sessions, ...LOGINS, adoptFrom })

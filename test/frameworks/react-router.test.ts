@@ -52,13 +52,13 @@ describe('the session storage for React Router', () => {
     return (await storage.commitSession(session, options)).split(';')[0]!
   }
 
-  it.each([{ maxAge: 0 }, { expires: new Date(0) }])('[WEB-10] a commit with %j ends the session', async (expiry) => {
+  it.each([{ maxAge: 0 }, { expires: new Date(0) }])('a commit with %j ends the session', async (expiry) => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     await requestWith(cookie, () => {}, expiry)
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
-  it('[WEB-10] a logout holds if the clock was ahead, so that its session looked expired', async () => {
+  it('a logout holds if the clock was ahead, so that its session looked expired', async () => {
     const cookie = await requestWith('', (session) => session.set('user', 'ada'))
     clock.advance(3_600_000)
     await storage.destroySession(await storage.getSession(cookie))
@@ -66,7 +66,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
-  it('[WEB-10] a logout does not uncover the session in the spare cookie', async () => {
+  it('a logout does not uncover the session in the spare cookie', async () => {
     const expired = await requestWith('', (session) => session.set('tea', 1))
     await storage.destroySession(await storage.getSession(expired))
     const spare = await requestWith(expired, (session) => session.set('tea', 2))
@@ -110,7 +110,7 @@ describe('the session storage for React Router', () => {
     expect((await storage.getSession(cookie)).data).toEqual({})
   })
 
-  it("[WEB-10] React Router's session storage does not log the user in again when a destroyed session is committed", async () => {
+  it("React Router's session storage does not log the user in again when a destroyed session is committed", async () => {
     const session = await storage.getSession(await requestWith('', (session) => session.set('user', 'ada')))
     await storage.destroySession(session)
     session.flash('info', 'Goodbye')

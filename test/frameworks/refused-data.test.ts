@@ -50,7 +50,7 @@ const REFUSED: readonly (readonly [data: object, status: number, remedy: RegExp,
   [{ user: 'ada' }, 500, /discards a Secure/, { origin: 'http://nas.test', 'x-forwarded-host': 'nas.test' }],
 ]
 
-it.each(Object.keys(APPS))('[WEB-41] [EXPR-5] [COOKIE-9] %s fails a save that would lose data', async (name) => {
+it.each(Object.keys(APPS))('%s fails a save that would lose data', async (name) => {
   const { sessions } = await regionOfTest()
   let next: object
   const server = await APPS[name]!({ sessions, subject }, (session) => !Object.assign(session, next))
@@ -81,32 +81,32 @@ describe('data that is not refused', () => {
     return send
   }
 
-  it('[WEB-41] a session that has the field `id` already can still change', async () => {
+  it('a session that has the field `id` already can still change', async () => {
     const send = await visit({ id: 42 }, (session) => Object.assign(session, { theme: 'dark' }))
     expect(await send((session) => ({ ...session }))).toEqual({ id: 42, theme: 'dark' })
   })
 
-  it("[WEB-41] React Router's storage takes any name, because its members are no fields", async () => {
+  it("React Router's storage takes any name, because its members are no fields", async () => {
     const { getSession, commitSession } = createSojournSessionStorage({ sessions: (await regionOfTest()).sessions })
     const session = await getSession()
     session.set('id', 42)
     expect((await getSession((await commitSession(session)).split(';')[0])).get('id')).toBe(42)
   })
 
-  it('[EXPR-5] bytes come back as a Buffer with its own memory, and an empty Map as an object', async () => {
+  it('bytes come back as a Buffer with its own memory, and an empty Map as an object', async () => {
     const send = await visit({}, (session) => Object.assign(session, { keys: [Buffer.from('ab')], map: new Map() }))
     const { keys, map } = await send((session) => ({ ...session }))
     expect([keys[0].toString('hex'), keys[0].buffer.byteLength, map]).toEqual(['6162', 2, {}])
   })
 
-  it("[WEB-69] `subject` may return null for Passport's login, and an earlier login stays usable", async () => {
+  it("`subject` may return null for Passport's login, and an earlier login stays usable", async () => {
     const passport = { user: 'ada' }
     await visit({}, (session) => Object.assign(session, { passport }), { subject: (data) => data.user ?? null })
     await visit({ passport }, (session) => Object.assign(session, { theme: 'dark' }), { subject })
   })
 })
 
-it('[WEB-69] SojournStore refuses a login of @fastify/passport that `subject` overlooks', async () => {
+it('SojournStore refuses a login of @fastify/passport that `subject` overlooks', async () => {
   const { sessions } = await regionOfTest()
   const store = new SojournStore({ sessions, subject: (data: AnyData) => data.passport?.user })
   for (const passport of ['ada', { id: 7 }])

@@ -65,7 +65,7 @@ const APPS: Record<string, (sessions: Sessions) => Server | Promise<Server>> = {
     }),
 }
 
-describe.each(Object.entries(APPS))('[TOKEN-2] under %s', (name, start) => {
+describe.each(Object.entries(APPS))('under %s', (name, start) => {
   /** Starts a server, and an app with a user. */
   const prepare = async () => {
     const opened = new Opened()

@@ -40,37 +40,34 @@ const openMeasured = async () => {
   return { sessions, reasonsOf }
 }
 
-it.each(Object.entries(MIDDLEWARE))(
-  '[WHY-1] %s counts a changed key apart from an ended session',
-  async (_, create) => {
-    const { sessions, reasonsOf } = await openMeasured()
-    let middleware = create(sessions, [KEY])
-    const server = express()
-      .use((req, res, next) => middleware(req, res, next))
-      .use((req, res) => void res.json(Object.assign(req.session, { seen: true }).seen))
-      .listen(0, '127.0.0.1')
-    onTestFinished(() => void server.close())
-    await once(server, 'listening')
-    const visit = async (cookie: string) => {
-      const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
-        headers: { cookie },
-      })
-      await response.text()
-      return response.headers.getSetCookie()[0]?.split(';')[0]
-    }
-    const cookie = (await visit(''))!
-    for (const harmless of ['', 'theme=s%3Adark.signature', cookie])
-      expect(await reasonsOf(() => visit(harmless))).toEqual([])
-    middleware = create(sessions, [OTHER_KEY])
-    expect(await reasonsOf(() => Promise.all([cookie, cookie].map(visit)))).toEqual(['signature', 'signature'])
-    middleware = create(sessions, [OTHER_KEY, KEY])
-    expect(await reasonsOf(() => visit(cookie))).toEqual([])
-    await sessions.endAll()
-    expect(await reasonsOf(() => visit(cookie))).toEqual(['no_session'])
-  },
-)
+it.each(Object.entries(MIDDLEWARE))('%s counts a changed key apart from an ended session', async (_, create) => {
+  const { sessions, reasonsOf } = await openMeasured()
+  let middleware = create(sessions, [KEY])
+  const server = express()
+    .use((req, res, next) => middleware(req, res, next))
+    .use((req, res) => void res.json(Object.assign(req.session, { seen: true }).seen))
+    .listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const visit = async (cookie: string) => {
+    const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+      headers: { cookie },
+    })
+    await response.text()
+    return response.headers.getSetCookie()[0]?.split(';')[0]
+  }
+  const cookie = (await visit(''))!
+  for (const harmless of ['', 'theme=s%3Adark.signature', cookie])
+    expect(await reasonsOf(() => visit(harmless))).toEqual([])
+  middleware = create(sessions, [OTHER_KEY])
+  expect(await reasonsOf(() => Promise.all([cookie, cookie].map(visit)))).toEqual(['signature', 'signature'])
+  middleware = create(sessions, [OTHER_KEY, KEY])
+  expect(await reasonsOf(() => visit(cookie))).toEqual([])
+  await sessions.endAll()
+  expect(await reasonsOf(() => visit(cookie))).toEqual(['no_session'])
+})
 
-it('[WHY-1] sessionCookie counts a malformed cookie, unless it is empty or another one opens a session', async () => {
+it('sessionCookie counts a malformed cookie, unless it is empty or another one opens a session', async () => {
   const { sessions, reasonsOf } = await openMeasured()
   const cookie = sessionCookie({ keys: [KEY] })
   const [valid] = cookie.serialize(await sessions.create({})).split(';')

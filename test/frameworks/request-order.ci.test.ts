@@ -228,7 +228,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...START, views: 2, isPaid: true, hint: 'by an operator' })
   })
 
-  it('[ORDER-5] a lost edit is reported with the option that would have kept it, and a kept one is not', async () => {
+  it('a lost edit is reported with the option that would have kept it, and a kept one is not', async () => {
     const sessions = await open()
     const reports: string[] = []
     sessions.on('conflict', ({ pointer, option }) => reports.push(`${pointer} ${option}`))
@@ -239,7 +239,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(reports.sort()).toEqual(['/cart merge', '/path lock', '/views counters'])
   })
 
-  it('[ORDER-6] serializing a session reads none of its fields, but copying it reads all', async () => {
+  it('serializing a session reads none of its fields, but copying it reads all', async () => {
     const sessions = await open()
     const show: Handler = (data) => JSON.stringify(data)
     const theme: Handler = (data) => Object.assign(data, { theme: 'dark' })
@@ -250,7 +250,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(whole).toEqual({ ...START, isPaid: true })
   })
 
-  it.each(['this process', 'a server'])('[ORDER-7] the saves of a request count as one, in %s', async (way) => {
+  it.each(['this process', 'a server'])('the saves of a request count as one, in %s', async (way) => {
     const sessions = await WAYS[way]!()
     const paying = await shop(mount, sessions)
     const charge: Handler = (data) => Object.assign(data, { path: `/charged/${data.cart.length}` })
@@ -267,7 +267,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
   })
 
   it.each(['this process', 'a server'])(
-    "[ORDER-7] a save that has written nothing does not take another request's save for its own, in %s",
+    "a save that has written nothing does not take another request's save for its own, in %s",
     async (way) => {
       const app = await shop(mount, await WAYS[way]!())
       const thank: Handler = (data) => Object.assign(data, { path: '/thanks' })
@@ -275,7 +275,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     },
   )
 
-  it("[ORDER-7] a socket's saves merge with the requests that overlap them", async () => {
+  it("a socket's saves merge with the requests that overlap them", async () => {
     const app = await shop(mount, await open())
     const end = await app.begin((data) => Object.assign(data.user, { seen: 1 }), undefined, '?socket')
     await app.visit((data) => Object.assign(data.user, { name: 'Ada' }))
@@ -283,13 +283,13 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...START, user: { name: 'Ada', seen: 1 } })
   })
 
-  it('[ORDER-7] a request begins afresh at a reload', async () => {
+  it('a request begins afresh at a reload', async () => {
     const reload: Handler = (data) => promisify(data.reload).call(data)
     const again = both(view, reload, (_, request) => view(request.session))
     expect(await (await shop(mount, await open())).overlap(view, again)).toEqual({ ...START, views: 3 })
   })
 
-  it('[ORDER-8] no later save undoes withLock, and withLock does not excuse the edits before it', async () => {
+  it('no later save undoes withLock, and withLock does not excuse the edits before it', async () => {
     const sessions = await open()
     const locked =
       (handler: Handler): Handler =>
@@ -301,7 +301,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await paying.overlap(add, both(pay, locked(view)))).toEqual({ ...ADDED, views: 2 })
   })
 
-  it('[ORDER-8] a login takes its place in the order, and is never dropped', async () => {
+  it('a login takes its place in the order, and is never dropped', async () => {
     const options = { subject: (data: AnyData) => data.theme }
     const logIn: Handler = (data) => Object.assign(data, { theme: 'dark' })
     const overlap = async (...handlers: Handler[]) =>
@@ -313,7 +313,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await overlap(both(view, dismiss), both(view, pay, logIn))).toEqual({ ...paid, hint: undefined })
   })
 
-  it('[ORDER-9] after a handover, a save is dropped unless it can come after the others, or has their fields', async () => {
+  it('after a handover, a save is dropped unless it can come after the others, or has their fields', async () => {
     const location = await temporary()
     const first = await openProcess(location)
     const second = await openProcess(location)

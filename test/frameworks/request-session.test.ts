@@ -42,7 +42,7 @@ const streaming =
 
 const set = (fields: object) => (session: AnyData) => Object.assign(session, fields)
 
-describe('[WEB-43] session changes after the headers were sent', () => {
+describe('session changes after the headers were sent', () => {
   it.each<[string, object, Change, object, string[], number]>([
     ['a write is saved', { a: 1 }, set({ b: 2 }), { a: 1, b: 2 }, [], 1],
     ['a logout holds', { user: 'ada' }, (session) => delete session.user, {}, [], 0],
@@ -129,7 +129,7 @@ describe('[WEB-43] session changes after the headers were sent', () => {
   )
 })
 
-describe('[WEB-13] session objects that the app keeps', () => {
+describe('session objects that the app keeps', () => {
   const ADA = { user: { name: 'ada' }, cart: ['tea'] }
   const upon =
     (call: string, change: Change, ...args: unknown[]): Handler =>
@@ -208,17 +208,14 @@ describe('[WEB-13] session objects that the app keeps', () => {
     ['destroy, regenerate, edit the old', {}, ['ended']],
     ['regenerate, assign to the old', { a: 1 }, []],
     ['regenerate, assign to the old, delete in the old', {}, []],
-  ])(
-    '[WEB-44] a change inside an old field brings back no data that the app has discarded: %s',
-    async (steps, ...outcome) => {
-      const route = upon('regenerate', async (held, req) => {
-        for (const step of steps.split(', ')) await STEPS[step]!(held, req)
-      })
-      expect((await outcomeOf({ order: { items: ['tea'] } }, route)).slice(0, 2)).toEqual(outcome)
-    },
-  )
+  ])('a change inside an old field brings back no data that the app has discarded: %s', async (steps, ...outcome) => {
+    const route = upon('regenerate', async (held, req) => {
+      for (const step of steps.split(', ')) await STEPS[step]!(held, req)
+    })
+    expect((await outcomeOf({ order: { items: ['tea'] } }, route)).slice(0, 2)).toEqual(outcome)
+  })
 
-  it('[WEB-44] a change inside the user object of a replaced session does not revive the login', async () => {
+  it('a change inside the user object of a replaced session does not revive the login', async () => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create(ADA)
     const onDropped = vi.fn()
@@ -232,7 +229,7 @@ describe('[WEB-13] session objects that the app keeps', () => {
   })
 })
 
-describe('[WEB-11] cookie renewals', () => {
+describe('cookie renewals', () => {
   const cached: Handler = (req, res) => res.writeHead(200, JSON.parse(req.query.headers)).end()
 
   it.each<[Record<string, string>, boolean]>([
@@ -278,7 +275,7 @@ describe('[WEB-11] cookie renewals', () => {
   })
 })
 
-describe('[WEB-36] the status of a refused save', () => {
+describe('the status of a refused save', () => {
   const region = { session: { maxPerSubject: 1, atLimit: 'refuse' } } as const
   const REFUSED: [string, object, number][] = [
     ['SUBJECT_LIMIT', { user: 'ada' }, 409],
@@ -302,7 +299,7 @@ describe('[WEB-36] the status of a refused save', () => {
   })
 })
 
-describe('[WEB-37] failed saves behind status 500', () => {
+describe('failed saves behind status 500', () => {
   const fail = (session: AnyData, response: AnyData) => {
     session.large = TOO_LARGE
     response.writeHead(500).end('the fault of the app')
@@ -356,7 +353,7 @@ it.each<[string, object, number]>([
   ['a post', { method: 'POST' }, 1],
   ['a request that Node.js serves as any other', { method: 'GET', upgrade: false }, 1],
 ])(
-  '[TURN-7] only a WebSocket handshake skips the session lock, not every request with an Upgrade header: %s',
+  'only a WebSocket handshake skips the session lock, not every request with an Upgrade header: %s',
   async (_, request, locks) => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create({ a: 1 })

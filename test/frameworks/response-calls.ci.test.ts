@@ -161,7 +161,7 @@ const sequences = fc.array(
 )
 
 it.each(Object.keys(APPS))(
-  '[WEB-38] in %s, a response that waits for a save behaves like one without sessions',
+  'in %s, a response that waits for a save behaves like one without sessions',
   async (framework) => {
     const { sessions } = await regionOfTest()
     const delay = { turns: 0 }
@@ -254,7 +254,7 @@ const PAGE_GUARD: Guard = {
   encoding: 'gzip',
 }
 
-it('[WEB-38] in Fastify with compression, a guard that awaits its reply behaves like one without sessions', async () => {
+it('in Fastify with compression, a guard that awaits its reply behaves like one without sessions', async () => {
   const delay = { turns: 0 }
   const plain = await startGuarded()
   const held = await startGuarded(slowed((await regionOfTest()).sessions, delay))
@@ -267,13 +267,13 @@ it('[WEB-38] in Fastify with compression, a guard that awaits its reply behaves 
   await fc.assert(property, { numRuns: runs(300), examples: [[PAGE_GUARD, 0]] })
 })
 
-it('[WEB-38] in Fastify, a client that leaves during the save does not get past a guard', async () => {
+it('in Fastify, a client that leaves during the save does not get past a guard', async () => {
   const held = await startGuarded(slowed((await regionOfTest()).sessions, { turns: 30 }))
   for (const payload of ['text', 'stream'] as const)
     expect((await held({ ...PAGE_GUARD, payload, after: [] }, /* isCancelled */ true)).seen).toEqual([])
 })
 
-it('[WEB-38] in Fastify over HTTP/2, `await reply` returns if the client leaves during the save', async () => {
+it('in Fastify over HTTP/2, `await reply` returns if the client leaves during the save', async () => {
   const app = fastify({ http2: true })
   await app.register(onFastify, { sessions: slowed((await regionOfTest()).sessions, { turns: 30 }) })
   const wasSent = new Promise((resolve) =>
@@ -293,7 +293,7 @@ it('[WEB-38] in Fastify over HTTP/2, `await reply` returns if the client leaves 
   expect(await wasSent).toBe(true)
 })
 
-it('[WEB-43] in Fastify, a change right after `await reply` is saved, unless the save of the reply has failed', async () => {
+it('in Fastify, a change right after `await reply` is saved, unless the save of the reply has failed', async () => {
   const { sessions } = await regionOfTest()
   const onDropped = vi.fn()
   const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 2 }), cookie: {}, onDropped })
@@ -321,7 +321,7 @@ const fastifyWithUser = async () => {
 it.each<[string, (session: AnyData) => unknown, object | undefined]>([
   ['a change', (session) => Object.assign(session, { views: 2 }), { user: 'ada', views: 2 }],
   ['a logout', (session) => session.destroy(), undefined],
-])('[WEB-43] in Fastify, %s after `await reply` is stored before the response', async (_, change, expected) => {
+])('in Fastify, %s after `await reply` is stored before the response', async (_, change, expected) => {
   const { app, visit, read } = await fastifyWithUser()
   app.get('/', async ({ session }, reply) => {
     Object.assign(session, { views: 1 })
@@ -333,7 +333,7 @@ it.each<[string, (session: AnyData) => unknown, object | undefined]>([
   expect(await read()).toEqual(expected)
 })
 
-it('[WEB-43] in Fastify, the clean-up of an onResponse hook is not stored', async () => {
+it('in Fastify, the clean-up of an onResponse hook is not stored', async () => {
   const { app, visit, read } = await fastifyWithUser()
   app.addHook('onResponse', async (request) => void Object.assign(request, { session: null }))
   app.get('/', async ({ session }, reply) => {
@@ -345,7 +345,7 @@ it('[WEB-43] in Fastify, the clean-up of an onResponse hook is not stored', asyn
   expect(await read()).toEqual({ user: 'ada', views: 2 })
 })
 
-it('[WEB-38] in Fastify, a guard holds while the error handler answers its failed save', async () => {
+it('in Fastify, a guard holds while the error handler answers its failed save', async () => {
   const { app, visit } = await fastifyWithUser()
   const handler = vi.fn(async () => 'secret')
   const failed = new Promise<void>((resolve) =>
@@ -365,7 +365,7 @@ it('[WEB-38] in Fastify, a guard holds while the error handler answers its faile
   expect(handler).not.toHaveBeenCalled()
 })
 
-it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another async context', async () => {
+it('in Fastify, an onSend hook can fail an awaited reply from another async context', async () => {
   const { app, visit } = await fastifyWithUser()
   const pool = new AsyncResource('pool')
   app.setErrorHandler(async (error) => Promise.reject(error))
@@ -379,7 +379,7 @@ it('[WEB-38] in Fastify, an onSend hook can fail an awaited reply from another a
   expect((await visit()).statusCode).toBe(500)
 })
 
-it('[WEB-38] in Fastify, the error handler of an awaited reply can answer from another async context', async () => {
+it('in Fastify, the error handler of an awaited reply can answer from another async context', async () => {
   const { app, visit } = await fastifyWithUser()
   const pool = new AsyncResource('pool')
   app.addHook('onSend', (_request, _reply, payload, done) => (payload === 'page' ? done(new Error('failed')) : done()))
@@ -391,7 +391,7 @@ it('[WEB-38] in Fastify, the error handler of an awaited reply can answer from a
   expect(await visit()).toMatchObject({ statusCode: 503, body: 'Try again' })
 })
 
-it('[WEB-38] in Fastify, handlerTimeout ends an awaited reply whose onSend hook hangs, and the guard still holds', async () => {
+it('in Fastify, handlerTimeout ends an awaited reply whose onSend hook hangs, and the guard still holds', async () => {
   const { app, visit } = await fastifyWithUser()
   const hanging = deferred()
   const timedOut = deferred()

@@ -47,7 +47,7 @@ describe('[WEB-5] failed saves during streaming', () => {
   })
 })
 
-describe('[WEB-38] Fastify', () => {
+describe('Fastify', () => {
   const guards: [string, (reply: FastifyReply) => unknown][] = [
     ['redirect', (reply) => void reply.redirect('/login')],
     ['returned redirect', (reply) => reply.redirect('/login')],
@@ -119,7 +119,7 @@ it('Hono with two cookies keeps two sessions apart', async () => {
   expect((await app.request('/')).headers.getSetCookie()).toEqual([expect.stringMatching(/^admin=/)])
 })
 
-it('[WEB-1] Hono has one session if the middleware is mounted twice', async () => {
+it('Hono has one session if the middleware is mounted twice', async () => {
   const options = await optionsOfTest()
   const inner = new Hono().use(onHono(options)).get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
   const app = new Hono().use(onHono(options)).use((c, next) => {
@@ -144,7 +144,7 @@ it.each([
   [{ 'cache-control': 'public, max-age=60' }, 'public, max-age=60'],
   [{ 'cache-control': 's-maxage=60' }, 's-maxage=60'],
   [{ 'cdn-cache-control': 'max-age=60' }, null],
-])("[WEB-57] a user's response with the headers %j has Cache-Control: %s", async (headers, expected) => {
+])("a user's response with the headers %j has Cache-Control: %s", async (headers, expected) => {
   const { url, sessions } = await sessionApp({ '/page': (_req, res) => res.writeHead(200, headers).end() })
   const request = { headers: { cookie: await currentCookie(url) } }
   const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => new Response('', { headers }))
@@ -152,7 +152,7 @@ it.each([
     expect([response.headers.get('cache-control'), cookieOf(response)]).toEqual([expected, ''])
 })
 
-it("[WEB-57] a user's response is private even if its headers are immutable", async () => {
+it("a user's response is private even if its headers are immutable", async () => {
   const { url, sessions } = await sessionApp({})
   const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => Response.redirect(url, 302))
   const response = await hono.request('/', { headers: { cookie: await currentCookie(url) } })

@@ -24,7 +24,7 @@ it.each([
     0,
   ],
   ['sojournDriver({ sessions, deletedFor: 60 })', 'deletedFor: 60 is 60 milliseconds', 1],
-])('[OPT-1] %s names the option: a call warns, and a start fails', async (call, text, exitCode) => {
+])('%s names the option: a call warns, and a start fails', async (call, text, exitCode) => {
   await using running = await runSnippet({ code: HEAD + call })
   expect([await running.ended(), running.output()]).toEqual([exitCode, expect.stringContaining(text)])
 })

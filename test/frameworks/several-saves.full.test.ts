@@ -87,7 +87,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     }
 
     it.each([{}, { counters: COUNTERS }, { merge: ['/cart', '/roles'] }, { merge: [''], counters: COUNTERS }])(
-      '[WEB-40] without overlap, several saves give what express-session gives: %j',
+      'without overlap, several saves give what express-session gives: %j',
       async (options) => {
         const [{ newBrowser, conflicts }, newReference] = [await open(options), await site(onStore())]
         const property = fc.asyncProperty(fc.array(steps, { minLength: 1, maxLength: 2 }), async (requests) => {
@@ -112,7 +112,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       },
     )
 
-    it('[LIST-3] several saves follow their items while other requests add to the array', async () => {
+    it('several saves follow their items while other requests add to the array', async () => {
       const { newBrowser } = await open({ merge: ['/cart'], counters: COUNTERS })
       const property = fc.asyncProperty(steps, async (plan) => {
         const [visit, expected] = [newBrowser(), start()]
@@ -157,7 +157,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     })
 
     it.each([false, true])(
-      '[LIST-12] a string that takes the place of a removed one stays (saved first: %s)',
+      'a string that takes the place of a removed one stays (saved first: %s)',
       async (isFirst) => {
         const visit = (await open({ merge: ['/roles'] })).newBrowser()
         await visit((request) => void Object.assign(request.session, { roles: ['reader', 'trial'] }))
@@ -172,7 +172,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
   })
 
   it.each(['the owner', 'a client'])(
-    '[WEB-12] a handler in %s keeps its async context across the read and a save',
+    'a handler in %s keeps its async context across the read and a save',
     async (place) => {
       const { replica, url } = await opened.serve()
       const requestNumber = new AsyncLocalStorage<number>()
@@ -209,18 +209,18 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       return { data, dropped: [...new Set(dropped)], count: await replica.count() }
     }
 
-    it('[WEB-47] does not undo a logout', async () => {
+    it('does not undo a logout', async () => {
       const result = await stepUpAfter((_visit, sessions) => sessions.endSubject('ada'))
       expect(result).toEqual({ data: {}, dropped: ['ended'], count: 0 })
     })
 
-    it('[WEB-50] keeps the fields that another request has changed', async () => {
+    it('keeps the fields that another request has changed', async () => {
       const { data } = await stepUpAfter((visit) => visit(({ session: held }) => held.roles.pop()))
       expect(data).toEqual({ user: 'ada', claims: { acr: '2' }, roles: [] })
     })
   })
 
-  it('[TURN-16] an array that the app holds, and its unchanged items, stay in use after withLock', async () => {
+  it('an array that the app holds, and its unchanged items, stay in use after withLock', async () => {
     const visit = (await site(mount((await opened.serve()).replica, { merge: ['/cart'] })))()
     await visit((request) => void Object.assign(request.session, { cart: [{ sku: 'tea' }] }))
     await visit(async ({ session: held }) => {
@@ -231,7 +231,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
     expect(await dataOf(visit)).toEqual({ cart: [{ sku: 'tea', isGift: true }, { sku: 'pot' }, { sku: 'cup' }] })
   })
 
-  it('[EXPR-27] an object that the app holds stays its session after a saved login', async () => {
+  it('an object that the app holds stays its session after a saved login', async () => {
     const { replica } = await opened.serve({ region: { subjectKey: 'names the users of several saves' } })
     const visit = (await site(mount(replica, { subject: (data: AnyData) => data.user })))()
     await visit((request) => void Object.assign(request.session, start()))
@@ -247,7 +247,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
   })
 })
 
-it.each(['[', '{"a":'])('[EXPR-5] a value that is nested 3,000 deep by %s is refused as invalid', async (opening) => {
+it.each(['[', '{"a":'])('a value that is nested 3,000 deep by %s is refused as invalid', async (opening) => {
   const visit = (await site(MOUNTS.session!((await opened.serve()).replica, {})))()
   const draft = JSON.parse(`${opening.repeat(3_000)}1${(opening === '[' ? ']' : '}').repeat(3_000)}`)
   const code = await visit(async ({ session: held }) => {
@@ -271,7 +271,7 @@ describe('[WEB-3] logins and logouts that overlap', () => {
     ['a user', 0],
     ['a visitor', 1],
   ])(
-    '[WEB-32] a logout also ends the successor of a step-up that finished first: that of %s leaves %i sessions',
+    'a logout also ends the successor of a step-up that finished first: that of %s leaves %i sessions',
     async (who, left) => {
       const { replica, visit } = await browserOn('session')
       await visit(who === 'a user' ? logIn('1') : (request) => void Object.assign(request.session, start()))

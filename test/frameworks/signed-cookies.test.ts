@@ -32,20 +32,20 @@ const instances = async (url = 'https://shop.test') => {
 }
 
 describe.each(['https://shop.test', 'http://localhost'])('the cookie at %s', (url) => {
-  it.each([false, true])('[SECRET-1] is signed by default, so an id alone opens nothing (lazy: %s)', async (isLazy) => {
+  it.each([false, true])('is signed by default, so an id alone opens nothing (lazy: %s)', async (isLazy) => {
     const start = await instances(url)
     const { cookie } = await start([OLD], {}, isLazy)()
     expect((await start([OLD], {}, isLazy)(cookie)).user).toBe('ada')
     expect((await start([OLD], {}, isLazy)(cookie!.split('!')[0])).user).toBeNull()
   })
 
-  it('[SECRET-1] is unsigned without keys, or with `signed: false`', async () => {
+  it('is unsigned without keys, or with `signed: false`', async () => {
     const start = await instances(url)
     for (const app of [start([OLD], { signed: false }), start(undefined), start(undefined, {}, true)])
       expect((await app((await app()).cookie!.split('!')[0])).user).toBe('ada')
   })
 
-  it('[SECRET-2] is signed at its next use with acceptUnsigned, and an instance without keys still reads it', async () => {
+  it('is signed at its next use with acceptUnsigned, and an instance without keys still reads it', async () => {
     const start = await instances(url)
     const [before, during, after] = [start(undefined), start([OLD], { cookie: { acceptUnsigned: true } }), start([OLD])]
     const unsigned = (await before()).cookie
@@ -55,7 +55,7 @@ describe.each(['https://shop.test', 'http://localhost'])('the cookie at %s', (ur
     expect((await after(unsigned)).user).toBeNull()
   })
 
-  it('[SECRET-3] is signed again at its next use if an old key has signed it', async () => {
+  it('is signed again at its next use if an old key has signed it', async () => {
     const start = await instances(url)
     const renewed = await start([NEW, OLD])((await start([OLD])()).cookie)
     expect(await start([NEW])(renewed.cookie!)).toEqual({ user: 'ada' })

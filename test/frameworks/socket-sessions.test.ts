@@ -35,19 +35,16 @@ const openSocket = async (response: object = {}, isVisitor = false, handshake: {
   return { request, held: request.session, clock, dropped, read: async () => (await sessions.get(stored.id))?.data }
 }
 
-it.each(['touch', 'save'])(
-  '[WEB-7] %s() on a socket keeps its session alive, however often it is called',
-  async (name) => {
-    const { held, clock, read } = await openSocket()
-    for (let count = 0; count < 60; count++) {
-      clock.advance(30_000)
-      await held[name]()
-      expect(await read()).toEqual({ cart: ['tea'] })
-    }
-  },
-)
+it.each(['touch', 'save'])('%s() on a socket keeps its session alive, however often it is called', async (name) => {
+  const { held, clock, read } = await openSocket()
+  for (let count = 0; count < 60; count++) {
+    clock.advance(30_000)
+    await held[name]()
+    expect(await read()).toEqual({ cart: ['tea'] })
+  }
+})
 
-it("[WEB-7] a visitor's session that is saved in Socket.IO's handshake gets its cookie", async () => {
+it("a visitor's session that is saved in Socket.IO's handshake gets its cookie", async () => {
   const headers = new Map<string, string>()
   const { held } = await openSocket({ setHeader: headers.set.bind(headers) }, true)
   await Object.assign(held, { seen: 1 }).save()
@@ -68,19 +65,16 @@ const saveByCallback = (held: AnyData) => new Promise((resolve) => held.save(res
 it.each([
   ['a long poll with a stub', LONG_POLL, () => ({})],
   ['an answered long poll', LONG_POLL, () => new ServerResponse({ method: 'GET' } as IncomingMessage).writeHead(200)],
-])(
-  '[WEB-43] the callback of save() gets an error for a login on %s, and the cart stays',
-  async (_, handshake, response) => {
-    const { held, dropped, read } = await openSocket(response(), false, handshake)
-    held.cart.push('milk')
-    expect(await saveByCallback(held)).toBeUndefined()
-    held.user = 'ada'
-    for (const _attempt of [1, 2]) expect(await saveByCallback(held)).toMatchObject({ code: 'SESSION_NOT_FOUND' })
-    expect([dropped, await read()]).toEqual([['late'], { cart: ['tea', 'milk'] }])
-  },
-)
+])('the callback of save() gets an error for a login on %s, and the cart stays', async (_, handshake, response) => {
+  const { held, dropped, read } = await openSocket(response(), false, handshake)
+  held.cart.push('milk')
+  expect(await saveByCallback(held)).toBeUndefined()
+  held.user = 'ada'
+  for (const _attempt of [1, 2]) expect(await saveByCallback(held)).toMatchObject({ code: 'SESSION_NOT_FOUND' })
+  expect([dropped, await read()]).toEqual([['late'], { cart: ['tea', 'milk'] }])
+})
 
-it('[WEB-43] after a dropped login, the callback of save() confirms no further dropped change', async () => {
+it('after a dropped login, the callback of save() confirms no further dropped change', async () => {
   const { held } = await openSocket({}, false, LONG_POLL)
   await saveByCallback(Object.assign(held, { user: 'ada' }))
   delete held.user
@@ -89,7 +83,7 @@ it('[WEB-43] after a dropped login, the callback of save() confirms no further d
 })
 
 it.each([false, true])(
-  '[WEB-43] a login on a WebSocket is reported, but does not fail (regenerate: %s)',
+  'a login on a WebSocket is reported, but does not fail (regenerate: %s)',
   async (regenerates) => {
     const { request, dropped } = await openSocket()
     if (regenerates) await request.session.regenerate()
@@ -106,7 +100,7 @@ it.each([
   { upgrade: 'WebSocket', isAccepted: false, code: undefined },
   { upgrade: 'a-protocol-of-the-app', isAccepted: true, code: undefined },
 ])(
-  '[WEB-43] a late login fails over HTTP, even if the client has offered an upgrade ($upgrade)',
+  'a late login fails over HTTP, even if the client has offered an upgrade ($upgrade)',
   async ({ upgrade, isAccepted, code }) => {
     const response = new ServerResponse({ method: 'GET' } as IncomingMessage)
     const handshake = { headers: { upgrade }, upgrade: isAccepted }
@@ -118,7 +112,7 @@ it.each([
   },
 )
 
-it("[WEB-43] a long poll stores a login after regenerate(), such as Passport's", async () => {
+it("a long poll stores a login after regenerate(), such as Passport's", async () => {
   const { request, dropped } = await openSocket({}, false, LONG_POLL)
   await request.session.regenerate()
   expect(await saveByCallback(Object.assign(request.session, { user: 'ada' }))).toBeUndefined()
@@ -126,7 +120,7 @@ it("[WEB-43] a long poll stores a login after regenerate(), such as Passport's",
   expect([request.session.user, dropped]).toEqual(['ada', []])
 })
 
-it('[WEB-12] without `subject`, a long poll stores the session that it has regenerated', async () => {
+it('without `subject`, a long poll stores the session that it has regenerated', async () => {
   await using regions = await openRegions(['eu'])
   const headers = { cookie: `__Host-sid=${(await regions.eu.create({})).id}` }
   const request: AnyData = { ...LONG_POLL, method: 'GET', headers }
@@ -159,7 +153,7 @@ const sharedHandshake = async () => {
   return { join, get }
 }
 
-it('[WEB-12] all calls of the middleware on one handshake get the same session, from one read', async () => {
+it('all calls of the middleware on one handshake get the same session, from one read', async () => {
   const { join, get } = await sharedHandshake()
   const [first, ...others] = [...(await Promise.all([join(), join()])), await join()]
   expect(first.user).toBe('ada')
@@ -167,7 +161,7 @@ it('[WEB-12] all calls of the middleware on one handshake get the same session, 
   expect(get).toHaveBeenCalledOnce()
 })
 
-it('[WEB-12] a failed read of a handshake fails the calls that wait for it, and a later call reads again', async () => {
+it('a failed read of a handshake fails the calls that wait for it, and a later call reads again', async () => {
   const { join, get } = await sharedHandshake()
   const failure = new SojournError('STORE_FAILED', 'the disk has failed')
   get.mockRejectedValueOnce(failure)

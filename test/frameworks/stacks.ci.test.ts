@@ -55,7 +55,7 @@ const referenceOn = (store: MemoryStore): Middleware => {
 const CASES = Object.entries(HOSTS).flatMap(([name, host]) => host.protocols.map((each) => [name, each, host] as const))
 
 it.each(CASES)(
-  '[WEB-12] %s over %s behaves like express-session in random middleware stacks',
+  '%s over %s behaves like express-session in random middleware stacks',
   { timeout: 0 },
   async (_, protocol, host) => {
     const clock = stillClock()

@@ -69,13 +69,13 @@ describe.each(Object.entries(MOUNTS))('a step-up that copies the session, in %s'
     return { url, laptop, visit, logOutAround, levels }
   }
 
-  it.each(['endOldest', 'refuse'] as const)('[SUBJ-3] keeps both devices at a limit with %s', async (atLimit) => {
+  it.each(['endOldest', 'refuse'] as const)('keeps both devices at a limit with %s', async (atLimit) => {
     const { laptop, visit, levels } = await twoDevices({ maxPerSubject: 2, atLimit })
     for (const path of ['/as/gold', '/as/platinum', '/as/again?anew', '/as/diamond']) await visit(laptop, path)
     expect(await levels()).toEqual(['phone', 'diamond'])
   })
 
-  describe.each(Object.keys(LOGOUTS) as Logout[])('[WEB-32] and a logout by %s that has read the session', (how) => {
+  describe.each(Object.keys(LOGOUTS) as Logout[])('and a logout by %s that has read the session', (how) => {
     it.each([
       { before: [], meanwhile: ['gold'] },
       { before: ['gold'], meanwhile: ['platinum', 'diamond'] },
@@ -89,7 +89,7 @@ describe.each(Object.entries(MOUNTS))('a step-up that copies the session, in %s'
     })
   })
 
-  it('[WEB-32] a logout does not end a later login after regenerate', async () => {
+  it('a logout does not end a later login after regenerate', async () => {
     const { laptop, visit, logOutAround, levels } = await twoDevices()
     await logOutAround('destroy', () => visit(laptop, '/as/again?anew'))
     expect(await levels()).toEqual(['phone', 'again'])

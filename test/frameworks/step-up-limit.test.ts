@@ -10,7 +10,7 @@ import { Opened } from '#support/regions/serve.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-it('[WEB-48] a step-up stays logged in if its new session displaces the previous one', async () => {
+it('a step-up stays logged in if its new session displaces the previous one', async () => {
   const region = { subjectKey: 'names the users of a step-up test', session: { maxPerSubject: 1 } }
   const { replica } = await opened.serve({ region })
   const listener = await listenForClients({ replica, tokens: ANYBODY, listen: { port: 0 } })

@@ -20,7 +20,7 @@ const MOUNTS = {
 /** The moment at which a test acts: it gets the call that creates the step-up's session, and must make it. */
 type Gap = (create: () => Promise<unknown>) => Promise<unknown>
 
-describe.each(Object.entries(MOUNTS))('[WEB-48] a step-up that copies the session, in %s', (_name, mount) => {
+describe.each(Object.entries(MOUNTS))('a step-up that copies the session, in %s', (_name, mount) => {
   /** Logs in, and returns a function that makes the step-up. */
   const loggedIn = async (maxPerSubject?: number) => {
     const { sessions } = await regionOfTest(maxPerSubject ? { session: { maxPerSubject } } : {})
@@ -61,7 +61,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-48] a step-up that copies the sessio
   const LOGGED_OUT = { status: 200, cookies: 0, acr: undefined, devices: [], drops: ['ended'] }
 
   describe.each([undefined, 1])('with maxPerSubject %s', (maxPerSubject) => {
-    it.each(['end', 'endHandle', 'endSubject'] as const)('[WEB-47] does not undo an answered %s', async (call) => {
+    it.each(['end', 'endHandle', 'endSubject'] as const)('does not undo an answered %s', async (call) => {
       const { sessions, id, handle, stepUp } = await loggedIn(maxPerSubject)
       const logOut = {
         end: () => sessions.end(id),
@@ -85,7 +85,7 @@ describe.each(Object.entries(MOUNTS))('[WEB-48] a step-up that copies the sessio
   })
 })
 
-it('[WEB-46] a step-up gets an id of its own, although the login before it is still being saved', async () => {
+it('a step-up gets an id of its own, although the login before it is still being saved', async () => {
   const { sessions } = await regionOfTest()
   const handle = sessionHandler(
     { sessions, subject: (data) => data.user, auth: (data) => data.claims },

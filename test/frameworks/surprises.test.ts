@@ -20,7 +20,7 @@ const open = async (options: object = {}) => {
   return sessions
 }
 
-describe('[DATA-5] the size of a session', () => {
+describe('the size of a session', () => {
   it('is at most 512 kB, with one warning from 64 kB on', async () => {
     const sessions = await open()
     const { id } = await sessions.create({ answers: 'x'.repeat(65_000) })

@@ -52,7 +52,7 @@ const subscribe = () => {
   return events
 }
 
-describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (name, open) => {
+describe.each(Object.entries(OPENERS))('tracing of %s', (name, open) => {
   it('tracing publishes each call once, with only its operation and level', async () => {
     const sessions = await open()
     const events = subscribe()
@@ -103,7 +103,7 @@ describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (name, open) =
   })
 })
 
-it('[TRACE-1] tracing keeps a read synchronous, and a bound AsyncLocalStorage holds the trace message during a call', async () => {
+it('tracing keeps a read synchronous, and a bound AsyncLocalStorage holds the trace message during a call', async () => {
   const sessions = opened.add(await openReplica(options))
   const { id } = await sessions.create({})
   const store = new AsyncLocalStorage<AnyData>()

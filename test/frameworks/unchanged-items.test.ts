@@ -17,17 +17,14 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   ['a longer array', (cart) => Object.assign(cart[1]!.tags, { length: 2 }), 3],
   ['an equal object in the place of another', (cart) => Object.assign(cart[1]!, { options: { size: 'M' } }), 4],
   ['a hidden toJSON', (cart) => Object.defineProperty(cart[1]!, 'toJSON', { value: () => 1 }), 3],
-])(
-  '[LIST-11] a snapshot of an array copies only the changed items and shares the others, after %s',
-  (_, change, count) => {
-    const session = { cart: [0, 1, 2, 3].map(line) }
-    const base = snapshotOf(session)
-    change(session.cart)
-    const cart = snapshotOf(session, undefined, base).data.cart as Line[]
-    expect(cart).toEqual(JSON.parse(JSON.stringify(session.cart)))
-    expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
-  },
-)
+])('a snapshot of an array copies only the changed items and shares the others, after %s', (_, change, count) => {
+  const session = { cart: [0, 1, 2, 3].map(line) }
+  const base = snapshotOf(session)
+  change(session.cart)
+  const cart = snapshotOf(session, undefined, base).data.cart as Line[]
+  expect(cart).toEqual(JSON.parse(JSON.stringify(session.cart)))
+  expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
+})
 
 test('[LIST-4] a second save of a session can change an array item that the first save wrote as part of the whole array', async () => {
   const regions = await openRegions(['eu'])

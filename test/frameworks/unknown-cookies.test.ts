@@ -33,7 +33,7 @@ const apart = async (framework: Framework) => {
 }
 
 it.each(FRAMEWORKS)(
-  '[ROOM-3] beyond the limit, %s logs users in, and reports each logout that is not stored',
+  'beyond the limit, %s logs users in, and reports each logout that is not stored',
   async (_, framework) => {
     const { drops, us, userOfEu } = await apart(framework)
     for (let count = 0; count < 3; count++) {
@@ -45,7 +45,7 @@ it.each(FRAMEWORKS)(
   },
 )
 
-it('[ROOM-3] [CATCH-12] a logout of koa-session stores nothing without a cookie, and ends an unknown one or fails', async () => {
+it('a logout of koa-session stores nothing without a cookie, and ends an unknown one or fails', async () => {
   const { regions, eu, us, userOfEu } = await apart(underKoa())
   for (const path of ['/logout', '/login']) await new Browser().json('GET', us + path)
   expect(regions.us.status().tombstones).toBe(0)

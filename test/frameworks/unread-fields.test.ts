@@ -55,7 +55,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     ['is changed through a copy of the session', (session) => ({ ...session }).cart.pop()],
     ['is redefined', (session) => Object.defineProperty(session, 'cart', { value: [1] })],
     ['is a date that is changed in place', (session) => session.seenAt.setTime(9)],
-  ])('[MEMORY-5] a field that %s is saved as with a plain object', async (_, change) => {
+  ])('a field that %s is saved as with a plain object', async (_, change) => {
     const [request, expected] = [await browser(), stored()]
     change(expected)
     await request(change)
@@ -68,7 +68,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request((session) => ({ ...session }))).toEqual({})
   })
 
-  it('[MEMORY-5] a clone that has copied the getters shares no value with the session', async () => {
+  it('a clone that has copied the getters shares no value with the session', async () => {
     const request = await browser()
     await request((session) => {
       const clone = withDescriptorsOf(session)
@@ -78,7 +78,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     })
   })
 
-  it('[MEMORY-5] reading a clone from before a reload changes nothing in the session', async () => {
+  it('reading a clone from before a reload changes nothing in the session', async () => {
     const request = await browser()
     await request(async (session, visit) => {
       const clone = withDescriptorsOf(session)
@@ -89,19 +89,19 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request(({ cart }) => cart)).toEqual([])
   })
 
-  it('[WEB-13] a session that takes no new fields keeps its data in a reload', async () => {
+  it('a session that takes no new fields keeps its data in a reload', async () => {
     const request = await browser()
     await request((session, visit) => Object.preventExtensions(session) && visit.reload())
     expect(await request((session) => ({ ...session }))).toEqual(stored())
   })
 
-  it('[MEMORY-5] a getter that was copied without its session names the remedy', async () => {
+  it('a getter that was copied without its session names the remedy', async () => {
     const request = await browser()
     const getter = await request((session) => Object.getOwnPropertyDescriptor(session, 'cart'))
     expect(() => (Object.defineProperty({}, 'cart', getter!) as AnyData).cart).toThrow('{ ...session }')
   })
 
-  it('[MEMORY-5] a date that a request changes without saving reaches no other request', async () => {
+  it('a date that a request changes without saving reaches no other request', async () => {
     const request = await browser()
     await request(async ({ seenAt }) => {
       seenAt.setTime(9)
@@ -109,7 +109,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     })
   })
 
-  it.each([1, 2, 3])('[LIST-3] an array that is first read after %i saves still merges', async (saves) => {
+  it.each([1, 2, 3])('an array that is first read after %i saves still merges', async (saves) => {
     const request = await browser(['/cart'])
     await request(async (session) => {
       for (let save = 0; save < saves; save++) await Object.assign(session, { views: save + 2 }).save()
@@ -119,7 +119,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request(({ cart }) => cart.map(({ sku }: AnyData) => sku))).toEqual(['tea', 'pot', 'cup'])
   })
 
-  it('[MEMORY-5] console.log and structuredClone show the values', async () => {
+  it('console.log and structuredClone show the values', async () => {
     const request = await browser()
     expect(await request((session) => inspect(session))).toBe(inspect(stored()))
     expect(await request((session) => structuredClone(session))).toEqual(stored())

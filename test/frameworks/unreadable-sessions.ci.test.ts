@@ -87,7 +87,7 @@ describe.each([
   ['express-session', expressSession],
   ['syncWith', withSync],
   ...FRAMEWORKS,
-] as const)('[ROT-1] %s without peers', (_, framework) => {
+] as const)('%s without peers', (_, framework) => {
   it.each(['/user', '/browse', '/logout'])('serves %s as to a guest, who can then log in', async (path) => {
     const { regions, visit } = await afterDamage(framework)
     expect((await visit(path)) ?? {}).toEqual({})
@@ -100,7 +100,7 @@ describe.each([
 describe.each([
   ['the middleware', middleware],
   ['express-session', expressSession],
-] as const)('[ROT-1] %s with a peer', (_, framework) => {
+] as const)('%s with a peer', (_, framework) => {
   it('keeps the cookie until the peer is back and repairs the session', async () => {
     const { browser, url, visit, startPeer } = await afterDamage(framework, ['eu', 'us'])
     expect((await browser.request('GET', `${url}/browse`)).status).toBe(500)

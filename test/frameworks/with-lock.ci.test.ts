@@ -49,7 +49,7 @@ const expectOneRefresh = async (
   await released(region)
 }
 
-describe('[TURN-8] token refresh with withLock', () => {
+describe('token refresh with withLock', () => {
   const lockable = Object.entries(ADAPTERS).filter(([, { seesOnlyCookie }]) => !seesOnlyCookie)
   describe.each([false, true])('with lock: %s', (lock) => {
     it.each(lockable)('parallel requests that use withLock refresh a token only once under %s', async (_, adapter) => {
@@ -123,7 +123,7 @@ const MOUNTS = {
 
 const called = (session: AnyData, name: string) => new Promise((resolve) => session[name](resolve))
 
-describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) => {
+describe.each(Object.entries(MOUNTS))('withLock with %s', (_, mount) => {
   /** A browser with a session. `/slow` runs the handler of the test, which may wait at `stop`. */
   const browsing = async (slow: (req: AnyData, stop: () => Promise<void>, res: AnyData) => unknown, options = {}) => {
     const { sessions } = await regionOfTest()
@@ -152,7 +152,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     return { sessions, browser, get, url: server.url, stopped: stop.arrived, go: stop.go }
   }
 
-  it("[TURN-14] [TURN-16] withLock keeps the request's earlier changes, and its references to fields that no other request changed", async () => {
+  it("withLock keeps the request's earlier changes, and its references to fields that no other request changed", async () => {
     const { get, stopped, go } = await browsing(async (req, stop) => {
       const { cart } = req.session
       cart.push('honey')
@@ -203,7 +203,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/slow')).toEqual(['a fault of the app', 'two'])
   })
 
-  it('[TURN-12] withLock does not run the function after a logout', async () => {
+  it('withLock does not run the function after a logout', async () => {
     let runs = 0
     const { get, stopped, go } = await browsing((req, stop) => stop().then(() => withLock(req.session, () => runs++)))
     const answer = get('/slow')
@@ -213,7 +213,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect([await answer, runs]).toEqual([[404, 'SESSION_NOT_FOUND'], 0])
   })
 
-  it('[TURN-12] withLock fails if a logout during the function drops its changes', async () => {
+  it('withLock fails if a logout during the function drops its changes', async () => {
     const { get, stopped, go } = await browsing((req, stop) =>
       withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'two' }))),
     )
@@ -224,7 +224,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await answer).toEqual([404, 'SESSION_NOT_FOUND'])
   })
 
-  it("[TURN-15] withLock waits no longer than the lock's timeout", async () => {
+  it("withLock waits no longer than the lock's timeout", async () => {
     const { get, stopped, go } = await browsing((req, stop) => withLock(req.session, stop), { timeout: 300 })
     const answer = get('/slow')
     await stopped
@@ -247,24 +247,21 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     ['step', {}, true],
     ['note', {}, false],
     ['note', { atomic: [''] }, true],
-  ])(
-    '[TURN-13] after a lost lock and a write of %s with %j, withLock is refused: %s',
-    async (field, declared, isRefused) => {
-      const { sessions, url, browser, get, stopped, go } = await browsing(
-        (req, stop) => withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'late' }))),
-        { declared },
-      )
-      const answer = browser.request('GET', `${url}/slow`).then((response) => response.text())
-      await stopped
-      await loseLock(sessions)
-      await get(`/locked?${field}=two`)
-      go()
-      expect((await answer).includes('LOCK_LOST')).toBe(isRefused)
-      expect(await get('/')).toMatchObject({ step: isRefused ? 'one' : 'late', [field]: 'two' })
-    },
-  )
+  ])('after a lost lock and a write of %s with %j, withLock is refused: %s', async (field, declared, isRefused) => {
+    const { sessions, url, browser, get, stopped, go } = await browsing(
+      (req, stop) => withLock(req.session, () => stop().then(() => Object.assign(req.session, { step: 'late' }))),
+      { declared },
+    )
+    const answer = browser.request('GET', `${url}/slow`).then((response) => response.text())
+    await stopped
+    await loseLock(sessions)
+    await get(`/locked?${field}=two`)
+    go()
+    expect((await answer).includes('LOCK_LOST')).toBe(isRefused)
+    expect(await get('/')).toMatchObject({ step: isRefused ? 'one' : 'late', [field]: 'two' })
+  })
 
-  it.each([false, true])('[TURN-13] withLock begins afresh after LOCK_LOST, with lock: %s', async (isLocked) => {
+  it.each([false, true])('withLock begins afresh after LOCK_LOST, with lock: %s', async (isLocked) => {
     const attempt = (req: AnyData, wait?: () => Promise<void>) =>
       withLock(req.session, async () => {
         req.session.step += '+'
@@ -301,7 +298,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'two', note: 'kept' })
   })
 
-  it('[TURN-14] withLock keeps the edits that its request makes while it waits, and merges them before its function', async () => {
+  it('withLock keeps the edits that its request makes while it waits, and merges them before its function', async () => {
     const seen: string[] = []
     const { get, stopped, go } = await browsing(
       async (req, stop) => {
@@ -322,7 +319,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(seen).toContain('pot')
   })
 
-  it('[TURN-14] withLock saves nothing before it has reloaded, so an atomic session gets no old value back', async () => {
+  it('withLock saves nothing before it has reloaded, so an atomic session gets no old value back', async () => {
     const { get, stopped, go } = await browsing(
       async (req, stop, res) => {
         req.session.page = 'orders'
@@ -339,7 +336,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'two', page: 'orders' })
   })
 
-  it('[TURN-15] withLock fails with LOCK_TIMEOUT if it waits for an earlier call that waits for it', async () => {
+  it('withLock fails with LOCK_TIMEOUT if it waits for an earlier call that waits for it', async () => {
     const { get } = await browsing(
       (req) => {
         const first = withLock(req.session, () => second)
@@ -351,7 +348,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/slow')).toEqual([503, 'LOCK_TIMEOUT'])
   })
 
-  it('[TURN-12] a request whose withLock finds the session ended does not send its cookie again', async () => {
+  it('a request whose withLock finds the session ended does not send its cookie again', async () => {
     const { url, browser, get, stopped, go } = await browsing((req, stop) =>
       stop().then(() => withLock(req.session, () => {})),
     )
@@ -372,7 +369,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
   describe.each([false, true])('withLock in a request with lock: %s', (isLocked) => {
     const options = { when: (req: AnyData) => isLocked && req.path === '/slow' }
 
-    it('[TURN-11] withLock runs parallel calls of one request in order, and nested calls at once', async () => {
+    it('withLock runs parallel calls of one request in order, and nested calls at once', async () => {
       const { get } = await browsing((req) => {
         const append = async (letter: string) => {
           const { step } = req.session
@@ -386,7 +383,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       expect(await get('/')).toMatchObject({ step: 'oneabcd' })
     })
 
-    it('[TURN-11] withLock keeps the lock even if its function calls `save()` and sends the response', async () => {
+    it('withLock keeps the lock even if its function calls `save()` and sends the response', async () => {
       const { sessions, get, stopped, go } = await browsing(
         (req, stop, res) =>
           withLock(req.session, async () => {
@@ -407,7 +404,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
       await released(sessions)
     })
 
-    it('[TURN-11] the session stays locked after withLock only if the whole request holds the lock', async () => {
+    it('the session stays locked after withLock only if the whole request holds the lock', async () => {
       const { sessions, get, stopped, go } = await browsing(
         (req, stop) => withLock(req.session, () => {}).then(stop),
         options,
@@ -437,7 +434,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
 })
 
 it.each([undefined, null, 'an id', {}])(
-  "[TURN-8] withLock refuses an argument that is not a request's session: %j",
+  "withLock refuses an argument that is not a request's session: %j",
   async (given) => {
     await expect(withLock(given as object, () => {})).rejects.toThrow(/takes the session of a request/)
   },

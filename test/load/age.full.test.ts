@@ -7,7 +7,7 @@ import { outputOf } from '#support/processes/child-output.js'
 import { ROOT } from '#support/sources.js'
 import { growthIn } from '../nemesis/src/soak/work/figures.js'
 
-describe('[AGE-3] a server that ages by work', () => {
+describe('a server that ages by work', () => {
   test.skipIf(process.platform !== 'linux')('levels off within 800 tables and 80 reconnections', async () => {
     const args = [join(ROOT, 'test/nemesis/dist/main.js'), 'soak', '--tables', '800']
     const child = spawn(process.execPath, args, { env: { ...BARE_ENV, TMPDIR: '/dev/shm' } })

@@ -13,7 +13,7 @@ test.each<[string, Change]>([
   ['reversed', ({ cart }) => cart.reverse()],
   ['edited in every element', ({ cart }) => cart.map((line: Draft) => line.quantity++)],
   ['copied in reverse', (draft) => Object.assign(draft, { cart: structuredClone(draft.cart).reverse() })],
-])('[LIST-11] CPU time grows linearly with the length of an array that is %s', (_, change) => {
+])('CPU time grows linearly with the length of an array that is %s', (_, change) => {
   /** The CPU time for 4,000 elements, in arrays of this length. */
   const cpuMsOf = (length: number): number => {
     let totalMs = 0
@@ -33,7 +33,7 @@ test.each<[string, Change]>([
 })
 
 describe('a view that is read from the bytes', () => {
-  test('[NET-7] fails quickly and with a code, or gives data, for any damage to the bytes', () => {
+  test('fails quickly and with a code, or gives data, for any damage to the bytes', () => {
     const damages = fc.array(fc.tuple(fc.nat(), fc.constantFrom(0, 1, 2, 8, 9, 0x7f, 0x80, 0xff), fc.nat(9)), {
       minLength: 1,
       maxLength: 3,
@@ -55,7 +55,7 @@ describe('a view that is read from the bytes', () => {
 })
 
 describe('simulated runs', () => {
-  test('[SIM-5] the simulator runs three regions at least 100 times faster than real time', async () => {
+  test('the simulator runs three regions at least 100 times faster than real time', async () => {
     const plan = Array.from({ length: 100 }, (_, seed) => planOf(seed + 1)).find(({ regions }) => regions.length === 3)
     const before = cpuMs()
     const { totals } = await runPlan(plan!)

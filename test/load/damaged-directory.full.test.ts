@@ -98,7 +98,7 @@ const allowedRefusal = (situation: Situation, path: string): RegExp | string | u
   return file === 'shards' && damage !== 'deleted' ? `${path} does not contain` : undefined
 }
 
-it.each(cases)('[ROT-3] [ROT-4] [ROT-5] damage is never silent, and a peer heals it: %j', async (situation) => {
+it.each(cases)('damage is never silent, and a peer heals it: %j', async (situation) => {
   const { file, damage, stop, hasPeer, seed } = situation
   const { root, sessions } = await copyHistory(situation)
   const random = seeded(seed)

@@ -32,7 +32,7 @@ const fill = async (count: number, data: () => object) => {
 
 describe('the budget of memory', () => {
   it.each(Object.entries(SESSIONS))(
-    '[MEMORY-3] the status shows what a region holds, which is within its budget: sessions of %s',
+    'the status shows what a region holds, which is within its budget: sessions of %s',
     async (_, [count, data]) => {
       // The first region pays for the compiled code.
       await fill(500, data)

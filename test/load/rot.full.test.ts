@@ -12,7 +12,7 @@ import { compareUntil, flipIn, journalAt, make, rowsAt } from '#support/stores/r
 import { until } from '#support/until.js'
 
 describe('bit flips on disk', () => {
-  test("[ROT-3] a closed store has no rows in LevelDB's log, where one flipped bit would drop them all", async () => {
+  test("a closed store has no rows in LevelDB's log, where one flipped bit would drop them all", async () => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-rot-'))
     onTestFinished(() => rm(location, { recursive: true }))
     const replica = await openReplica({ region: 'a', location })
@@ -29,7 +29,7 @@ describe('bit flips on disk', () => {
   }
 
   test.each(Object.entries(parts))(
-    `[ROT-3] after bit flips in the %s, a region opens or reports the damage, and recovers from its peer (${TRIALS} trials)`,
+    `after bit flips in the %s, a region opens or reports the damage, and recovers from its peer (${TRIALS} trials)`,
     async (part, { directory, files }) => {
       const random = seeded(20_261_123)
       const location = await mkdtemp(join(tmpdir(), 'sojourn-rot-'))

@@ -7,7 +7,7 @@ import { until } from '#support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-it('[EDGE-3] a server closes a request whose body takes too long to arrive', async () => {
+it('a server closes a request whose body takes too long to arrive', async () => {
   const { listener } = await opened.serve()
   const headers = { authorization: 'Bearer anybody', 'content-length': 100 }
   const slow = openRequest({

@@ -105,7 +105,7 @@ const bytesIn = async (directory: string): Promise<number> => {
 }
 
 test(
-  `[STORE-5] every record keeps its last acknowledged state through ${WRITES} writes during backups, listings and catch-ups`,
+  `every record keeps its last acknowledged state through ${WRITES} writes during backups, listings and catch-ups`,
   async () => {
     await using regions = await openRegions(['a', 'b'], {
       disk: true,

@@ -69,7 +69,7 @@ describe('worst-case documents', () => {
     ['maps of one field that all differ', different],
     ['a map of many fields beside many maps', broad],
     ['two maps at each of many levels', deep],
-  ])('[HOST-9] reads, edits and merges stay fast for a document with %s', (_, make) => {
+  ])('reads, edits and merges stay fast for a document with %s', (_, make) => {
     const fold = make()
     const before = cpuMs()
     const view = materialize(fold)
@@ -89,7 +89,7 @@ describe('worst-case documents', () => {
   })
 
   // A separate search for each overwritten value would take many seconds.
-  test('[HOST-9] a change that refers to many of the 100,000 concurrent values of one field is applied quickly', () => {
+  test('a change that refers to many of the 100,000 concurrent values of one field is applied quickly', () => {
     const fold = received({ n: upTo(100_000).map((at) => scalar(at + 1, 1)) })
     const preds = upTo(16_000).map((at) => ({ counter: 80_001 + at, actor: A }))
     const change = { actor: B, seq: 1, startOp: MANY + 1, deps: [] }

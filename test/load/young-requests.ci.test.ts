@@ -67,7 +67,7 @@ describe.each([
   ['Hono', 'the owner'],
   ['Koa', 'the owner'],
 ] as const)('a request of %s in %s', (app, place) => {
-  it.each(Object.entries(HANDLERS))('[MEMORY-6] that %s stays out of the old generation', async (_, handle) => {
+  it.each(Object.entries(HANDLERS))('that %s stays out of the old generation', async (_, handle) => {
     const { replica, url } = await opened.serve()
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
     const { id } = await sessions.create({ views: 0, cart: Array.from({ length: LINES }, (_, n) => line(n)) })

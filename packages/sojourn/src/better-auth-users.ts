@@ -1,6 +1,6 @@
 /**
  * Applies a change of a user, such as a new role, to sessions that had not yet reached the region in which the change
- * was made (KV-8).
+ * was made.
  *
  * Better Auth copies the user's row into each session, and after a change it rewrites only the sessions that it finds.
  * So we also store a changed row under a separate key, and a read prefers that row to an older copy in the session. The

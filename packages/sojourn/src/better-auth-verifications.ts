@@ -1,5 +1,5 @@
 /**
- * Stores Better Auth's verifications, so that a used code stays used (KV-9).
+ * Stores Better Auth's verifications, so that a used code stays used.
  *
  * Better Auth takes a code to check it, and writes it back after a wrong attempt. That copy would survive a concurrent
  * use in another region. So each code has a counter of uses: taking it adds 1, and writing it back subtracts 1.

@@ -7,7 +7,7 @@ import { withStage } from './stage.js'
 
 const FAULTS = { crash: 2, 'power cut': 2 }
 
-test('[CONV-6] [KEEP-2] recovery alone restores every write after a crash or a power cut during a checkpoint', () =>
+test('[KEEP-2] recovery alone restores every write after a crash or a power cut during a checkpoint', () =>
   fc.assert(
     fc.asyncProperty(scenarios({ partitioned: FAULTS, healing: FAULTS }, [['eu']]), (scenario) =>
       withStage(scenario, { fsync: 'always' }, async (stage) => {

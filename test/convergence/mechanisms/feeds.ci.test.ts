@@ -40,7 +40,7 @@ const SPACED_RELAY: Scenario = {
   ],
 }
 
-test('[CONV-6] [CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
+test('[CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
   fc.assert(
     // With one segment in flight, the next one combines many commits.
     fc.asyncProperty(
@@ -62,7 +62,7 @@ const JOURNAL_FAULTS = {
   healing: { checkpoint: 2, restart: 1, 'reset a link': 2 },
 }
 
-test('[CONV-6] [CATCH-2] the journal alone brings every write to every region, also after checkpoints, restarts and crashes', () =>
+test('the journal alone brings every write to every region, also after checkpoints, restarts and crashes', () =>
   fc.assert(
     // Memory holds no commit, or only the last few.
     fc.asyncProperty(scenarios(JOURNAL_FAULTS), fc.constantFrom(1, 500), (scenario, maxRecentBytes) =>
@@ -82,7 +82,7 @@ const SCAN_FAULTS = { healing: { checkpoint: 1, restart: 1, crash: 1 } }
 /** For each segment of the scans in turn, true if the link is reset after it. */
 const resets = fc.noShrink(fc.noBias(fc.array(fc.boolean(), { minLength: 12, maxLength: 12 })))
 
-test('[CONV-6] [CATCH-1] [CATCH-9] scans alone bring the writes of a partition, and fill an empty region, even if they are interrupted', () =>
+test('scans alone bring the writes of a partition, and fill an empty region, even if they are interrupted', () =>
   fc.assert(
     fc.asyncProperty(scenarios(SCAN_FAULTS), resets, (scenario, resets) =>
       withStage(scenario, { limits: SCAN_LIMITS }, async (stage) => {
@@ -111,7 +111,7 @@ test('[CONV-6] [CATCH-1] [CATCH-9] scans alone bring the writes of a partition, 
     { numRuns: runs(60) },
   ))
 
-test('[CONV-6] a scan takes over from a journal that has a corrupt entry', () =>
+test('a scan takes over from a journal that has a corrupt entry', () =>
   fc.assert(
     fc.asyncProperty(scenarios({}, [['eu', 'us']]), (scenario) =>
       withStage(scenario, { limits: { maxRecentBytes: 1 } }, async (stage) => {
@@ -124,7 +124,7 @@ test('[CONV-6] a scan takes over from a journal that has a corrupt entry', () =>
     { numRuns: runs(20) },
   ))
 
-test('[CATCH-2] [CATCH-15] each write crosses an unbroken link once, from memory or from the journal', () =>
+test('each write crosses an unbroken link once, from memory or from the journal', () =>
   fc.assert(
     fc.asyncProperty(scenarios({}, [['eu', 'us']]), fc.constantFrom(1, 500, 1e6), (scenario, maxRecentBytes) =>
       // Only eu dials, so that no second connection replaces the first.

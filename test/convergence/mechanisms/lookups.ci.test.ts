@@ -18,7 +18,7 @@ const sources = fc.constantFrom({}, { maxRecentBytes: 1 }, { maxRecentBytes: 1, 
 /** The time from the return of the link until the reads. The list of the backlog is on its way during the first ones. */
 const delaysMs = fc.noBias(fc.constantFrom(0, 10, 200, 500, 1_000))
 
-test('[CATCH-14] a read during a catch-up has every write and every logout that is still in the backlog', () =>
+test('a read during a catch-up has every write and every logout that is still in the backlog', () =>
   fc.assert(
     fc.asyncProperty(scenarios({}, [['eu', 'us']]), sources, delaysMs, (scenario, source, delayMs) => {
       const limits = { ...source, maxUnackedBytes: 2_048, targetFrameBytes: 1_024, checkpointRows: CROWD }

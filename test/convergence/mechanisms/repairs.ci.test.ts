@@ -6,7 +6,7 @@ import { runs } from '#support/runs.js'
 import { scenarios } from './scenarios.js'
 import { type Stage, withStage } from './stage.js'
 
-test('[CONV-6] [QUO-4] read repair alone brings every write and every logout to the regions that a read asks', () =>
+test('read repair alone brings every write and every logout to the regions that a read asks', () =>
   fc.assert(
     fc.asyncProperty(scenarios(), (scenario) =>
       withStage({ ...scenario, thirdLink: 'stays down' }, {}, async (stage) => {
@@ -52,7 +52,7 @@ const runAntiEntropy = async ({ filter, regions }: Stage): Promise<Set<string>> 
   return sent
 }
 
-test('[CONV-6] [ROT-2] anti-entropy alone brings every write and every logout to every region', () =>
+test('anti-entropy alone brings every write and every logout to every region', () =>
   fc.assert(
     fc.asyncProperty(scenarios(), (scenario) =>
       withStage(scenario, {}, async (stage) => {
@@ -68,7 +68,7 @@ test('[CONV-6] [ROT-2] anti-entropy alone brings every write and every logout to
 /** Above 8,192 records, a comparison splits its ranges before it lists their records. */
 const MANY = 8_200
 
-test('[CONV-6] [ROT-2] anti-entropy finds the differences among thousands of sessions, and sends no other session', () =>
+test('anti-entropy finds the differences among thousands of sessions, and sends no other session', () =>
   fc.assert(
     fc.asyncProperty(fc.noShrink(scenarios({}, [['eu', 'us']])), (scenario) =>
       withStage(

@@ -53,7 +53,7 @@ export class ShopSession {
       await this.#editCart(region, (cart) => this.#removed.push(...cart.splice(cart.indexOf(items[0]!), 1)))
   }
 
-  /** [LIST-9] A write on current data stores exactly its data. */
+  /** A write on current data stores exactly its data. */
   async #editCart(region: Replica, edit: (cart: Item[]) => void): Promise<void> {
     let meant: Item[] = []
     const { data } = await region.update<Shop>(this.id, ({ cart }) => {

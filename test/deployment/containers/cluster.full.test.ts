@@ -72,7 +72,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
     )
 
   it(
-    '[CLUSTER-1] a disconnected region keeps serving, and all regions agree after it reconnects',
+    'a disconnected region keeps serving, and all regions agree after it reconnects',
     async () => {
       await workThrough(['eu', 'ap'], 'local', async (workload) => {
         await cluster.disconnect('ap')
@@ -88,7 +88,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] majority writes continue while a region is paused, and reach it when it resumes',
+    'majority writes continue while a region is paused, and reach it when it resumes',
     async () => {
       await workThrough(['eu', 'us'], 'majority', async (workload) => {
         await cluster.docker('pause', 'server-ap')
@@ -108,7 +108,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] a region that is killed under load has every acknowledged write after its restart',
+    'a region that is killed under load has every acknowledged write after its restart',
     async () => {
       const workload = await workThrough(['eu', 'ap'], 'local', async (running) => {
         await cluster.kill('ap')
@@ -124,7 +124,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] a region whose volume is deleted under load is refilled by its peers, and no majority write is lost',
+    'a region whose volume is deleted under load is refilled by its peers, and no majority write is lost',
     async () => {
       await workThrough(['eu', 'ap'], 'majority', async (running) => {
         const before = (await cluster.status('ap')).replica.replica
@@ -137,7 +137,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-1] regions are upgraded to a newer image one at a time, under load',
+    'regions are upgraded to a newer image one at a time, under load',
     async () => {
       const image = await buildNewer('99.0.0')
       await workThrough(['eu', 'ap'], 'local', async (running) => {
@@ -152,7 +152,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-2] the shops of all regions share a session, and a shop fails over to the next region and back',
+    'the shops of all regions share a session, and a shop fails over to the next region and back',
     async () => {
       const [eu, us, ap] = (await Promise.all(REGIONS.map((region) => cluster.shop(region)))) as [
         string,
@@ -183,7 +183,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-3] clients, status and metrics all need a token',
+    'clients, status and metrics all need a token',
     async () => {
       const { url } = clients.eu.status()
       await expect(connect({ url: url!, token: 'not-a-token-of-this-cluster' })).rejects.toMatchObject({
@@ -208,7 +208,7 @@ describe.skipIf(without !== undefined)(`three regions in containers${without ? `
   )
 
   it(
-    '[CLUSTER-3] the image has no secrets, does not run as root, passes its health check, and stops cleanly',
+    'the image has no secrets, does not run as root, passes its health check, and stops cleanly',
     async () => {
       // An earlier test may have just restarted it.
       const server = await eventually(async () => {
@@ -247,7 +247,7 @@ describe.skipIf(without !== undefined)('one server in a container', () => {
   beforeAll(() => buildImages(), 10 * MINUTES)
 
   it(
-    '[CLUSTER-4] a server refuses writes while its disk is full, and accepts them once there is space',
+    'a server refuses writes while its disk is full, and accepts them once there is space',
     async () => {
       await using server = await runServer(24 * MEBIBYTE)
       const { client } = server

@@ -138,7 +138,7 @@ const createClone = async (compose: string) => {
   return { cwd, shell }
 }
 
-describe.skipIf(without !== undefined)('[CLUSTER-7] the guide to the cluster', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(without !== undefined)('the guide to the cluster', { timeout: TIMEOUT_MS }, () => {
   beforeAll(buildImages, TIMEOUT_MS)
 
   describe.each(['docker compose', 'docker-compose'])('with %s', async (compose) => {

@@ -127,7 +127,7 @@ describe.skipIf(without !== undefined)(
     }, MINUTES)
 
     it(
-      '[CLUSTER-5] users stay logged in while servers join, leave and are killed',
+      'users stay logged in while servers join, leave and are killed',
       async () => {
         const shops = [await shopOf('eu'), await shopOf('us')]
         for (const url of shops)

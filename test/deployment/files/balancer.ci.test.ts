@@ -87,7 +87,7 @@ const start = async (): Promise<void> => {
   )
 }
 
-describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: no nginx)'}`, () => {
+describe.skipIf(!isThere)(`the balancer${isThere ? '' : ' (skipped: no nginx)'}`, () => {
   const regionsOf = async (browser: Browser, url: string, times: number, method = 'GET') => {
     const regions = new Set<string>()
     for (let time = 0; time < times; time++) regions.add((await browser.json(method, url)).region)
@@ -121,7 +121,7 @@ describe.skipIf(!isThere)(`[DEPLOY-3] the balancer${isThere ? '' : ' (skipped: n
   })
 })
 
-describe("[DEPLOY-3] the balancer's configuration template", () => {
+describe("the balancer's configuration template", () => {
   it("the balancer's template uses exactly the variables that docker-compose.yml sets", () => {
     const { environment } = parse(readSource('docker-compose.yml').text, { merge: true }).services.balancer
     const names = new Set([...readSource(TEMPLATE).text.matchAll(/\$\{(\w+)\}/g)].map((match) => match[1]!))

@@ -88,7 +88,7 @@ describe('[DEPLOY-2] docker-compose.yml', () => {
     for (const name of ['balancer', 'prometheus', 'grafana']) expect(services[name]!.profiles).toHaveLength(1)
   })
 
-  it('[CLUSTER-7] each server publishes two ports on localhost, whose numbers are free ones unless .env sets them', () => {
+  it('each server publishes two ports on localhost, whose numbers are free ones unless .env sets them', () => {
     const servers = [...REGIONS.map((region) => services[`server-${region}`]!), fourthServer]
     const variables = readSource('deploy/compose-ports.env').text.match(/^\w+(?==)/gm)!
     expect(servers.flatMap(({ ports }) => ports)).toEqual(

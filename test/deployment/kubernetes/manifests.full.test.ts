@@ -118,7 +118,7 @@ const statusOfApp = (namespace: Namespace, flags = ''): Promise<string> => {
   return namespace.kubectl('exec', 'deploy/app', '--', 'sh', '-c', command)
 }
 
-describe.runIf(hasCluster)('[CLUSTER-6] the manifests on Kubernetes', { timeout: HOUR_MS }, () => {
+describe.runIf(hasCluster)('the manifests on Kubernetes', { timeout: HOUR_MS }, () => {
   beforeAll(async () => {
     secrets = mkdtempSync(join(tmpdir(), 'sojourn-kubernetes-'))
     writeFileSync(join(secrets, 'location'), 'postgres://postgres@postgres/postgres')

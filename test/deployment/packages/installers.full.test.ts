@@ -29,7 +29,7 @@ const emptyProject = async (): Promise<string> => {
   return project
 }
 
-describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
+describe.runIf(tools)('the tarball', INSTALLING, () => {
   let tarball: string
   beforeAll(async () => {
     tarball = await pack(place)
@@ -84,7 +84,7 @@ describe.runIf(tools)('[PACK-6] the tarball', INSTALLING, () => {
   })
 })
 
-describe.runIf(hasRegistry && existsSync(join(ROOT, '.git')))('[PACK-6] the last commit', INSTALLING, () => {
+describe.runIf(hasRegistry && existsSync(join(ROOT, '.git')))('the last commit', INSTALLING, () => {
   it("the README's app runs after the README's installation steps, and `npm ci` works in a clone of it", async () => {
     const clone = join(await mkdtemp(join(place, 'steps-')), 'clone')
     await output('git', ['clone', '--quiet', ROOT, clone])

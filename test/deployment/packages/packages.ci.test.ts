@@ -107,7 +107,7 @@ describe('the tarball', () => {
     expect(paths.filter((path) => /\.d\.c?ts$/.test(path)).sort()).toEqual([...reached].sort())
   })
 
-  it('[EDGE-10] the tarball has the OpenAPI description that a server serves', () => {
+  it('the tarball has the OpenAPI description that a server serves', () => {
     const { paths, components } = JSON.parse(packed('lib/openapi.json'))
     expect(describeHttpApi()).toEqual(expect.objectContaining({ paths, components }))
   })
@@ -259,26 +259,26 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(() => process.exit())
 }
 
 describe('the installed package', () => {
-  it("[PACK-4] the README's app runs as an ES module", () => countsViews(app, 'app.mjs'))
+  it("the README's app runs as an ES module", () => countsViews(app, 'app.mjs'))
 
-  it("[PACK-4] the README's app runs as CommonJS", () => countsViews(asCommonJs(app), 'app.cjs'))
+  it("the README's app runs as CommonJS", () => countsViews(asCommonJs(app), 'app.cjs'))
 
-  it("[PACK-4] the README's app runs in strict TypeScript, with nodenext", async () =>
+  it("the README's app runs in strict TypeScript, with nodenext", async () =>
     countsViews(await compile('app.mts', app, { module: 'nodenext' }), 'app.mjs'))
 
   if (registry)
-    it("[PACK-4] the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
+    it("the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
       countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
 
   if (registry)
-    it("[PACK-4] the README's app runs in strict TypeScript, with a bundler", async () => {
+    it("the README's app runs in strict TypeScript, with a bundler", async () => {
       const options = { module: 'esnext', moduleResolution: 'bundler' }
       await countsViews(await compile('app.ts', app, options), 'app.mjs')
     })
 
   if (registry)
     it(
-      `[PACK-4] the README's app compiles with TypeScript ${OLDEST_TYPESCRIPT}`,
+      `the README's app compiles with TypeScript ${OLDEST_TYPESCRIPT}`,
       async () => {
         const tsc = join(await installTool('typescript', OLDEST_TYPESCRIPT), 'bin', 'tsc')
         await compile('app.mts', app, { module: 'nodenext' }, tsc)
@@ -288,7 +288,7 @@ describe('the installed package', () => {
     )
 
   it.each(OTHER_NODES)(
-    "[PACK-4] the README's app runs on Node.js %s",
+    "the README's app runs on Node.js %s",
     async (major) => {
       const platform = process.platform === 'win32' ? 'win' : process.platform
       const node = join(await installTool(`node-${platform}-${process.arch}`, major), 'bin', 'node')
@@ -299,8 +299,7 @@ describe('the installed package', () => {
     INSTALLING_MS,
   )
 
-  it('[PACK-4] require and import return the same objects at every entry point', () =>
-    expectSameObjects(ENTRY_POINTS, modules))
+  it('require and import return the same objects at every entry point', () => expectSameObjects(ENTRY_POINTS, modules))
 
   it("[PACK-8] the README's imports load few files, and no library that only other features need", async () => {
     const code = `const inspector = new (require('node:inspector').Session)()
@@ -317,14 +316,14 @@ Promise.all([import('sojourn'), import('sojourn/express')]).then(() => inspector
     ).toEqual([])
   })
 
-  it('[PACK-4] a bundle of the client for edge runtimes imports no module of Node.js', async () => {
+  it('a bundle of the client for edge runtimes imports no module of Node.js', async () => {
     const input = join(project, 'edge.mjs')
     await writeFile(input, "export { connect } from 'sojourn/edge'")
     const { output } = await build({ input, write: false, treeshake: false, external: /^node:/ })
     expect(output[0]).toMatchObject({ imports: [], exports: ['connect'] })
   })
 
-  it('[PACK-4] webpack bundles an app that has not installed the drivers of brokers', async () => {
+  it('webpack bundles an app that has not installed the drivers of brokers', async () => {
     const code = `import { openRegion } from 'sojourn'
 openRegion({ region: 'eu', location: ':memory:' }).then(async (sessions) => console.log(await sessions.count()))`
     await writeFile(join(project, 'bundled.mjs'), code)
@@ -341,7 +340,7 @@ openRegion({ region: 'eu', location: ':memory:' }).then(async (sessions) => cons
     expect(await output(process.execPath, [join(project, 'bundle/main.js')], { env: { FORCE_COLOR: '0' } })).toBe('0')
   })
 
-  it('[CLI-12] an app answers status --check after a deploy has removed its files', async () => {
+  it('an app answers status --check after a deploy has removed its files', async () => {
     const release = join(project, 'release/node_modules')
     await cp(join(modules, 'sojourn'), join(release, 'sojourn'), { recursive: true })
     const location = join(project, 'deployed')
@@ -356,7 +355,7 @@ process.stdin.resume()`
     expect(await run(process.execPath, command)).toMatchObject({ code: 0 })
   })
 
-  it('[PACK-4] a region finds the parts that it loads on demand', async () => {
+  it('a region finds the parts that it loads on demand', async () => {
     const code = `import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { openRegion } from 'sojourn'
@@ -371,7 +370,7 @@ await sessions.close()`
     expect([await running.ended(), running.output()]).toEqual([0, expect.stringContaining('ada!')])
   })
 
-  it('[PACK-4] the package loads with the same exports where ES modules cannot be required, as in Jest', async () => {
+  it('the package loads with the same exports where ES modules cannot be required, as in Jest', async () => {
     // Nest, and the newest Hono and React Router, are ES modules only. The lockfile has earlier versions of those two.
     const leftOut = registry ? /nest|hono|react-router/ : /nest/
     const doors = ENTRY_POINTS.filter((door) => !leftOut.test(door))
@@ -388,7 +387,7 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(async () => {
     expect(await output(process.execPath, flags, { cwd: project })).toMatch(/^ada true\s*$/)
   })
 
-  it('[PACK-4] the error for a missing database driver says how to install it', async () => {
+  it('the error for a missing database driver says how to install it', async () => {
     const code = `import { openRegion } from 'sojourn'
 const location = 'postgres://127.0.0.1:1/shop'
 openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({ message }) => console.log(message))`
@@ -399,7 +398,7 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
     })
   })
 
-  it('[DEMO-5] the installation serves the built web pages, without the tools that build them', async () => {
+  it('the installation serves the built web pages, without the tools that build them', async () => {
     const location = join(project, 'data')
     await using _app = await openRegion({ region: 'eu', location })
     const child = spawn(process.execPath, [
@@ -417,7 +416,7 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
     expect(needed.filter((name) => ['vite', 'preact', 'uplot'].includes(name))).toEqual([])
   })
 
-  it('[PACK-4] the installation includes the `sojourn` command', async () => {
+  it('the installation includes the `sojourn` command', async () => {
     const version = await output(process.execPath, [join(modules, 'sojourn', manifest.bin!.sojourn!), '--version'])
     expect(version.split('+')[0]).toBe(manifest.version)
   })
@@ -426,7 +425,7 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
 describe('the workspaces in a clone', () => {
   const names = [...shippedWorkspaces().keys()]
 
-  it('[PACK-4] require and import return the same objects at every entry point of a workspace', () => {
+  it('require and import return the same objects at every entry point of a workspace', () => {
     const entryPoints = [...shippedWorkspaces().values()].flatMap(entryPointsOf)
     return expectSameObjects([...entryPoints, ...ENTRY_POINTS], join(ROOT, 'node_modules'))
   })

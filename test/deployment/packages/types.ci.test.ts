@@ -127,7 +127,7 @@ for (const untyped of [region, client, await openRegion(options)]) {
   const change = <T extends object>(update: Update<T>): Promise<Session<T>> => untyped.update(id, update)
 }`
 
-it('[PACK-4] a store with a type checks all calls, and one without takes any data', async () => {
+it('a store with a type checks all calls, and one without takes any data', async () => {
   expect(await errorsOf({ 'app.ts': TYPED_STORES })).toBe('')
 })
 
@@ -163,7 +163,7 @@ export const mock: Pick<Region, 'sessions' | 'status'> = {
 }
 for await (const entry of region.sessions()) console.log(entry.handle)`
 
-it("[PACK-4] a region's options, handles and an error's session and status need no cast, and mocks need no new fields", async () => {
+it("a region's options, handles and an error's session and status need no cast, and mocks need no new fields", async () => {
   const expiry = snippetsOfPage('docs/guide/expiry.md')[0]!.code
   expect(await errorsOf({ 'app.ts': WITHOUT_CASTS, 'expiry.ts': expiry, 'mocks.ts': MOCKS })).toBe('')
 })
@@ -216,11 +216,11 @@ session.remember = (duration) => void duration`,
 session.destroy()`,
 }
 
-it.each(Object.entries(EXPRESS_APPS))("[PACK-4] the type of a request's session in Express %s", async (_name, app) => {
+it.each(Object.entries(EXPRESS_APPS))("the type of a request's session in Express %s", async (_name, app) => {
   expect(await errorsOf({ 'app.ts': `declare const session: import('express').Request['session']\n${app}` })).toBe('')
 })
 
-it('[PACK-4] the published types omit internal members, and compile without skipLibCheck', async () => {
+it('the published types omit internal members, and compile without skipLibCheck', async () => {
   const app = `${ENTRY_POINTS.map((name) => `import '${name}'`).join('\n')}
 import type { Client, Region, Replica } from 'sojourn'
 type Members = keyof Client | keyof Region | keyof Replica
@@ -244,7 +244,7 @@ declare const resultsOf: <T>(value: T) => {
 ${functions.map(([name]) => `export const ${name} = resultOf(entry.${name}), ${name}Results = resultsOf(${name})`).join('\n')}`
 }
 
-it('[PACK-4] each entry point exports the types that its functions return', async () => {
+it('each entry point exports the types that its functions return', async () => {
   const modules = await Promise.all(ENTRY_POINTS.map(async (name) => [`${name}.ts`, await exporterOf(name)]))
   const { folder, errors } = await compileAsNewProject(project, Object.fromEntries(modules))
   expect(errors).toBe('')

@@ -13,19 +13,19 @@ afterEach(closeOpened)
 
 describe.skipIf(!hasWine)('Windows', () => {
   it(
-    "[RUN-1] on Windows, the README's app runs with two workers, the CLI commands and a second region",
+    "on Windows, the README's app runs with two workers, the CLI commands and a second region",
     () => expectReadmeApp([SCRIPT, 'node']),
     900_000,
   )
 
-  it('[RUN-2] on Windows, a named pipe accepts only callers that have the passwords from its file', async () => {
+  it('on Windows, a named pipe accepts only callers that have the passwords from its file', async () => {
     const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/processes/named-pipe.mjs')], {
       cwd: await temporary(),
     })
     expect(printed).toContain('passed')
   })
 
-  it('[LOCK-1] on Windows, a directory has only one owner, even within a process', async () => {
+  it('on Windows, a directory has only one owner, even within a process', async () => {
     const program = `import('@sojourn/replica').then(async ({ openReplica }) => {
       const open = () => openReplica({ region: 'eu', location: process.argv[1] })
       const first = await open()

@@ -54,8 +54,8 @@ const keyPair = async (directory: string, name: string) => {
   return { identity, recipient, file }
 }
 
-describe('[CRYPT-8] backups encrypted with age', () => {
-  test("[CRYPT-8] an age backup contains no plain text, and an age identity restores it without the region's keys", async () => {
+describe('backups encrypted with age', () => {
+  test("an age backup contains no plain text, and an age identity restores it without the region's keys", async () => {
     const directory = await emptyPlace()
     const [mine, theirs, other] = await Promise.all(['mine', 'theirs', 'other'].map((name) => keyPair(directory, name)))
     const ring = join(directory, 'ring')
@@ -106,7 +106,7 @@ describe('[CRYPT-8] backups encrypted with age', () => {
     await clear.stop()
   })
 
-  test('[CRYPT-8] restore rejects a truncated or altered age backup, and leaves no data directory', async () => {
+  test('restore rejects a truncated or altered age backup, and leaves no data directory', async () => {
     const directory = await emptyPlace()
     const { recipient, file: key } = await keyPair(directory, 'mine')
     const server = await started(join(directory, 'old'), {})
@@ -130,7 +130,7 @@ describe('[CRYPT-8] backups encrypted with age', () => {
     expect(await readdir(directory)).not.toContain('new')
   })
 
-  test('[CRYPT-8] invalid or needless age flags fail the command before it writes anything', async () => {
+  test('invalid or needless age flags fail the command before it writes anything', async () => {
     const directory = await emptyPlace()
     const { identity, recipient, file: key } = await keyPair(directory, 'mine')
     const server = await started(join(directory, 'old'), {})

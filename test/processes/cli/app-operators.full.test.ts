@@ -24,7 +24,7 @@ const stoppedApp = async () => {
   return { folder, options, location: options.location, id: (await app.create({})).id }
 }
 
-it('[ADM-9] [REGION-3] the workers of node:cluster report joint metrics, and log only once that their region is new', async () => {
+it('the workers of node:cluster report joint metrics, and log only once that their region is new', async () => {
   const location = join(await temporary(), 'eu')
   const app = spawn(process.execPath, [join(ROOT, 'test/support/processes/metered-cluster.mjs'), location], { env: {} })
   const { stdout, stderr } = await outputOf(app).ended
@@ -38,7 +38,7 @@ it('[ADM-9] [REGION-3] the workers of node:cluster report joint metrics, and log
   )
 })
 
-it("[CON-10] [GUEST-3] the link from `sojourn console` signs in only once, and an app that starts takes over the command's shards", async () => {
+it("the link from `sojourn console` signs in only once, and an app that starts takes over the command's shards", async () => {
   const { options, location, id } = await stoppedApp()
   const command = startSojourn(['console', '--location', location])
   onTestFinished(() => command.kill('SIGKILL'))
@@ -65,7 +65,7 @@ it("[CON-10] [GUEST-3] the link from `sojourn console` signs in only once, and a
 const ownersIn = (path: string) =>
   readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => lstatSync(join(path, name)).uid)
 
-asRoot("[GUEST-9] a backup run by root leaves no root-owned files in the app's directory", async () => {
+asRoot("a backup run by root leaves no root-owned files in the app's directory", async () => {
   const { folder, location } = await stoppedApp()
   execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, location])
   const backups = join(folder, 'backups')
@@ -78,7 +78,7 @@ asRoot("[GUEST-9] a backup run by root leaves no root-owned files in the app's d
   expect(ownersIn(backups)).toEqual([0])
 })
 
-asRoot('[GUEST-9] a restore run by root reads a root-owned file, and writes as the owner of the volume', async () => {
+asRoot('a restore run by root reads a root-owned file, and writes as the owner of the volume', async () => {
   const { folder, location } = await stoppedApp()
   const [file, volume] = [join(await temporary(), 'eu.backup'), join(folder, 'volume')]
   expect(await sojourn(['backup', file, '--location', location])).toMatchObject({ code: 0 })
@@ -93,7 +93,7 @@ asRoot('[GUEST-9] a restore run by root reads a root-owned file, and writes as t
   expect(new Set(ownersIn(volume))).toEqual(new Set([NOBODY]))
 })
 
-asRoot('[GUEST-9] root can import a root-owned file, and is told why a root-owned sink cannot be written', async () => {
+asRoot('root can import a root-owned file, and is told why a root-owned sink cannot be written', async () => {
   const [folder, own] = [await temporary(), await temporary()]
   const location = join(folder, 'eu')
   await (await openRegion({ region: 'eu', location, events: { retainFor: '1h' } })).close()
@@ -107,7 +107,7 @@ asRoot('[GUEST-9] root can import a root-owned file, and is told why a root-owne
   expect(stderr).toContain(`acts as the user ${NOBODY}`)
 })
 
-it('[SRV-8] [REGION-3] a server logs that it starts empty, and writes the warning about unknown cookies as a line of its log', async () => {
+it('a server logs that it starts empty, and writes the warning about unknown cookies as a line of its log', async () => {
   const flags = ['--region', 'eu', '--data', await temporary(), '--admin-port', '0', '--clients-port', '0']
   const server = await startServerProcess([...flags, '--clients-dangerously-allow-anyone'], {})
   onTestFinished(() => server.kill('SIGKILL'))

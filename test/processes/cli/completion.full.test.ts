@@ -46,7 +46,7 @@ const CASES: readonly [words: string[], offers: string[]][] = [
   [['restore', '--config', 'LICEN'], ['LICENSE']],
 ]
 
-describe.each(SHELLS)('[CLI-4] shell completion', (shell) => {
+describe.each(SHELLS)('shell completion', (shell) => {
   const isThere = hasShell(shell)
   let script = ''
   beforeAll(async () => {
@@ -80,7 +80,7 @@ describe.each(SHELLS)('[CLI-4] shell completion', (shell) => {
   })
 })
 
-it.skipIf(!hasShell('bash'))('[CLI-4] bash completes exactly the flags of each command', async () => {
+it.skipIf(!hasShell('bash'))('bash completes exactly the flags of each command', async () => {
   const { stdout } = await sojourn(['completion', 'bash'])
   const all = commandPaths(COMMANDS)
   const offers = offersOf(
@@ -94,7 +94,7 @@ it.skipIf(!hasShell('bash'))('[CLI-4] bash completes exactly the flags of each c
     )
 })
 
-it('[CLI-4] the completion command rejects an unsupported shell', async () => {
+it('the completion command rejects an unsupported shell', async () => {
   expect(await sojourn(['completion', 'csh'])).toMatchObject({
     code: 2,
     stdout: '',

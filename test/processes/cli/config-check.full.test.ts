@@ -23,7 +23,7 @@ const file = async (name: string, text: string): Promise<string> => {
 
 const check = (args: readonly string[], env: NodeJS.ProcessEnv = {}) => sojourn(['config', 'check', ...args], env)
 
-describe('[CLI-5] sojourn config check', () => {
+describe('sojourn config check', () => {
   it('`config check` shows each effective setting and its source, with flags over the environment over the file', async () => {
     const yaml = await file(
       'good.yaml',

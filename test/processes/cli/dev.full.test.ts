@@ -92,7 +92,7 @@ const isAlive = (pid: number): boolean => {
 const gone = (guide: Guide) =>
   until(() => Object.values(guide.regions).every(({ pid }) => !isAlive(pid)), 'the regions to be gone')
 
-describe('[CLI-6] sojourn dev', () => {
+describe('sojourn dev', () => {
   it('`sojourn dev` runs a server per region with generated secrets, prints their addresses, and cleans up on exit', async () => {
     const child = dev(['--regions', '3', '--json'])
     const guide = await guideOf(child)
@@ -239,7 +239,7 @@ describe('[CLI-6] sojourn dev', () => {
     expect(again.tokens).toEqual(before.tokens)
   })
 
-  it('[CLI-3] `sojourn dev` exits quietly and cleans up when its output pipe is closed', async () => {
+  it('`sojourn dev` exits quietly and cleans up when its output pipe is closed', async () => {
     const place = await mkdtemp(join(directory, 'unread-'))
     const ended = await sojournUnread(['dev', '--regions', '1'], { TMPDIR: place })
     expect(ended).toEqual({ code: 0, stdout: '', stderr: '' })

@@ -57,7 +57,7 @@ const idsIn = (text: string): string[] =>
     .map((line) => (JSON.parse(line) as CloudEvent).id)
     .sort()
 
-it('[EVENT-9] the event stream needs no settings, starts with new events, and requires an admin token', async () => {
+it('the event stream needs no settings, starts with new events, and requires an admin token', async () => {
   const { server, create } = await open(() => ({}))
   await create(3)
   const read = await stream(server)
@@ -68,7 +68,7 @@ it('[EVENT-9] the event stream needs no settings, starts with new events, and re
     expect((await server.ask(`/events?${query}`, { token: TOKENS.admin })).status).toBe(400)
 })
 
-it('[EVENT-9] the event stream resumes at Last-Event-ID without gaps or duplicates, on another server and while shards move', async () => {
+it('the event stream resumes at Last-Event-ID without gaps or duplicates, on another server and while shards move', async () => {
   const { server, start, create } = await open(() => ({ 'events.retainFor': '1h' }))
   const read = await stream(server)
   const handles = await create(20)
@@ -78,7 +78,7 @@ it('[EVENT-9] the event stream resumes at Last-Event-ID without gaps or duplicat
   expect([...first, ...(await readOn(23))].map(({ handle }) => handle).sort()).toEqual(handles.sort())
 })
 
-it('[EVENT-9] a replay keeps the event ids, whether it goes to a configured sink, another sink or the terminal', async () => {
+it('a replay keeps the event ids, whether it goes to a configured sink, another sink or the terminal', async () => {
   const { directory, client, create, env } = await open((at) => ({
     'events.sinks': `file:${at}/own.ndjson`,
     'events.data': 'all',

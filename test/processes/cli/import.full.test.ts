@@ -12,7 +12,7 @@ import { openServers, TOKENS } from '#support/regions/servers.js'
 
 const DAY_MS = 86_400_000
 
-it('[CLI-10] `sojourn import` reads sessions from standard input into a running server', async () => {
+it('`sojourn import` reads sessions from standard input into a running server', async () => {
   await using servers = await openServers(['eu'])
   const url = servers.get('eu').url('clients')
   const lines = Array.from({ length: 300 }, (_, n) => JSON.stringify({ id: `id-${n}`, data: { user: `user-${n}` } }))
@@ -25,7 +25,7 @@ it('[CLI-10] `sojourn import` reads sessions from standard input into a running 
   expect(await client.get('id-7')).toMatchObject({ subject: 'user-7', data: { user: 'user-7' } })
 })
 
-it('[CLI-14] `sojourn import` shortens sessions only to a maximum lifetime that was given explicitly', async () => {
+it('`sojourn import` shortens sessions only to a maximum lifetime that was given explicitly', async () => {
   const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
   onTestFinished(() => rm(location, { recursive: true }))
   const inDays = (days: number) => Date.now() + days * DAY_MS
@@ -45,40 +45,37 @@ it('[CLI-14] `sojourn import` shortens sessions only to a maximum lifetime that 
   expect(await Promise.all(lines.map(daysOf))).toEqual([3, 300, 400, 7])
 })
 
-it.each(['stopped', 'running'])(
-  '[CLI-14] `sojourn import` and its dry run apply the limits of a %s app',
-  async (state) => {
-    const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
-    onTestFinished(() => rm(location, { recursive: true }))
-    const limits = { maxSessionBytes: 6e6, maxRecordBytes: 12e6, maxFrameBytes: 13e6, maxKeyBytes: 2_000, maxDepth: 50 }
-    const options = { region: 'eu', location, limits, expectEmpty: true }
-    await using app = await openRegion(options)
-    await app.create({})
-    if (state === 'stopped') await app.close()
-    const fitting = {
-      large: { text: 'x'.repeat(900_000) },
-      key: { ['k'.repeat(1_500)]: 1 },
-      deep: Array.from({ length: 40 }).reduce<object>((inner) => ({ inner }), {}),
-    }
-    const all = Object.entries({ ...fitting, beyond: { ['k'.repeat(2_001)]: 1 } })
-    const text = all.map(([id, data]) => JSON.stringify({ id, data })).join('\n')
-    for (const flags of [['--dry-run'], []]) {
-      const { stdout } = await sojourn(['import', 'jsonl', '-', '--location', location, '--json', ...flags], {}, text)
-      expect(JSON.parse(stdout)).toMatchObject({ imported: 3, problems: [expect.stringContaining('2000')] })
-    }
-    await using sessions = await openRegion(options)
-    for (const [id, data] of Object.entries(fitting)) expect((await sessions.get(id))?.data).toEqual(data)
-  },
-)
+it.each(['stopped', 'running'])('`sojourn import` and its dry run apply the limits of a %s app', async (state) => {
+  const location = await mkdtemp(join(tmpdir(), 'sojourn-import-'))
+  onTestFinished(() => rm(location, { recursive: true }))
+  const limits = { maxSessionBytes: 6e6, maxRecordBytes: 12e6, maxFrameBytes: 13e6, maxKeyBytes: 2_000, maxDepth: 50 }
+  const options = { region: 'eu', location, limits, expectEmpty: true }
+  await using app = await openRegion(options)
+  await app.create({})
+  if (state === 'stopped') await app.close()
+  const fitting = {
+    large: { text: 'x'.repeat(900_000) },
+    key: { ['k'.repeat(1_500)]: 1 },
+    deep: Array.from({ length: 40 }).reduce<object>((inner) => ({ inner }), {}),
+  }
+  const all = Object.entries({ ...fitting, beyond: { ['k'.repeat(2_001)]: 1 } })
+  const text = all.map(([id, data]) => JSON.stringify({ id, data })).join('\n')
+  for (const flags of [['--dry-run'], []]) {
+    const { stdout } = await sojourn(['import', 'jsonl', '-', '--location', location, '--json', ...flags], {}, text)
+    expect(JSON.parse(stdout)).toMatchObject({ imported: 3, problems: [expect.stringContaining('2000')] })
+  }
+  await using sessions = await openRegion(options)
+  for (const [id, data] of Object.entries(fitting)) expect((await sessions.get(id))?.data).toEqual(data)
+})
 
-it('[CLI-10] `sojourn import` accepts a subject pointer into an array, and rejects one with a wildcard', async () => {
+it('`sojourn import` accepts a subject pointer into an array, and rejects one with a wildcard', async () => {
   const line = JSON.stringify({ id: 'one', data: { users: [{ id: {} }] } })
   const check = (pointer: string) => sojourn(['import', 'jsonl', '-', '--dry-run', '--subject', pointer], {}, line)
   expect((await check('/users/0/id')).stdout).toContain('/users/0/id is not the id of a user')
   expect(await check('/users/*/id')).toMatchObject({ code: 2, stderr: expect.stringContaining('one field') })
 })
 
-it('[CLI-10] `sojourn import` reports a missing target and an unreachable source, without showing the password', async () => {
+it('`sojourn import` reports a missing target and an unreachable source, without showing the password', async () => {
   const { code, stderr } = await sojourn(['import', 'jsonl', '-'], {}, '')
   expect({ code, stderr }).toEqual({
     code: 2,

@@ -25,7 +25,7 @@ const prepare = async () => {
   return { cwd, sessions, shell }
 }
 
-describe('[BACKUP-4] a backup in a pipe', () => {
+describe('a backup in a pipe', () => {
   test.each([
     'sojourn backup - --location eu | gzip | gunzip | sojourn restore -',
     'sojourn restore <(sojourn backup - --location eu --age-recipients-file public) --age-identity key',
@@ -88,7 +88,7 @@ describe('[BACKUP-4] a backup in a pipe', () => {
     expect(ended).toMatchObject({ code: 3, stderr: expect.stringMatching(/rows of "eu".*output cannot be written/s) })
   })
 
-  test('[ROT-5] warns if the stopped region has lost rows', async () => {
+  test('warns if the stopped region has lost rows', async () => {
     const { shell } = await prepare()
     const { stderr } = await shell('rm eu/rows/*.ldb; sojourn backup - --location eu > file')
     expect(stderr).toContain('region "eu": STORE_CORRUPT: the store has lost rows')

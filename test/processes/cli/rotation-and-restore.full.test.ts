@@ -17,7 +17,7 @@ const open = async (options: RegionOptions): Promise<Region> => {
   return region
 }
 
-test('[CUT-3] [SECRET-3] after a rotation, a new region and a restore, a logout reaches the logins from before', async () => {
+test('after a rotation, a new region and a restore, a logout reaches the logins from before', async () => {
   const directory = await temporary()
   const [euAt, usAt, restoredAt, aloneAt, backup] = ['eu', 'us', 'restored', 'alone', 'eu.backup'].map((name) =>
     join(directory, name),
@@ -76,7 +76,7 @@ test('[CUT-3] [SECRET-3] after a rotation, a new region and a restore, a logout 
   expect(await alone.endSubject('bob', EVERYWHERE)).toEqual({ ended: 0, regions: { eu: 'held' } })
 })
 
-test('[CUT-3] a logout notices the one login of a deployment that forgot the key, among many', async () => {
+test('a logout notices the one login of a deployment that forgot the key, among many', async () => {
   const options = { region: 'eu', location: await temporary() }
   let eu = await open({ ...options, ...ROTATED })
   await Promise.all(Array.from({ length: 600 }, (_, user) => eu.create({}, { subject: `user ${user}` })))

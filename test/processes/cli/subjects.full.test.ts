@@ -37,7 +37,7 @@ const heal = async (servers: Two) => {
 const HELD = { eu: 'held', us: 'held' }
 const PENDING = { eu: 'held', us: 'pending' }
 
-it('[CON-7] [CON-12] the session commands show the same data as the console, and can wait for a pending region', async () => {
+it('the session commands show the same data as the console, and can wait for a pending region', async () => {
   await using servers = await openServers(REGIONS, { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const client = await clientOf(eu)
@@ -65,7 +65,7 @@ it('[CON-7] [CON-12] the session commands show the same data as the console, and
   expect(await json(eu, ['inspect', '0'.repeat(32)], 1)).toEqual({ state: 'unknown' })
 })
 
-it('[CLI-1] control characters in session data are never printed raw, and JSON output keeps their values', async () => {
+it('control characters in session data are never printed raw, and JSON output keeps their values', async () => {
   await using servers = await openServers(['eu'], { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const [words, controls] = ['Zoë 👩\u200d🔧 می\u200cروم', '\u001b[2J\u007f\u009b31m\u202e\u2028\u{e0041}']
@@ -85,7 +85,7 @@ it('[CLI-1] control characters in session data are never printed raw, and JSON o
   }
 })
 
-describe('[CLI-9] sojourn sessions', () => {
+describe('sojourn sessions', () => {
   it('`sojourn sessions` lists the sessions of a subject from an argument or standard input, without their ids', async () => {
     await using servers = await openServers(['eu', 'us'])
     const eu = servers.get('eu')
@@ -130,7 +130,7 @@ describe('[CLI-9] sojourn sessions', () => {
     await client.close()
   })
 
-  it('[CON-8] `sojourn sessions` lists recent sessions in pages, with browser names', async () => {
+  it('`sojourn sessions` lists recent sessions in pages, with browser names', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')
     const client = await clientOf(eu)
@@ -213,7 +213,7 @@ describe('[CLI-9] sojourn sessions', () => {
   })
 })
 
-describe('[CLI-9] sojourn end', () => {
+describe('sojourn end', () => {
   it("`sojourn end` ends a subject's sessions, and lists the regions that it has not reached as pending", async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = REGIONS.map((name) => servers.get(name)) as [Server, Server]
@@ -314,7 +314,7 @@ describe('[CLI-9] sojourn end', () => {
   })
 })
 
-describe('[ADM-7] the admin calls for sessions of a subject', () => {
+describe('the admin calls for sessions of a subject', () => {
   const bodies: [path: string, body: unknown][] = [
     ['/sessions', { subject: ADA }],
     ['/end', { call: 'subject', subject: ADA, except: ['b'.repeat(32)] }],

@@ -25,105 +25,102 @@ beforeAll(async () => {
 })
 afterAll(() => rm(directory, { recursive: true }))
 
-describe.skipIf(!HAS_TERMINAL)(
-  `[CLI-7] on a terminal${HAS_TERMINAL ? '' : ' (skipped: no script(1) of util-linux)'}`,
-  () => {
-    it('states are coloured on a terminal unless NO_COLOR is set, and in a pipe only if FORCE_COLOR is set', async () => {
-      await using servers = await openServers(['eu'])
-      const env = envOf(servers.get('eu'))
-      const green = `${ESCAPE}[32mready${ESCAPE}[39m`
-      expect((await sojournOnTerminal(['status'], env)).stdout).toContain(green)
-      expect((await sojournOnTerminal(['status'], { ...env, NO_COLOR: '1' })).stdout).not.toContain(ESCAPE)
-      expect((await sojourn(['status'], env)).stdout).not.toContain(ESCAPE)
-      expect((await sojourn(['status'], { ...env, FORCE_COLOR: '1' })).stdout).toContain(green)
-      expect((await sojourn(['status', '--json'], { ...env, FORCE_COLOR: '1' })).stdout).not.toContain(ESCAPE)
-      expect((await sojourn(['--help'], { ...env, FORCE_COLOR: '1' })).stdout).toContain(`${ESCAPE}[1mUsage:`)
-      expect((await sojourn(['--help'], env)).stdout).not.toContain(ESCAPE)
-    })
+describe.skipIf(!HAS_TERMINAL)(`on a terminal${HAS_TERMINAL ? '' : ' (skipped: no script(1) of util-linux)'}`, () => {
+  it('states are coloured on a terminal unless NO_COLOR is set, and in a pipe only if FORCE_COLOR is set', async () => {
+    await using servers = await openServers(['eu'])
+    const env = envOf(servers.get('eu'))
+    const green = `${ESCAPE}[32mready${ESCAPE}[39m`
+    expect((await sojournOnTerminal(['status'], env)).stdout).toContain(green)
+    expect((await sojournOnTerminal(['status'], { ...env, NO_COLOR: '1' })).stdout).not.toContain(ESCAPE)
+    expect((await sojourn(['status'], env)).stdout).not.toContain(ESCAPE)
+    expect((await sojourn(['status'], { ...env, FORCE_COLOR: '1' })).stdout).toContain(green)
+    expect((await sojourn(['status', '--json'], { ...env, FORCE_COLOR: '1' })).stdout).not.toContain(ESCAPE)
+    expect((await sojourn(['--help'], { ...env, FORCE_COLOR: '1' })).stdout).toContain(`${ESCAPE}[1mUsage:`)
+    expect((await sojourn(['--help'], env)).stdout).not.toContain(ESCAPE)
+  })
 
-    it('[CLI-9] end --all asks a person first, but not a script', async () => {
-      await using servers = await openServers(['eu'])
-      const env = envOf(servers.get('eu'))
-      await using client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.admin })
-      const outcomeOf = async (run: () => ReturnType<typeof sojournOnTerminal>) => {
-        const { handle } = await client.create({})
-        const { code, stdout, stderr } = await run()
-        return { code, asked: (stdout + stderr).includes('[y/N]'), isLive: await client.isLive(handle) }
-      }
-      const args = ['end', '--all']
-      for (const typed of ['no\n', '\n', ''])
-        expect(await outcomeOf(() => sojournOnTerminal(args, env, typed))).toEqual({
-          code: 1,
-          asked: true,
-          isLive: true,
-        })
-      expect(await outcomeOf(() => sojournOnTerminal(args, env, 'y\n'))).toEqual({
-        code: 0,
+  it('end --all asks a person first, but not a script', async () => {
+    await using servers = await openServers(['eu'])
+    const env = envOf(servers.get('eu'))
+    await using client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.admin })
+    const outcomeOf = async (run: () => ReturnType<typeof sojournOnTerminal>) => {
+      const { handle } = await client.create({})
+      const { code, stdout, stderr } = await run()
+      return { code, asked: (stdout + stderr).includes('[y/N]'), isLive: await client.isLive(handle) }
+    }
+    const args = ['end', '--all']
+    for (const typed of ['no\n', '\n', ''])
+      expect(await outcomeOf(() => sojournOnTerminal(args, env, typed))).toEqual({
+        code: 1,
         asked: true,
-        isLive: false,
+        isLive: true,
       })
-      for (const script of [
-        () => sojourn(args, env),
-        () => sojournOnTerminal([...args, '--yes'], env),
-        () => sojournOnTerminal([...args, '--json'], env),
-        () => sojournOnTerminal(args, { ...env, CI: 'true' }),
-      ])
-        expect(await outcomeOf(script)).toEqual({ code: 0, asked: false, isLive: false })
-    }, 120_000)
-
-    it('status --watch redraws the screen, but appends each update in a pipe', async () => {
-      await using servers = await openServers(['eu'])
-      const env = envOf(servers.get('eu'))
-      const args = ['status', '--watch', '--times', '3', '--interval', '1ms']
-      const clear = `${ESCAPE}[H${ESCAPE}[2J`
-      const shown = await sojournOnTerminal(args, env)
-      expect(shown.code).toBe(0)
-      expect(shown.stdout.split(clear)).toHaveLength(4)
-      // On a terminal that cannot redraw lines, and in a pipe, each update is printed below the last.
-      expect((await sojournOnTerminal(args, { ...env, TERM: 'dumb' })).stdout).not.toContain(ESCAPE)
-      const piped = await sojourn(args, env)
-      expect(piped.stdout).not.toContain(ESCAPE)
-      expect(piped.stdout.match(/^REGION /gm)).toHaveLength(3)
-      const lines = (await sojourn([...args, '--json'], env)).stdout.trim().split('\n')
-      expect(lines.map((line) => JSON.parse(line).regions.eu.ready)).toEqual([true, true, true])
-      expect(await sojourn(['status', '--times', '2'], env)).toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining('--times needs --watch'),
-      })
+    expect(await outcomeOf(() => sojournOnTerminal(args, env, 'y\n'))).toEqual({
+      code: 0,
+      asked: true,
+      isLive: false,
     })
+    for (const script of [
+      () => sojourn(args, env),
+      () => sojournOnTerminal([...args, '--yes'], env),
+      () => sojournOnTerminal([...args, '--json'], env),
+      () => sojournOnTerminal(args, { ...env, CI: 'true' }),
+    ])
+      expect(await outcomeOf(script)).toEqual({ code: 0, asked: false, isLive: false })
+  }, 120_000)
 
-    it('backup, restore and verify show progress on one line and clear it, unless --quiet is given', async () => {
-      await using servers = await openServers(['eu'])
-      const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
-      await client.create({ a: 1 })
-      await client.close()
-      const env = envOf(servers.get('eu'))
-      const copy = join(directory, 'copy')
-      const cleared = `\r${ESCAPE}[K`
-      const backup = await sojournOnTerminal(['backup', copy], env)
-      expect(backup.code).toBe(0)
-      expect(backup.stdout).toMatch(/copy: \d+\.\d MB copied/)
-      // Text after the cleared line stands alone.
-      expect(backup.stdout.split(cleared).at(-1)).toMatch(/^\S+copy: \d+ rows of "eu", \d+ bytes\r\n$/)
-      const restore = (data: string, ...more: string[]) =>
-        sojournOnTerminal(['restore', copy, '--region', 'eu', '--data', join(directory, data), ...more], env)
-      expect((await restore('one')).stdout).toMatch(/copy: 100 % checked/)
-      for (const quiet of [
-        await restore('two', '--quiet'),
-        await sojournOnTerminal(['backup', join(directory, 'again'), '--quiet'], env),
-      ]) {
-        expect(quiet.code).toBe(0)
-        expect(quiet.stdout).not.toContain('\r\u001b')
-        expect(quiet.stdout.trim().split('\n')).toHaveLength(1)
-      }
-      // An error stands alone too.
-      const refused = await restore('one')
-      expect(refused).toMatchObject({ code: 2, stdout: expect.stringContaining('exists already') })
+  it('status --watch redraws the screen, but appends each update in a pipe', async () => {
+    await using servers = await openServers(['eu'])
+    const env = envOf(servers.get('eu'))
+    const args = ['status', '--watch', '--times', '3', '--interval', '1ms']
+    const clear = `${ESCAPE}[H${ESCAPE}[2J`
+    const shown = await sojournOnTerminal(args, env)
+    expect(shown.code).toBe(0)
+    expect(shown.stdout.split(clear)).toHaveLength(4)
+    // On a terminal that cannot redraw lines, and in a pipe, each update is printed below the last.
+    expect((await sojournOnTerminal(args, { ...env, TERM: 'dumb' })).stdout).not.toContain(ESCAPE)
+    const piped = await sojourn(args, env)
+    expect(piped.stdout).not.toContain(ESCAPE)
+    expect(piped.stdout.match(/^REGION /gm)).toHaveLength(3)
+    const lines = (await sojourn([...args, '--json'], env)).stdout.trim().split('\n')
+    expect(lines.map((line) => JSON.parse(line).regions.eu.ready)).toEqual([true, true, true])
+    expect(await sojourn(['status', '--times', '2'], env)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('--times needs --watch'),
     })
-  },
-)
+  })
 
-it('[CLI-7] status --watch keeps running and reports the error when the server stops answering', async () => {
+  it('backup, restore and verify show progress on one line and clear it, unless --quiet is given', async () => {
+    await using servers = await openServers(['eu'])
+    const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
+    await client.create({ a: 1 })
+    await client.close()
+    const env = envOf(servers.get('eu'))
+    const copy = join(directory, 'copy')
+    const cleared = `\r${ESCAPE}[K`
+    const backup = await sojournOnTerminal(['backup', copy], env)
+    expect(backup.code).toBe(0)
+    expect(backup.stdout).toMatch(/copy: \d+\.\d MB copied/)
+    // Text after the cleared line stands alone.
+    expect(backup.stdout.split(cleared).at(-1)).toMatch(/^\S+copy: \d+ rows of "eu", \d+ bytes\r\n$/)
+    const restore = (data: string, ...more: string[]) =>
+      sojournOnTerminal(['restore', copy, '--region', 'eu', '--data', join(directory, data), ...more], env)
+    expect((await restore('one')).stdout).toMatch(/copy: 100 % checked/)
+    for (const quiet of [
+      await restore('two', '--quiet'),
+      await sojournOnTerminal(['backup', join(directory, 'again'), '--quiet'], env),
+    ]) {
+      expect(quiet.code).toBe(0)
+      expect(quiet.stdout).not.toContain('\r\u001b')
+      expect(quiet.stdout.trim().split('\n')).toHaveLength(1)
+    }
+    // An error stands alone too.
+    const refused = await restore('one')
+    expect(refused).toMatchObject({ code: 2, stdout: expect.stringContaining('exists already') })
+  })
+})
+
+it('status --watch keeps running and reports the error when the server stops answering', async () => {
   await using servers = await openServers(['eu'])
   const env = { ...envOf(servers.get('eu')) }
   const watching = startSojourn(['status', '--watch', '--json', '--interval', '10ms'], env)
@@ -136,7 +133,7 @@ it('[CLI-7] status --watch keeps running and reports the error when the server s
   expect(none).toMatchObject({ code: 5, stdout: '', stderr: expect.stringContaining('cannot be reached') })
 })
 
-it('[CLI-7] in a pipe, a long command writes plain progress lines to standard error, unless --quiet is given', async () => {
+it('in a pipe, a long command writes plain progress lines to standard error, unless --quiet is given', async () => {
   await using servers = await openServers(['eu', 'us'])
   const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
   await servers.settled()
@@ -158,7 +155,7 @@ it('[CLI-7] in a pipe, a long command writes plain progress lines to standard er
   expect(JSON.parse(quiet.stdout)).toMatchObject({ agree: false, differ: [{ versions: { eu: expect.any(String) } }] })
 })
 
-it('[CLI-3] a command exits normally if its pipe is closed after the first line', async () => {
+it('a command exits normally if its pipe is closed after the first line', async () => {
   await using servers = await openServers(['eu'])
   const env = { ...BARE_ENV, ...envOf(servers.get('eu')) }
   const sojournCommand = `"${process.execPath}" "${BIN}"`
@@ -178,7 +175,7 @@ it('[CLI-3] a command exits normally if its pipe is closed after the first line'
   }
 })
 
-it('[CLI-8] a usage error suggests the closest name and points to --help', async () => {
+it('a usage error suggests the closest name and points to --help', async () => {
   const cases: [args: string[], says: string, where: string][] = [
     [['statsu'], "unknown command 'statsu'; did you mean status?", '`sojourn --help`'],
     [['region', 'ad', 'x', 'null'], "unknown command 'ad'; did you mean add?", '`sojourn region --help`'],

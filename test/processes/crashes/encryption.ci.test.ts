@@ -29,8 +29,8 @@ const expectKept = async (replica: Replica, { counts, ended }: Acknowledged): Pr
 
 const only = (ring: ReturnType<typeof ringOf>, id: string) => ({ keys: { [id]: ring.keys[id]! }, active: id })
 
-describe('[CRYPT-4] an encrypted region', () => {
-  test('[CRYPT-4] an encrypted region survives repeated kills and rekeys under load, and never needs an old key', async () => {
+describe('an encrypted region', () => {
+  test('an encrypted region survives repeated kills and rekeys under load, and never needs an old key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a', 'b', 'c', 'd')
     const acknowledged = nothingAcknowledged()
@@ -60,7 +60,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     await refuses(openReplica({ region: 'a', location, encryption: only(ring, 'a') }), 'ENCRYPTION_KEY')
   })
 
-  test('[CRYPT-4] a region that is killed during a rekey keeps all sessions, and needs only the new key', async () => {
+  test('a region that is killed during a rekey keeps all sessions, and needs only the new key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const acknowledged = nothingAcknowledged()

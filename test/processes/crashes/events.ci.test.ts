@@ -62,7 +62,7 @@ const start = (directory: string, options?: object) => {
   return started
 }
 
-it(`[EVENT-1] [EVENT-2] after ${KILLS} process kills, the sink has received every session event, each under a single event id`, {
+it(`[EVENT-1] after ${KILLS} process kills, the sink has received every session event, each under a single event id`, {
   timeout: 300_000 + KILLS * 20_000,
 }, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-kills-'))

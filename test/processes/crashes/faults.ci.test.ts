@@ -117,7 +117,7 @@ describe('kill -9', () => {
 describe('catching up', () => {
   const SESSIONS = 20_000
 
-  test("[CATCH-1] [CATCH-2] a peer's catch-up needs bounded memory for 20,000 changed sessions, and transfers few bytes for ten", async () => {
+  test("a peer's catch-up needs bounded memory for 20,000 changed sessions, and transfers few bytes for ten", async () => {
     const common = { secret: SECRET, links: LINKS }
     await using b = await openReplica({
       ...common,

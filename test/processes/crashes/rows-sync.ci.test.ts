@@ -51,7 +51,7 @@ const logsAt = (calls: readonly string[], marker: string) => {
 }
 
 test.skipIf(!canTrace)(
-  '[STORE-6] a synced row write also syncs all earlier rows, even if LevelDB has started a new log',
+  'a synced row write also syncs all earlier rows, even if LevelDB has started a new log',
   async () => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-sync-'))
     onTestFinished(() => rm(location, { recursive: true }))

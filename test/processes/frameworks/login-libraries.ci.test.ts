@@ -82,7 +82,7 @@ const startApp = async (stores: object) => {
   }
 }
 
-describe.skipIf(!installed)('[EXPR-16] express-openid-connect', () => {
+describe.skipIf(!installed)('express-openid-connect', () => {
   it('express-openid-connect applies every back-channel logout of a user with the stores of the recipe', async () => {
     const directory = await emptyDirectory()
     onTestFinished(() => rm(directory, { recursive: true }))

@@ -12,7 +12,7 @@ await describeProject('h3 2', 'h3', { h3: '2.1.2', ...NODE_24 }, { endings: { 't
 const describeNitro = async (name: string, versions: Versions, directory: string, endings: Endings = {}) => {
   const config = `export default { ${directory}: 'server', compatibilityDate: '2026-01-01', routeRules: { '/cached': { swr: 60 } } }`
   const start = await describeProject(name, 'nitro', versions, { files: { 'nitro.config.js': config }, endings })
-  it.skipIf(!start)(`[WEB-17] a cached route of ${name} gets no session`, async () => {
+  it.skipIf(!start)(`a cached route of ${name} gets no session`, async () => {
     const { url, stop } = await start!((await regionOfTest()).sessions)
     onTestFinished(async () => void (await stop()))
     const browser = new Browser()

@@ -52,7 +52,7 @@ const isRefused = async (browser: Browser, url: string): Promise<boolean> =>
   (await browser.request('GET', `${url}/account`)).status === 401
 
 describe('the demo', () => {
-  it("[DEMO-5] the demo prints the page's address as soon as it can be opened, followed by three more lines", async () => {
+  it("the demo prints the page's address as soon as it can be opened, followed by three more lines", async () => {
     const demo = startDemo()
     await demo.said('\n')
     expect(demo.output.split('\n')[0]).toContain(`http://localhost:${port}/demo/`)
@@ -106,7 +106,7 @@ describe('the demo', () => {
     expect(demo.output).not.toMatch(/fault|Error/)
   })
 
-  it('[DEMO-2] the demo stops all three regions on Ctrl-C, keeps sessions across a restart, and keeps its secrets private', async () => {
+  it('the demo stops all three regions on Ctrl-C, keeps sessions across a restart, and keeps its secrets private', async () => {
     const first = startDemo()
     await first.said(READY)
     const ada = new Browser()
@@ -134,7 +134,7 @@ describe('the demo', () => {
     expect(await lookAt(old, eu)).toMatchObject({ user: null })
   })
 
-  it("[DEMO-4] the demo tracks a user's two devices through a new login and a password change during a partition", async () => {
+  it("the demo tracks a user's two devices through a new login and a password change during a partition", async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu, us, ap] = urls()
@@ -193,7 +193,7 @@ describe('the demo', () => {
   })
 
   if (EVERYTHING)
-    it("[DEMO-4] the demo shows a login in the next region at once, because the cookie names the login's write", async () => {
+    it("the demo shows a login in the next region at once, because the cookie names the login's write", async () => {
       const demo = startDemo()
       await demo.said(READY)
       // Many at a time, so that writes reach the other regions later than the browser does.
@@ -212,7 +212,7 @@ describe('the demo', () => {
       )
     })
 
-  it('[DEMO-4] the demo accepts account writes from its own pages and from programs, but not from other sites', async () => {
+  it('the demo accepts account writes from its own pages and from programs, but not from other sites', async () => {
     const demo = startDemo()
     await demo.said(READY)
     const [eu] = urls()
@@ -229,7 +229,7 @@ describe('the demo', () => {
   })
 
   if (EVERYTHING)
-    it('[DEMO-3] the demo exits if a port is in use, and names the port and the variable to set', async () => {
+    it('the demo exits if a port is in use, and names the port and the variable to set', async () => {
       for (const [offset, variable] of [
         [1, 'SOJOURN_DEMO_PORT'],
         [5, 'SOJOURN_DEMO_LINK_PORT'],
@@ -246,7 +246,7 @@ describe('the demo', () => {
     })
 
   if (EVERYTHING)
-    it('[DEMO-3] the demo exits if another demo uses the same data, and leaves that one running', async () => {
+    it('the demo exits if another demo uses the same data, and leaves that one running', async () => {
       const first = startDemo()
       await first.said(READY)
       const second = startDemo()

@@ -219,7 +219,7 @@ describe('examples/converges.mjs', () => {
 })
 
 describe('the app on the demo page', () => {
-  it('[DEMO-7] the app on the demo page keeps the items of overlapping requests, and drops the cart at a logout', async () => {
+  it('the app on the demo page keeps the items of overlapping requests, and drops the cart at a logout', async () => {
     const code = readFileSync(join(ROOT, 'packages/console/web/demo/express-shop.mjs'), 'utf8')
     await using running = await runSnippet({ code })
     const url = `http://localhost:${await running.port(3000)}`

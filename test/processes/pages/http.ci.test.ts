@@ -9,7 +9,7 @@ import { run } from '#support/processes/program.js'
 import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
-it('[EDGE-5] the curl lines of the manual print what it shows, and the admin port leads to the console', async () => {
+it('the curl lines of the manual print what it shows, and the admin port leads to the console', async () => {
   const flags = ['--idle', '--json', '--regions', '1']
   const dev = spawn(join(ROOT, 'node_modules/.bin/sojourn'), ['dev', ...flags])
   const closed = once(dev, 'close')

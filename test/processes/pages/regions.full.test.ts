@@ -4,7 +4,7 @@ import { BadWeek } from '#support/pages/bad-week.js'
 import { APPS, Network, SEVERAL_REGIONS } from '#support/pages/regional-shop.js'
 import { commandOf } from '#support/pages/snippets.js'
 
-it('[README-1] [WEEK-1] two embedded regions link over TLS, take a third, and survive a hung handler, a deploy, and replaced and lost machines', {
+it('[README-1] two embedded regions link over TLS, take a third, and survive a hung handler, a deploy, and replaced and lost machines', {
   timeout: 1_200_000,
 }, async () => {
   const week = new BadWeek(await Network.create())

@@ -10,7 +10,7 @@ const replay = (line: string, input = '') =>
     encoding: 'utf8',
   })
 
-describe('[DEMO-6] npm run replay', () => {
+describe('npm run replay', () => {
   it('`npm run replay` reads steps from standard input, and reports every write and every skipped click', () => {
     const { status, stdout } = replay('-', 'eu.tea, eu.login 200\r\nus.tea  ap.honey\n')
     expect(stdout).toMatch(/^skipped eu\.tea.*#2 us\.tea +Sojourn: kept +plain store: lost\n/s)

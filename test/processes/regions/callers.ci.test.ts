@@ -51,7 +51,7 @@ const startPrimary = async () => {
   return { url: `http://localhost:${port}`, said, expectCleanStop }
 }
 
-it('[GUEST-4] [README-1] with the primary as the owner, a frozen worker delays no other one', async () => {
+it('[README-1] with the primary as the owner, a frozen worker delays no other one', async () => {
   const { url, expectCleanStop } = await startPrimary()
   await expectFrozenWorkerDelaysNobody(url, 3)
   await expectCleanStop()

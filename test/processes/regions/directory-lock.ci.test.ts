@@ -53,7 +53,7 @@ const openInWorker = (location: string): Worker =>
     { eval: true, workerData: { built: BUILT, location } },
   )
 
-describe('[LOCK-1] a directory that is in use', () => {
+describe('a directory that is in use', () => {
   it('a refused attempt to open a directory neither releases its lock nor loses acknowledged writes', async () => {
     const location = await newLocation()
     const first = await open({ location })
@@ -178,7 +178,7 @@ describe('[LOCK-1] a directory that is in use', () => {
   })
 })
 
-describe('[LOCK-2] a directory whose owner is gone', () => {
+describe('a directory whose owner is gone', () => {
   it('a directory can be opened after its owner was killed', async () => {
     const location = await newLocation()
     const child = await openRegionProcess({ region: 'eu', location })

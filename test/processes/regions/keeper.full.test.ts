@@ -149,7 +149,7 @@ if (process.platform === 'linux') {
     },
   )
 
-  it('[KEEPER-2] the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
+  it('the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
     const region = await newRegion()
     // A keeper gets the preloaded file of Yarn's Plug'n'Play.
     const slow = join(region.folder, '.pnp.cjs')
@@ -163,7 +163,7 @@ if (process.platform === 'linux') {
     expect((await second.call('add', id)).data).toEqual({ n: 1 })
   })
 
-  it('[KEEPER-2] calls with a short timeout do not wait for a keeper that is slow to start', async () => {
+  it('calls with a short timeout do not wait for a keeper that is slow to start', async () => {
     const region = await newRegion({ processes: { timeout: '2s' } })
     const slow = join(region.folder, '.pnp.cjs')
     const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6000)'
@@ -175,7 +175,7 @@ if (process.platform === 'linux') {
     expect((await second.call('create', { n: 0 })).data).toEqual({ n: 0 })
   })
 
-  describe('[KEEPER-3] the parent stands for its keeper', () => {
+  describe('the parent stands for its keeper', () => {
     it('it has the events and metrics, whether it asks for them before or after the start', async () => {
       const region = await newRegion()
       const first = await region.serve()
@@ -321,7 +321,7 @@ if (process.platform === 'linux') {
     })
   })
 
-  it("[KEEPER-5] a keeper has no secret in its arguments or environment, no preloaded code, and none of its parent's files", async () => {
+  it("a keeper has no secret in its arguments or environment, no preloaded code, and none of its parent's files", async () => {
     const region = await newRegion()
     const [preload, trace] = ['preload.cjs', 'trace'].map((name) => join(region.folder, name))
     writeFileSync(preload!, `if (process.argv[1].endsWith('keeper.js')) require('fs').writeFileSync('${trace}', '')`)
@@ -338,7 +338,7 @@ if (process.platform === 'linux') {
     expect(files.filter((path) => path.endsWith('(deleted)'))).toEqual([])
   })
 
-  it('[KEEPER-6] without room for a keeper, the apps serve, and the status says why', async () => {
+  it('without room for a keeper, the apps serve, and the status says why', async () => {
     const region = await newRegion({ memory: '100000GB' })
     const apps = [await region.serve(), await region.serve()] as const
     const why = 'its container has too little memory'

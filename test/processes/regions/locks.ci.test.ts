@@ -21,7 +21,7 @@ const startWorker = async (location: string) => {
 }
 
 it.each(['holder', 'owner'] as const)(
-  '[TURN-1] [TURN-4] [TURN-9] waiting requests get the session lock in order after kill -9 of the %s',
+  '[TURN-1] waiting requests get the session lock in order after kill -9 of the %s',
   async (victim) => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-locks-'))
     onTestFinished(() => rm(location, { recursive: true }))

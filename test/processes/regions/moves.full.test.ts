@@ -40,7 +40,7 @@ const hasText = async (directory: string): Promise<boolean> => {
   return (await Promise.all(contents)).some((content) => content.includes(TEXT))
 }
 
-it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards under load, and report their progress', async () => {
+it('servers move to another directory and 4 shards under load, and report their progress', async () => {
   const root = await temporary()
   const [old, data] = [join(root, 'old'), join(root, 'new')]
   const flags = { 'redis.port': '0', 'events.sinks': `file://${root}/events.ndjson` }
@@ -79,7 +79,7 @@ it('[MOVE-2] [MOVE-4] [MOVE-8] servers move to another directory and 4 shards un
   await expect(startServer('eu', old)).rejects.toThrow(`the region has moved to ${join(data, 'store')}`)
 })
 
-it('[MOVE-4] [MOVE-6] a shard split leaves no sessions in the old files, and writes no plain text if the region is encrypted', async () => {
+it('a shard split leaves no sessions in the old files, and writes no plain text if the region is encrypted', async () => {
   const root = await temporary()
   const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
   for (const options of [{ location: join(root, 'sealed'), encryption }, { location: join(root, 'plain') }]) {
@@ -97,27 +97,24 @@ it('[MOVE-4] [MOVE-6] a shard split leaves no sessions in the old files, and wri
   }
 })
 
-it.each([1, 8])(
-  '[MOVE-9] a backup of 4 shards can be restored into a different number of shards (%i)',
-  async (shards) => {
-    const root = await temporary()
-    const server = await start(join(root, 'data'), { shards: '4' })
-    const client = await clientOf(server)
-    const login = async (n: number) => client.elevate((await client.create({ n })).id, { subject: `user ${n % 3}` })
-    const sessions = await Promise.all(Array.from({ length: 30 }, (_, n) => login(n)))
-    await client.endSubject('user 0')
-    const [file, restored] = [join(root, 'backup'), join(root, 'restored')]
-    expect(await sojourn(['backup', file, '--admin', server.url('admin')], ADMIN)).toMatchObject({ code: 0 })
-    expect(await sojourn(['restore', file, '--data', restored, '--shards', `${shards}`])).toMatchObject({ code: 0 })
-    const next = await start(restored, { shards: `${shards}`, restoredDangerouslyServeAtOnce: 'true' })
-    const other = await clientOf(next)
-    expect(next.status().move).toBeUndefined()
-    for (const [n, { id }] of sessions.entries()) expect((await other.get(id))?.data.n).toBe(n % 3 ? n : undefined)
-    expect(await other.endSubject('user 1')).toMatchObject({ ended: 10 })
-  },
-)
+it.each([1, 8])('a backup of 4 shards can be restored into a different number of shards (%i)', async (shards) => {
+  const root = await temporary()
+  const server = await start(join(root, 'data'), { shards: '4' })
+  const client = await clientOf(server)
+  const login = async (n: number) => client.elevate((await client.create({ n })).id, { subject: `user ${n % 3}` })
+  const sessions = await Promise.all(Array.from({ length: 30 }, (_, n) => login(n)))
+  await client.endSubject('user 0')
+  const [file, restored] = [join(root, 'backup'), join(root, 'restored')]
+  expect(await sojourn(['backup', file, '--admin', server.url('admin')], ADMIN)).toMatchObject({ code: 0 })
+  expect(await sojourn(['restore', file, '--data', restored, '--shards', `${shards}`])).toMatchObject({ code: 0 })
+  const next = await start(restored, { shards: `${shards}`, restoredDangerouslyServeAtOnce: 'true' })
+  const other = await clientOf(next)
+  expect(next.status().move).toBeUndefined()
+  for (const [n, { id }] of sessions.entries()) expect((await other.get(id))?.data.n).toBe(n % 3 ? n : undefined)
+  expect(await other.endSubject('user 1')).toMatchObject({ ended: 10 })
+})
 
-it('[MOVE-8] a password in movedFrom is refused as a flag, and never shown', async () => {
+it('a password in movedFrom is refused as a flag, and never shown', async () => {
   const address = 'postgres://app:hunter2@127.0.0.1:1/shop'
   const check = (args: string[], env = {}) => sojourn(['config', 'check', '--region', 'eu', ...args], env)
   const [flag, variable] = await Promise.all([

@@ -38,7 +38,7 @@ app.get('/spans', async (_req, res) => {
 app.listen(3000, '127.0.0.1')
 `
 
-it('[TRACE-1] [README-1] each OpenTelemetry span of a session call has its own request as parent, even among concurrent requests', async () => {
+it('[README-1] each OpenTelemetry span of a session call has its own request as parent, even among concurrent requests', async () => {
   const subscriber = snippetsOfPage('docs/operations/monitoring.md').find(({ mark }) => mark === 'file: traces.mjs')
   await using app = await runSnippet({ code: APP }, { files: { 'traces.mjs': subscriber!.code } })
   const url = `http://127.0.0.1:${await app.port(3000)}`
@@ -86,7 +86,7 @@ const handle = async (res) => {
 createServer((_req, res) => trace.getTracer('app').startActiveSpan('request', () => handle(res))).listen(3000, '127.0.0.1')
 `
 
-it('[CONTEXT-1] background work is not part of the trace of the request that has loaded Sojourn', async () => {
+it('background work is not part of the trace of the request that has loaded Sojourn', async () => {
   await using app = await runSnippet({ code: LAZY_APP })
   const response = await fetch(`http://127.0.0.1:${await app.port(3000)}`)
   expect(await response.json()).toEqual({ background: null, handler: 'request' })

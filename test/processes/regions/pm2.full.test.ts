@@ -87,7 +87,7 @@ describe('PM2 in cluster mode', () => {
     expect(visitor.sessions).toBe(1)
   })
 
-  it('[GUEST-4] [README-1] with a server as the owner, a frozen worker delays no other one', async ({ skip }) => {
+  it('[README-1] with a server as the owner, a frozen worker delays no other one', async ({ skip }) => {
     skip(!isInstalled, NEEDS_REGISTRY)
     const directory = await emptyDirectory()
     await writeCallerApp(directory)

@@ -34,7 +34,7 @@ const modesIn = async (path: string) => {
   return [...new Set(files)]
 }
 
-describe('[SRV-5] an embedded store', () => {
+describe('an embedded store', () => {
   it('an embedded store creates its directory and any missing parents with owner-only permissions', async () => {
     const location = join(directory, 'above', 'store')
     const replica = await openReplica({ region: 'eu', location })
@@ -66,7 +66,7 @@ describe('[SRV-5] an embedded store', () => {
   })
 })
 
-it('[SRV-5] a server writes only owner-readable files, even over files that others could read', async () => {
+it('a server writes only owner-readable files, even over files that others could read', async () => {
   const data = join(directory, 'data')
   await mkdir(data, { mode: 0o755 })
   // Files that a crash has left.

@@ -11,7 +11,7 @@ afterEach(() => opened.close())
 const SAID = { code: 0, stderr: '' }
 
 describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s', (kind) => {
-  it('[LIFE-1] an idle program stays alive until its connection to an absent server times out', async () => {
+  it('an idle program stays alive until its connection to an absent server times out', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/client': ['connect'] },
@@ -20,7 +20,7 @@ describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s
     expect(ran).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] an idle program stays alive while it waits for a majority, then exits with its replica still open', async () => {
+  it('an idle program stays alive while it waits for a majority, then exits with its replica still open', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/replica': ['openReplica'] },
@@ -33,7 +33,7 @@ describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s
     expect(ran).toEqual({ ...SAID, stdout: 'QUORUM_UNMET\nQUORUM_UNMET\n' })
   })
 
-  it('[LIFE-1] an idle program stays alive for a call while the server is down, then exits with its client still open', async () => {
+  it('an idle program stays alive for a call while the server is down, then exits with its client still open', async () => {
     const { url, proxy } = await opened.serve()
     const running = runScript(
       kind,
@@ -54,7 +54,7 @@ describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s
     expect(await running).toEqual({ ...SAID, stdout: 'UNAVAILABLE\n' })
   })
 
-  it('[LIFE-1] an idle program stays alive until SojournStore times out on a call that never returns', async () => {
+  it('an idle program stays alive until SojournStore times out on a call that never returns', async () => {
     const ran = await runScript(
       kind,
       { '@sojourn/express': ['SojournStore'] },

@@ -15,7 +15,7 @@ it.each([
   { held: 'only a visitor', first: {}, subject: undefined, warns: false },
   { held: 'a login', first: {}, subject: 'ada', warns: true },
 ])(
-  '[CUT-3] [GUEST-7] a restart with another secret warns only if it hides live logins from logouts: $held',
+  'a restart with another secret warns only if it hides live logins from logouts: $held',
   async ({ first, subject, warns }) => {
     const options = JSON.stringify({ region: 'eu', location: await temporary(), ...first })
     const code = `

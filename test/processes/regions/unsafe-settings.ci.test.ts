@@ -34,17 +34,17 @@ const warningsOf = async (code: string, NODE_ENV = 'production') => {
 
 const findings = (...patterns: RegExp[]) => ['[SOJOURN_UNSAFE]', ...patterns.map((each) => expect.stringMatching(each))]
 
-it('[SAFE-1] one warning lists all unsafe settings, each once and with its remedy', async () => {
+it('one warning lists all unsafe settings, each once and with its remedy', async () => {
   expect(await warningsOf(UNSAFE)).toEqual([
     findings(/fewer than 32.*openssl rand/, /^Calls to a server.*https:/, /plain HTTP.*url/, /not signed.*cookieKeys/),
   ])
 })
 
-it('[SAFE-1] outside production, the only unsafe setting that causes a warning is an insecure cookie', async () => {
+it('outside production, the only unsafe setting that causes a warning is an insecure cookie', async () => {
   expect(await warningsOf(UNSAFE, 'development')).toEqual([['[SOJOURN_INSECURE_COOKIE]']])
 })
 
-it('[SAFE-1] signed cookies, links, and encrypted or local connections cause no warning about unsafe settings', async () => {
+it('signed cookies, links, and encrypted or local connections cause no warning about unsafe settings', async () => {
   const code = `
     const peers = { us: 'ws://us.invalid:7101', ap: 'ws://localhost:7101', sa: 'ws://[::1]:7101', af: null }
     const sessions = await openRegion({ ...eu, peers, listen: { port: 0 } })
@@ -54,7 +54,7 @@ it('[SAFE-1] signed cookies, links, and encrypted or local connections cause no 
   expect(await warningsOf(code)).toEqual([])
 })
 
-it('[SAFE-2] the warning about unsafe settings appears even before the middleware has opened its sessions', async () => {
+it('the warning about unsafe settings appears even before the middleware has opened its sessions', async () => {
   const code = `
     const replica = await openReplica({ ...eu, secret: 'a short secret of ours' })
     session({ sessions: () => openRegion(eu), cookie: { keys: [eu.secret], acceptUnsigned: true } })

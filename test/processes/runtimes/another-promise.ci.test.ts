@@ -31,7 +31,7 @@ describe.each([
   ['zone.js', 'after'],
   ['bluebird', 'before'],
   ['bluebird', 'after'],
-])('[RUN-6] with %s, loaded %s Sojourn', (library, moment) => {
+])('with %s, loaded %s Sojourn', (library, moment) => {
   const resultsIn = async (location: string) =>
     JSON.parse(await output(process.execPath, [APP, library, moment, location]))
 

@@ -27,7 +27,7 @@ await sessions.update(id, (draft) => { draft.cart.tea += 1 })
 console.log(JSON.stringify((await sessions.get(id)).data))
 await sessions.close()`
 
-inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => {
+inEach('the client over fetch runs in %s', async (runtime, ...args) => {
   const { listener } = await opened.serve()
   const input = programFor(`http://127.0.0.1:${listener.address.port}`)
   const printed = await output(join(installed!, 'node_modules/.bin', runtime), ['run', ...args, '-'], {
@@ -38,12 +38,12 @@ inEach('[EDGE-4] the client over fetch runs in %s', async (runtime, ...args) => 
   expect(JSON.parse(printed)).toEqual({ cart: { tea: 2 } })
 })
 
-inEach("[RUN-1] the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
+inEach("the README's app runs in %s, with other processes and regions", async (runtime, ...args) => {
   await using database = (await hasPostgres()) ? await PostgresServer.start() : undefined
   await expectReadmeApp([join(installed!, 'node_modules/.bin', runtime), 'run', ...args], database?.url)
 })
 
-inEach('[TLS-5] %s has no pre-shared keys, so a start with tls.fromSecret fails', async (runtime, ...args) => {
+inEach('%s has no pre-shared keys, so a start with tls.fromSecret fails', async (runtime, ...args) => {
   const input = `
     import { openRegion } from 'sojourn'
     const options = ${JSON.stringify({ region: 'eu', location: ':memory:', ...FROM_SECRET })}
@@ -86,7 +86,7 @@ setInterval(() => {}, 1000)
 `
 
 inEach(
-  "[LOCK-2] in %s, another thread takes over the shards of a terminated one, even if the directory's path is long",
+  "in %s, another thread takes over the shards of a terminated one, even if the directory's path is long",
   async (runtime, ...args) => {
     const cwd = await linkedProject()
     await writeFile(join(cwd, 'threads.mjs'), THREADS)
@@ -133,7 +133,7 @@ if (globalThis.evaluations === 3) process.exit()
 appendFileSync(import.meta.path, '\\n')
 `
 
-it.skipIf(!installed)('[OPEN-2] under `bun --hot`, a save keeps the region, and changes merge as before', async () => {
+it.skipIf(!installed)('under `bun --hot`, a save keeps the region, and changes merge as before', async () => {
   const cwd = await linkedProject()
   await writeFile(join(cwd, 'app.mjs'), RELOADING)
   const printed = await output(join(installed!, 'node_modules/.bin/bun'), ['--hot', 'app.mjs'], { cwd, env: QUIET })

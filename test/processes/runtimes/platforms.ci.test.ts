@@ -22,16 +22,16 @@ const node = (flags: readonly string[], code: string, location: string, env: Nod
   })
 }
 
-it(`[RUN-1] the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
+it(`the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
 
-it('[RUN-2] a named pipe accepts only callers that have the passwords from its file', async () => {
+it('a named pipe accepts only callers that have the passwords from its file', async () => {
   const printed = await output(process.execPath, [join(ROOT, 'test/support/processes/named-pipe.mjs')], {
     cwd: await temporary(),
   })
   expect(printed).toBe('passed')
 })
 
-describe('[RUN-3] the native module', () => {
+describe('the native module', () => {
   it('importing `sojourn` does not load the native module', async () => {
     const code = `const { cache } = (await import('node:module')).createRequire(import.meta.url)
       console.log(Object.keys(cache).filter((path) => path.endsWith('.node')))`
@@ -44,7 +44,7 @@ describe('[RUN-3] the native module', () => {
   })
 })
 
-describe('[RUN-4] unusable directories', () => {
+describe('unusable directories', () => {
   it('the error names the remedy if --permission forbids the directory, even one that exists', async () => {
     const location = await temporary()
     const known = (...flags: string[]) => flags.filter((flag) => process.allowedNodeEnvironmentFlags.has(flag))

@@ -47,7 +47,7 @@ const serversLeft = async (): Promise<string[]> => {
 }
 
 describe('npm run nemesis', () => {
-  it('[NEM-4] `npm run nemesis` leaves no process, mount or directory behind when it is interrupted', async () => {
+  it('`npm run nemesis` leaves no process, mount or directory behind when it is interrupted', async () => {
     const { child, ended, says } = run('--dir', directory, '--seed', '3', '--minutes', '5')
     await says('going wrong')
     if (process.platform === 'linux') expect((await serversLeft()).length).toBeGreaterThan(0)
@@ -59,7 +59,7 @@ describe('npm run nemesis', () => {
     if (process.platform === 'linux') await expect.poll(serversLeft, { timeout: 60_000 }).toEqual([])
   })
 
-  it('[NEM-4] a scenario that does not catch the interrupt leaves nothing behind either', async () => {
+  it('a scenario that does not catch the interrupt leaves nothing behind either', async () => {
     const { child, ended, says } = run('links', '--only', 'cut', '--sessions', '10')
     await says('cut: ')
     if (process.platform === 'linux') expect(await serversLeft()).toHaveLength(2)
@@ -80,14 +80,14 @@ describe('npm run nemesis', () => {
     [['--bug', 'none'], '--bug: there is no bug none; give '],
     [['--only', 'cut', '--without', 'cut'], '--only and --without leave no fault'],
     [['--fault', 'cut'], "Unknown option '--fault'"],
-  ])('[NEM-4] `npm run nemesis` refuses wrong arguments: %s', async (args, says) => {
+  ])('`npm run nemesis` refuses wrong arguments: %s', async (args, says) => {
     const { code, text } = await run(...args).ended
     expect(text).toContain(says)
     expect(code).toBe(2)
     expect(await readdir(directory)).toEqual([])
   })
 
-  it('[NEM-4] `npm run nemesis` lists the available faults with --help', async () => {
+  it('`npm run nemesis` lists the available faults with --help', async () => {
     const { code, text } = await run('--help').ended
     expect(code).toBe(0)
     for (const fault of ['half-open', 'SIGSTOP', 'SIGKILL', 'SIGTERM', 'libfaketime']) expect(text).toContain(fault)

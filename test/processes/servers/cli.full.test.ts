@@ -30,7 +30,7 @@ beforeAll(async () => {
 })
 afterAll(() => rm(directory, { recursive: true }))
 
-describe('[CLI-1] the command line', () => {
+describe('the command line', () => {
   it('the command line shows regions, links and their activity', async () => {
     await using servers = await openServers(['eu', 'us'])
     const [eu, us] = [servers.get('eu'), servers.get('us')]
@@ -87,7 +87,7 @@ describe('[CLI-1] the command line', () => {
     silent.close()
   })
 
-  it('[ADM-6] the command line rejects a response of the wrong shape, names the field, and exits with 5', async () => {
+  it('the command line rejects a response of the wrong shape, names the field, and exits with 5', async () => {
     let body = ''
     const server = createHttpServer((_request, response) => response.end(body)).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -122,7 +122,7 @@ describe('[CLI-1] the command line', () => {
     server.close()
   })
 
-  it('[CLI-3] the command line reports why each given region is down, and exits with 5', async () => {
+  it('the command line reports why each given region is down, and exits with 5', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const eu = servers.get('eu')
     const gone = servers.get('us').url('admin')
@@ -177,7 +177,7 @@ describe('[CLI-1] the command line', () => {
     expect(top.stdout.match(/^REGION /gm)).toHaveLength(3)
   })
 
-  it('[CLI-3] the command line exits quietly when its output pipe is closed', async () => {
+  it('the command line exits quietly when its output pipe is closed', async () => {
     await using servers = await openServers(['eu'])
     const env = { SOJOURN_ADMIN_URL: servers.get('eu').url('admin') }
     const commands = [['serve', '--help'], ['settings'], ['top', '--interval', '1ms'], ['status']]
@@ -282,7 +282,7 @@ describe('[CLI-1] the command line', () => {
   })
 })
 
-it('[CLI-2] `sojourn verify` reports whether the regions agree, and lists the records that differ', async () => {
+it('`sojourn verify` reports whether the regions agree, and lists the records that differ', async () => {
   await using servers = await openServers(['eu', 'us'])
   const [eu, us] = [servers.get('eu'), servers.get('us')]
   const all = ['--admin', eu.url('admin'), '--admin', us.url('admin')]
@@ -332,7 +332,7 @@ it('[CLI-2] `sojourn verify` reports whether the regions agree, and lists the re
   await client.close()
 })
 
-describe('[BACKUP-2] sojourn backup', () => {
+describe('sojourn backup', () => {
   it('`sojourn backup` copies a running region, and restore rejects a damaged backup or an existing target', async () => {
     await using servers = await openServers(['eu'])
     const eu = servers.get('eu')

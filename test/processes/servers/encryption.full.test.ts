@@ -54,8 +54,8 @@ const expectAll = async (server: Server, ids: readonly string[]): Promise<void> 
   await client.close()
 }
 
-describe('[CRYPT-7] a server with a key file', () => {
-  test('[CRYPT-7] a server does not need the previous key after `sojourn rekey`', async () => {
+describe('a server with a key file', () => {
+  test('a server does not need the previous key after `sojourn rekey`', async () => {
     const { keysFile, start } = await place()
     const first = await start()
     const ids = await fill(first, 50)
@@ -90,7 +90,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     })
   })
 
-  test('[CRYPT-4] a server keeps no row under the previous key on disk after `sojourn rekey`', async () => {
+  test('a server keeps no row under the previous key on disk after `sojourn rekey`', async () => {
     const { keysFile, data, start } = await place()
     const filled = await start()
     await fill(filled, 50)
@@ -104,7 +104,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     await server.stop()
   })
 
-  test('[CRYPT-7] `sojourn rekey` reports why it fails, and refuses an unencrypted store', async () => {
+  test('`sojourn rekey` reports why it fails, and refuses an unencrypted store', async () => {
     const { keysFile, data, start } = await place()
     const server = await start()
     await writeFile(keysFile, 'no key\n')
@@ -121,7 +121,7 @@ describe('[CRYPT-7] a server with a key file', () => {
   })
 
   if (process.platform !== 'win32')
-    test('[CRYPT-7] a server refuses a key file that every user can open', async () => {
+    test('a server refuses a key file that every user can open', async () => {
       const { keysFile, start } = await place()
       for (const mode of [0o644, 0o602, 0o601]) {
         await chmod(keysFile, mode)
@@ -132,7 +132,7 @@ describe('[CRYPT-7] a server with a key file', () => {
     })
 })
 
-describe('[CRYPT-6] a backup of an encrypted region', () => {
+describe('a backup of an encrypted region', () => {
   test("an encrypted region's backup contains no plain text, and is restored only with its key", async () => {
     const { directory, keysFile, data, start } = await place()
     const server = await start()
@@ -162,7 +162,7 @@ describe('[CRYPT-6] a backup of an encrypted region', () => {
     await again.stop()
   })
 
-  test('[CRYPT-6] restoring an unencrypted backup with keys encrypts the store', async () => {
+  test('restoring an unencrypted backup with keys encrypts the store', async () => {
     const { directory, keysFile, data, start } = await place()
     const flags = { 'clients.port': '0' }
     const clear = await started(data, flags)

@@ -29,7 +29,7 @@ const namesOf = (server: Server) =>
     .members.map(({ region: name }) => name)
     .sort()
 
-describe('[MEM-3] sojourn region', () => {
+describe('sojourn region', () => {
   it('`region add` reaches every region, and one that was down learns of it when it is back', async () => {
     await using servers = await openServers(['eu', 'us', 'ap'], { later: ['sa'] })
     const eu = servers.get('eu')
@@ -203,7 +203,7 @@ describe('[MEM-3] sojourn region', () => {
   })
 })
 
-describe('[MEM-4] the member list', () => {
+describe('the member list', () => {
   const entry = { region: 'evil', version: 9, present: true, url: SILENT }
   const prove = (body: string, secret = SECRET, role = 'request') =>
     createHmac('sha256', secret).update(`sojourn members ${role}\0${body}`).digest('hex')
@@ -288,7 +288,7 @@ describe('[MEM-4] the member list', () => {
   })
 })
 
-it('[MEM-3] the member list is stored in members.json with a format number', async () => {
+it('the member list is stored in members.json with a format number', async () => {
   await using servers = await openServers(['eu'])
   await region(servers.get('eu'), 'add', 'us', 'null')
   expect(JSON.parse(await readFile(join(servers.data('eu'), 'members.json'), 'utf8'))).toEqual({

@@ -41,7 +41,7 @@ const startServer = async () => {
 }
 
 if (process.platform === 'linux') {
-  it('[HOST-5] idle strangers on several listeners leave files for the store, and a pool of 500 still fills', async () => {
+  it('idle strangers on several listeners leave files for the store, and a pool of 500 still fills', async () => {
     const { pid, port, redisPort, connectApp, openConnections } = await startServer()
     for (const each of [port, redisPort])
       for (const from of ['127.0.0.2', '127.0.0.3']) await openConnections({ port: each, count: 400, from })
@@ -53,15 +53,12 @@ if (process.platform === 'linux') {
   })
 
   // Before Linux 6.2, this size is 0.
-  it.skipIf(statSync('/proc/self/fd').size === 0)(
-    '[HOST-5] a burst loses no connection while files are free',
-    async () => {
-      const { port, redisPort, connectApp, openConnections } = await startServer()
-      await openConnections({ port, count: 500, says: CALL })
-      const burst = await openConnections({ port: redisPort, count: 350 })
+  it.skipIf(statSync('/proc/self/fd').size === 0)('a burst loses no connection while files are free', async () => {
+    const { port, redisPort, connectApp, openConnections } = await startServer()
+    await openConnections({ port, count: 500, says: CALL })
+    const burst = await openConnections({ port: redisPort, count: 350 })
 
-      await (await connectApp()).create({ user: 'ada' })
-      expect(burst.open).toBe(350)
-    },
-  )
+    await (await connectApp()).create({ user: 'ada' })
+    expect(burst.open).toBe(350)
+  })
 }

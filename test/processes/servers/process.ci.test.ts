@@ -126,7 +126,7 @@ describe('[SRV-1] sojourn serve', () => {
   })
 })
 
-describe('[SRV-2] signals', () => {
+describe('signals', () => {
   it('on SIGHUP, a server reloads its tokens and keeps running', async () => {
     const data = await directory()
     const file = join(data, 'tokens')
@@ -233,7 +233,7 @@ describe('[SRV-2] signals', () => {
   })
 })
 
-describe('[SRV-3] startup failures', () => {
+describe('startup failures', () => {
   if (EVERYTHING)
     it('a server that cannot start says why, and exits with 2 for a setting, 3 for the store and 4 for an address', async () => {
       const data = await usedDirectory()

@@ -55,7 +55,7 @@ const liveThroughWeek = async (disk?: SmallDisk): Promise<void> => {
   await week.end()
 }
 
-const TITLE = '[WEEK-1] three embedded regions survive a deploy, its rollback, hangs, kills, a backup and new machines'
+const TITLE = 'three embedded regions survive a deploy, its rollback, hangs, kills, a backup and new machines'
 
 it.skipIf(!hasRelease || !smallDisk)(
   `${TITLE}, and a restart on a full disk`,

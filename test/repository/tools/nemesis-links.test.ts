@@ -8,7 +8,7 @@ import { Users } from '../../nemesis/src/links/users.js'
 import { randomFrom } from '../../nemesis/src/random.js'
 import { readArguments } from '../../nemesis/src/scenario.js'
 
-describe('[NEM-2] links in sync', () => {
+describe('links in sync', () => {
   const shard = (peer: string, link: Partial<ShardLinks['links'][string]> = {}, sessions = 100): ShardLinks => ({
     sessions,
     links: { [peer]: { state: 'live', unacked: 0, toReceive: 0, ...link } },
@@ -29,7 +29,7 @@ describe('[NEM-2] links in sync', () => {
   ])('links are not in sync if %s', (reason, shards) => expect(judge(...shards)).toBe(reason))
 })
 
-describe('[NEM-2] the outcome of a bad link', () => {
+describe('the outcome of a bad link', () => {
   const outcome: Outcome = {
     name: 'cut',
     regions: 2,
@@ -69,7 +69,7 @@ describe('[NEM-2] the outcome of a bad link', () => {
   })
 })
 
-describe('[NEM-2] the audit after a bad link', () => {
+describe('the audit after a bad link', () => {
   type Store = Map<string, { user: string; cart: string[] }>
 
   /** The production app, on a map. */
@@ -128,7 +128,7 @@ describe('[NEM-2] the audit after a bad link', () => {
   ])('the audit finds %s', async (_, damage) => expect(await audit(damage)).toBeGreaterThan(0))
 })
 
-describe('[NEM-4] the arguments of `npm run nemesis -- links`', () => {
+describe('the arguments of `npm run nemesis -- links`', () => {
   const readSettings = (args: string[]) => settingsOf(readArguments(scenario, args).options)
 
   it('a run on PostgreSQL has sixteen shards, and a larger run waits longer', () => {

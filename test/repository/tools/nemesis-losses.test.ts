@@ -87,20 +87,20 @@ const read = (invokedAt: number) =>
   })
 
 describe('a region that lost its directory', () => {
-  it('[NEM-2] the checker lets a region that lost its directory lose writes that no other region had acknowledged', () => {
+  it('the checker lets a region that lost its directory lose writes that no other region had acknowledged', () => {
     expect(broken([operation({})], EMPTIED)).toEqual([])
     expect(broken([operation({})], { ...EMPTIED, replicatedBefore: 50 })).toEqual([])
   })
 
-  it('[NEM-2] the checker requires a region that lost its directory to recover the writes that every region had', () => {
+  it('the checker requires a region that lost its directory to recover the writes that every region had', () => {
     expect(broken([operation({})], { ...EMPTIED, replicatedBefore: 200 })).toEqual(['KEEP-1'])
   })
 
-  it('[NEM-2] the checker reports a lost write that a majority acknowledged, even if a region lost its directory', () => {
+  it('the checker reports a lost write that a majority acknowledged, even if a region lost its directory', () => {
     expect(broken([operation({ level: 'majority', need: 2 })], EMPTIED)).toEqual(['KEEP-1'])
   })
 
-  it('[NEM-2] the checker lets a region that lost its directory miss sessions until it has caught up', () => {
+  it('the checker lets a region that lost its directory miss sessions until it has caught up', () => {
     const loss = { ...EMPTIED, replicatedBefore: 200, recoveredAt: 900 }
     expect(broken([operation({}), read(600)], loss)).toEqual(['KEEP-1'])
     expect(broken([operation({}), read(950)], loss)).toEqual(['KEEP-1', 'EXP-1'])
@@ -108,7 +108,7 @@ describe('a region that lost its directory', () => {
 })
 
 describe('wrong clocks', () => {
-  it('[NEM-2] the checker skips its lifetime checks for sessions whose deadline was set by a clock that was hours off', () => {
+  it('the checker skips its lifetime checks for sessions whose deadline was set by a clock that was hours off', () => {
     const never = { ...EMPTIED, at: -1 }
     expect(broken([operation({})], never)).toEqual(['KEEP-1'])
     expect(broken([operation({ hadWrongClock: true })], never)).toEqual([])

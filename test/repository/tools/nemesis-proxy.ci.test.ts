@@ -53,7 +53,7 @@ describe('the nemesis proxy', () => {
   it.each<LaneFault>([
     { kind: 'delay', ms: 20 },
     { kind: 'slow', bytesPerMs: 20 },
-  ])('[NEM-3] the proxy keeps delayed bytes in order ($kind)', async (fault) => {
+  ])('the proxy keeps delayed bytes in order ($kind)', async (fault) => {
     const { proxy, client, server, received } = await open()
     const undo = proxy.spoil('there', fault)
     for (const digit of DIGITS.slice(0, 100)) client.write(digit)
@@ -66,7 +66,7 @@ describe('the nemesis proxy', () => {
     await until(() => received.client === 'back', 'the other direction')
   })
 
-  it('[NEM-3] the proxy resumes a connection without loss after a stall', async () => {
+  it('the proxy resumes a connection without loss after a stall', async () => {
     const { proxy, client, server, received } = await open()
     const undo = proxy.spoil('there', { kind: 'stall' })
     client.write('held')
@@ -77,7 +77,7 @@ describe('the nemesis proxy', () => {
     await until(() => received.server === 'held', 'what was held')
   })
 
-  it('[NEM-3] the proxy closes a connection instead of resuming it after it has dropped bytes', async () => {
+  it('the proxy closes a connection instead of resuming it after it has dropped bytes', async () => {
     const { proxy, client, server, received, closed } = await open()
     const undo = proxy.spoil('there', { kind: 'swallow' })
     client.write('gone')
@@ -89,7 +89,7 @@ describe('the nemesis proxy', () => {
     expect(received.server).toBe('')
   })
 
-  it('[NEM-3] the proxy does not forward a close while it drops bytes', async () => {
+  it('the proxy does not forward a close while it drops bytes', async () => {
     const { proxy, client, server, closed } = await open()
     const undo = proxy.spoil('there', { kind: 'swallow' })
     client.destroy()
@@ -101,7 +101,7 @@ describe('the nemesis proxy', () => {
     await until(() => closed.server, 'the server to hear of it')
   })
 
-  it('[NEM-3] the proxy can leave a connection half open, so that one end does not notice that the other is closed', async () => {
+  it('the proxy can leave a connection half open, so that one end does not notice that the other is closed', async () => {
     const { proxy, client, server, received, closed } = await open()
     proxy.halfOpen('target')
     await until(() => closed.server, 'the target to be closed')

@@ -15,7 +15,7 @@ const isEnough = (write: Partial<Operation>, logout: Partial<Operation>, losses:
   return evidence.isEnough
 }
 
-describe('[NEM-6] the evidence of a nemesis run', () => {
+describe('the evidence of a nemesis run', () => {
   it('a run needs both confirmed writes and logouts of live sessions', () => {
     expect(isEnough({}, {})).toBe(true)
     expect(isEnough({ kind: 'get' }, {})).toBe(false)

@@ -8,7 +8,7 @@ import { until } from '#support/until.js'
 import { Bottleneck } from '../../nemesis/src/bottleneck.js'
 import { bytesPerMsOf, UNLIMITED, Wan, waysBetween } from '../../nemesis/src/wan.js'
 
-describe('[NEM-3] a bottleneck', () => {
+describe('a bottleneck', () => {
   const inVirtualTime = (bytesPerMs: number) => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] })
     onTestFinished(() => void vi.useRealTimers())
@@ -43,7 +43,7 @@ describe('[NEM-3] a bottleneck', () => {
   })
 })
 
-describe('[NEM-3] the wires between distant regions', () => {
+describe('the wires between distant regions', () => {
   /** `us` accepts connections, and `send` makes one from `eu`. */
   const open = async () => {
     const received: Buffer[] = []

@@ -20,7 +20,7 @@ const visit = () => {
   return { ledger, answer }
 }
 
-describe('[NEM-2] the checker of the soak test', () => {
+describe('the checker of the soak test', () => {
   it('the soak checker allows another region to lag, but not to go back to an older state', () => {
     const { ledger, answer } = visit()
     expect(answer('eu', ['tea', 'jam'], { add: 'jam' })).toBe('')

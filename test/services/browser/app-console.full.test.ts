@@ -10,7 +10,7 @@ import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-describe.runIf(hasChromium)('[CON-10] `sojourn console`', () => {
+describe.runIf(hasChromium)('`sojourn console`', () => {
   const open = useChromium()
 
   it("`sojourn console` signs in the first browser that opens its link, and shows the app's sessions and calls", async () => {

@@ -23,7 +23,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     return { page, eu, us, links: [servers.link('eu'), servers.link('us')] }
   }
 
-  it('[CON-9] the search finds a session by a short handle or a cookie in any text, and sends no id', async () => {
+  it('the search finds a session by a short handle or a cookie in any text, and sends no id', async () => {
     const { page, eu } = await start()
     const guest = await eu.create({})
     const { id, handle } = await eu.elevate(guest.id, { subject: 'ada' })
@@ -59,7 +59,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       expect(sent.join()).not.toContain(secret)
   })
 
-  it('[CON-9] beside a process of 0.10.0, a subject of hex digits is found, and no id is said to be current', async () => {
+  it('beside a process of 0.10.0, a subject of hex digits is found, and no id is said to be current', async () => {
     const { page, eu } = await start({ expectedErrors: /503/ })
     const [short, long] = ['123456789012345', '507f1f77bcf86cd799439011']
     const { id } = await eu.create({}, { subject: short })
@@ -84,7 +84,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await see(page, 'may have replaced this id')
   })
 
-  it('[CON-12] a receipt survives a reload on another page, and a sign-out deletes it and all searches', async () => {
+  it('a receipt survives a reload on another page, and a sign-out deletes it and all searches', async () => {
     const { page } = await start()
     await search(page, 'grace')
     await card(page, 'grace').waitFor()
@@ -104,7 +104,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     expect(kept).not.toMatch(/\bada\b|grace|Receipt/)
   })
 
-  it('[CON-9] a subject that looks like an id can be ended, and an end that matches nobody says so', async () => {
+  it('a subject that looks like an id can be ended, and an end that matches nobody says so', async () => {
     const { page, eu } = await start()
     const subject = `${'a'.repeat(22)}.${'b'.repeat(22)}`
     const { id } = await eu.create({}, { subject })
@@ -117,7 +117,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await see(page, 'No live session in eu matched')
   })
 
-  it('[CON-12] a partition is noted, its pending receipt stays, and its events arrive in order', async () => {
+  it('a partition is noted, its pending receipt stays, and its events arrive in order', async () => {
     const { page, eu, us, links } = await start()
     await eu.create({}, { subject: 'ada' })
     await visit(page, 'Events')
@@ -149,7 +149,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     ])
   })
 
-  it('[CON-12] Back and a reload show the same view', async () => {
+  it('Back and a reload show the same view', async () => {
     const { page, eu } = await start()
     await visit(page, 'Events')
     await see(page, 'Waiting for events')
@@ -175,7 +175,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await card(page, 'Recent sessions').waitFor()
   })
 
-  it('[CON-7] a dialog can be cancelled while the server hangs', async () => {
+  it('a dialog can be cancelled while the server hangs', async () => {
     const { page } = await start()
     await page.route('**/api/end', () => {})
     await search(page, 'ada')

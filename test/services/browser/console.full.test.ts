@@ -27,7 +27,7 @@ const FIREFOX = 'Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefo
 /** Not the verdict, which also depends on the free disk of this machine. */
 const allLive = (page: Page) => card(page, 'Links').getByText('live', { exact: true }).nth(5).waitFor()
 
-describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () => {
+describe.skipIf(!hasChromium)('the console', { timeout: 600_000 }, () => {
   const open = useChromium()
   let cluster: Awaited<ReturnType<typeof openConsoleCluster>>
   beforeAll(async () => {
@@ -196,7 +196,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(page.url()).not.toContain('ada')
   })
 
-  it('[CON-8] the console lists recent sessions in pages, and returns to the same page after one is inspected', async () => {
+  it('the console lists recent sessions in pages, and returns to the same page after one is inspected', async () => {
     for (let index = 0; index < 22; index++) await login(`user${index}@example.net`, index % 3 ? 'Shop app' : FIREFOX)
     const page = await signedIn()
     await visit(page, 'Sessions')
@@ -217,7 +217,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'user21@')
   })
 
-  it('[CON-9] the console finds a session by a pasted id or cookie, and neither shows nor sends it', async () => {
+  it('the console finds a session by a pasted id or cookie, and neither shows nor sends it', async () => {
     const [chosen, unknown] = ['Zk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj', 'Qk3-q_9XbT0aLw7PnR5sVuYc2dEfGhIj']
     const [made, other] = [await login('alan', FIREFOX), await cluster.client('eu').create({}, { id: chosen })]
     const sent: unknown[] = []

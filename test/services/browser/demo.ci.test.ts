@@ -62,7 +62,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       prepare: (page) => page.addInitScript(fastFrames(holdAt)),
     })
 
-  it('[DEMO-7] [DEMO-9] the demo plays a five-step tour by itself, and each step ends with the announced totals', async () => {
+  it('the demo plays a five-step tour by itself, and each step ends with the announced totals', async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     expect(await totals(page)).toEqual([3, 0, 3, 1])
@@ -92,7 +92,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await expectAccessible(page)
   })
 
-  it('[DEMO-7] [DEMO-8] the demo shows which delivery was overwritten, and by which region', async () => {
+  it('the demo shows which delivery was overwritten, and by which region', async () => {
     const page = await open('Ada')
     const chosen = () => page.locator('.delivery [aria-pressed=true]').allTextContents()
     await press(page, 'Two deliveries')
@@ -120,7 +120,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
   })
 
   if (EVERYTHING)
-    it('[DEMO-7] [DEMO-9] the demo stops its tour at the first click, and lets the visitor control links, regions and the logout', async () => {
+    it('the demo stops its tour at the first click, and lets the visitor control links, regions and the logout', async () => {
       const page = await open('#1')
       await runUntil(page, '#1')
       await page.getByRole('slider', { name: 'Europe–America' }).press('End')
@@ -147,7 +147,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     })
 
   if (EVERYTHING)
-    it('[DEMO-9] the demo has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
+    it('the demo has no labels that overlap, and shows both scores on the first screen of a phone', async () => {
       const page = await open(': 1 of 3 writes')
       for (const moment of [': 1 of 3 writes', 'of the 7 writes', ': 3 of 7 writes']) {
         await runUntil(page, moment)
@@ -170,7 +170,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       expect(y + height).toBeLessThan(400)
     })
 
-  it("[DEMO-7] the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
+  it("the demo shows the shop's Express code, avoids internal jargon, and links to the manual", async () => {
     const page = await open(': 1 of 3 writes')
     await runUntil(page, ': 1 of 3 writes')
     await press(page, '#2')
@@ -187,7 +187,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
   })
 
   if (EVERYTHING)
-    it('[DEMO-6] the demo shows a command that replays random clicks in Node.js and produces the same frames', async () => {
+    it('the demo shows a command that replays random clicks in Node.js and produces the same frames', async () => {
       const page = await open('#1', '?seed=7')
       await runUntil(page, '#1')
       await press(page, 'random clicks')
@@ -205,7 +205,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       expect(acknowledged).toBeGreaterThan(50)
     })
 
-  it("[DEMO-10] [DEMO-9] the demo shows who confirmed each write, and how the minority's write fails and spreads", async () => {
+  it("the demo shows who confirmed each write, and how the minority's write fails and spreads", async () => {
     const page = await open('Ada')
     const latest = () => texts(page, '.latest li:first-child :is(.badge, .holders p)')
     await page.getByRole('link', { name: 'Quorums' }).click()
@@ -225,7 +225,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await latest()).toEqual(['done in 200 ms', 'Europe 80 ms', 'America 0 ms', 'Asia 200 ms'])
   })
 
-  it('[DEMO-11] [DEMO-9] the demo counts a session down, renews it everywhere, and collects its tombstone', async () => {
+  it('the demo counts a session down, renews it everywhere, and collects its tombstone', async () => {
     const page = await open('expires in 8 s', '?topic=expiry')
     const countdowns = () => texts(page, '.countdown')
     await page.getByText('expires in 8 s').first().waitFor()
@@ -256,7 +256,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await countdowns()).toEqual(Array(3).fill('Collected'))
   })
 
-  it('[DEMO-7] the demo explains a refused write, and takes a double click on a switch as one click', async () => {
+  it('the demo explains a refused write, and takes a double click on a switch as one click', async () => {
     const page = await open('Ada')
     await press(page, 'Start over', 'Stop America')
     await page.getByRole('button', { name: 'Log in in Asia' }).dblclick({ delay: 20 })
@@ -270,7 +270,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await page.getByRole('button', { name: '#5' }).waitFor()
   })
 
-  it('[DEMO-7] the demo takes further clicks after an error in drawing', async () => {
+  it('the demo takes further clicks after an error in drawing', async () => {
     // Drawing a link's latency fails while `failures` is positive.
     const prepare = async (page: Page) => {
       await page.addInitScript(fastFrames('Sojourn'))
@@ -294,7 +294,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await carts(page, 'sojourn', 'Logged out', 'Logged out', 'Empty cart')
   })
 
-  it('[DEMO-10] on a phone, a failed write keeps its explanation, also after later writes', async () => {
+  it('on a phone, a failed write keeps its explanation, also after later writes', async () => {
     const page = await open('Ada', '?topic=quorums')
     await page.setViewportSize({ width: 360, height: 740 })
     const explanation = page.getByText('It needed 2 confirmations, and got 1').filter({ visible: true })
@@ -306,7 +306,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await explanation.count()).toBe(1)
   })
 
-  it('[DEMO-7] the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
+  it('the demo reports an invalid seed in the URL, and runs with the default seed', async () => {
     const page = await openPage(`${await servePages()}/demo/?seed=<b>tea</b>`)
     expect(await page.getByRole('alert').textContent()).toMatch(/positive integer.*Using 4711/)
     await page.getByText('#1').waitFor()

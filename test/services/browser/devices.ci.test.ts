@@ -38,7 +38,7 @@ describe.skipIf(!hasChromium)('the devices page in a browser', () => {
     expect(await page.getByRole('listitem').count()).toBe(deviceCount)
   }
 
-  it('[WEB-70] a stale list, a double click and the logout of this device each lead to a page', async () => {
+  it('a stale list, a double click and the logout of this device each lead to a page', async () => {
     const { sessions, phone, page } = await openDevices()
     await sessions.end(phone.id)
     await page.getByRole('button', { name: 'Log out: Phone' }).click()
@@ -63,7 +63,7 @@ describe.skipIf(!hasChromium)('the devices page in a browser', () => {
     await page.getByText('The shop').waitFor()
   })
 
-  it('[WEB-70] a click in a list that was opened before the logout leads to the page for a visitor', async () => {
+  it('a click in a list that was opened before the logout leads to the page for a visitor', async () => {
     const { sessions, page } = await openDevices()
     await sessions.endSubject('ada')
     await page.getByRole('button', { name: 'Log out: Phone' }).click()

@@ -21,7 +21,7 @@ const forgeries = (url: string): Record<string, string> => ({
 describe.skipIf(!hasChromium)('forged writes', () => {
   const open = useChromium()
 
-  it("[WEB-4] in Chromium, the app's own form writes, and no page of another origin does", async () => {
+  it("in Chromium, the app's own form writes, and no page of another origin does", async () => {
     let report: (outcome: string) => void
     const { url } = await sessionApp(
       {

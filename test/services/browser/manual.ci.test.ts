@@ -15,7 +15,7 @@ const awaitRest = (page: Page) =>
 const awaitPosition = (page: Page, y: number) =>
   until(async () => Math.abs((await page.evaluate<number>('scrollY')) - y) < 2, `the position ${y}`)
 
-describe.runIf(hasChromium)("[DEMO-12] the manual's site", () => {
+describe.runIf(hasChromium)("the manual's site", () => {
   const open = useChromium()
 
   it('a pasted anchor scrolls in an open tab, and a reload and Back keep the position', async () => {

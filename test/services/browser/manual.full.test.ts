@@ -36,7 +36,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
     return page
   }
 
-  it('[DEMO-5] every page fits a phone, shows its pictures, colours its code, and links to existing headings', async () => {
+  it('every page fits a phone, shows its pictures, colours its code, and links to existing headings', async () => {
     const page = await open('/manual', { viewport: PHONE })
     const routes = new Set([...(await valuesOf(page, '.sidebar-nav a:not(.section-link)', 'href')), '#/'])
     expect(routes.size).toBeGreaterThan(25)
@@ -67,7 +67,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
     expect(links.filter((link) => !targets.has(link))).toEqual([])
   })
 
-  it('[DEMO-5] on a phone, the search leads to a section, and its link to a section of another page', async () => {
+  it('on a phone, the search leads to a section, and its link to a section of another page', async () => {
     const page = await open('/manual/', { viewport: PHONE })
     await page.locator('.sidebar-toggle-button').click()
     const result = await firstResultFor(page, 'requests are slow')
@@ -77,7 +77,7 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
     await awaitInView(page, 'Locking')
   })
 
-  it("[DEMO-5] the search leads from each of the field's words to the page that explains it", async () => {
+  it("the search leads from each of the field's words to the page that explains it", async () => {
     const page = await open('/manual/')
     const pages = {
       CRDT: 'how-it-works',
@@ -92,13 +92,13 @@ describe.skipIf(!hasChromium)("the manual's site", { timeout: 300_000 }, () => {
       expect.soft(await (await firstResultFor(page, word)).getAttribute('href'), word).toMatch(`#/${name}?`)
   })
 
-  it('[DEMO-5] a page with tables and code is accessible in light, in dark and on a phone', async () => {
+  it('a page with tables and code is accessible in light, in dark and on a phone', async () => {
     const page = await open('/manual/#/one-machine')
     await (await firstResultFor(page, 'quorum')).waitFor()
     await expectAccessible(page)
   })
 
-  it('[DEMO-5] an address that names no page says so, and fetches nothing outside the manual', async () => {
+  it('an address that names no page says so, and fetches nothing outside the manual', async () => {
     const page = await open('/manual/')
     const paths: string[] = []
     page.on('request', (request) => paths.push(new URL(request.url()).pathname))

@@ -90,7 +90,7 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     return { page, provider, APP_URL }
   }
 
-  it("[EXAMPLE-1] [TURN-8] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
+  it("[EXAMPLE-1] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
     const directory = await copyOfExample()
     const ports = new Set<number>()
     while (ports.size < 5) ports.add(await freePort())
@@ -175,7 +175,7 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     for (const app of [eu, us]) expect(await app.stop()).toMatchObject({ code: 0 })
   })
 
-  it('[EXAMPLE-1] [LOGOUT-2] the OIDC example handles two tabs, a cancelled login, a step-up and a repeated logout', async () => {
+  it('[EXAMPLE-1] the OIDC example handles two tabs, a cancelled login, a step-up and a repeated logout', async () => {
     const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/failing-logout.mjs')}`
     const { page, provider, APP_URL } = await startShop({ NODE_OPTIONS })
     await goToProvider(page, 'Log in')

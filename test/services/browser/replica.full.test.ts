@@ -8,7 +8,7 @@ import { servePages } from '#support/pages/page-server.js'
 describe.runIf(hasChromium)("the demo's replica in a browser", () => {
   const open = useChromium()
 
-  it("[DEMO-6] the demo's replica passes all tests of the conflict matrix in a browser", async () => {
+  it("the demo's replica passes all tests of the conflict matrix in a browser", async () => {
     const page = await open(`${await servePages()}/demo/`, {
       prepare: (page) => page.route('**/*.js', (route) => route.fulfill({ contentType: 'text/javascript', body: '' })),
     })

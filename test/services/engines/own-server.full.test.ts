@@ -7,7 +7,7 @@ import { databaseEngine } from '../../../packages/region/src/engines.js'
 const location = process.env.SOJOURN_TEST_LOCATION ?? ''
 const engine = await databaseEngine(location)
 
-describe.runIf(location)('[STORE-1] the database at SOJOURN_TEST_LOCATION', () => {
+describe.runIf(location)('the database at SOJOURN_TEST_LOCATION', () => {
   describeContracts(
     () => engine!,
     () => location,

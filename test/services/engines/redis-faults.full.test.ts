@@ -22,7 +22,7 @@ const peerOf = (region: Region) =>
 
 describe.runIf(await hasService('redis'))('a region on Redis', () => {
   it.each(['its last writes', 'everything'])(
-    '[STORE-10] [STORE-11] a region reports a fault when Redis loses %s, and recovers the data from a peer',
+    '[STORE-10] a region reports a fault when Redis loses %s, and recovers the data from a peer',
     async (lost) => {
       await using redis = await startService('redis')
       await using eu = await open(redis.url, LISTEN)
@@ -48,7 +48,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     },
   )
 
-  it('[STORE-32] the Redis engine refuses a server that evicts keys, even if CONFIG is disabled', async () => {
+  it('the Redis engine refuses a server that evicts keys, even if CONFIG is disabled', async () => {
     await using redis = await startService(
       'redis',
       '--maxmemory-policy',
@@ -60,7 +60,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     await expect(open(redis.url)).rejects.toThrow(/is allkeys-lru.*Set maxmemory-policy to noeviction/)
   })
 
-  it('[STORE-1] the Redis engine names maxmemory in the error when the server is full, and loses no data', async () => {
+  it('the Redis engine names maxmemory in the error when the server is full, and loses no data', async () => {
     await using redis = await startService('redis', '--maxmemory-policy', 'volatile-lru')
     await using eu = await open(redis.url, { processes: { host: '127.0.0.1', lease: '10m' } })
     const { id } = await eu.create({ n: 1 })
@@ -72,7 +72,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     expect((await eu.increment(id, '/n', 1)).data).toEqual({ n: 2 })
   })
 
-  it('[STORE-1] the Redis engine finds the primary among its hosts, also after a failover', async () => {
+  it('the Redis engine finds the primary among its hosts, also after a failover', async () => {
     await using primary = await startService('redis', '--repl-diskless-sync-delay', '0')
     const { host, port } = new URL(primary.url)
     await using replica = await startService('redis', '--replicaof', '127.0.0.1', port)
@@ -84,7 +84,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     expect((await eu.increment(id, '/n', 1)).data).toEqual({ n: 2 })
   })
 
-  it("[TLS-1] the Redis engine verifies the server's certificate, and presents its own", async () => {
+  it("the Redis engine verifies the server's certificate, and presents its own", async () => {
     await using certificates = await CertificateDirectory.open()
     const { caFile, certFile, keyFile } = await certificates.issue('redis')
     await using redis = await startService(
@@ -105,7 +105,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
     expect((await eu.create({ n: 1 })).data).toEqual({ n: 1 })
   })
 
-  it('[STORE-9] the Redis engine reads many rows in one round trip when a peer catches up', async () => {
+  it('the Redis engine reads many rows in one round trip when a peer catches up', async () => {
     await using redis = await startService('redis')
     {
       await using before = await open(redis.url)
@@ -121,7 +121,7 @@ describe.runIf(await hasService('redis'))('a region on Redis', () => {
 })
 
 it.runIf(await hasService('redis-cluster'))(
-  '[STORE-1] a shard keeps working while its hash slot migrates to another cluster node',
+  'a shard keeps working while its hash slot migrates to another cluster node',
   async () => {
     await using cluster = await startService('redis-cluster')
     await using eu = await open(cluster.url)

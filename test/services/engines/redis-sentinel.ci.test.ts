@@ -10,7 +10,7 @@ import { until } from '#support/until.js'
 const open = (location: string) => openRegion({ region: 'eu', location, secret: 'the secret of this test' })
 
 it.runIf(await hasService('redis-sentinel'))(
-  '[EXPR-23] the primary is found past a dead sentinel and after a failover, and a wrong address is explained',
+  'the primary is found past a dead sentinel and after a failover, and a wrong address is explained',
   async ({ onTestFinished }) => {
     await using service = await startService('redis-sentinel')
     const { url } = service

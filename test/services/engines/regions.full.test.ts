@@ -18,7 +18,7 @@ for (const [service, isInstalled, ...settings] of SERVERS)
   describe.runIf(isInstalled)(service, () => {
     const server = useServer(service, ...settings)
 
-    it('[STORE-1] the engine stores journal entries and rows larger than 16 MB', async () => {
+    it('the engine stores journal entries and rows larger than 16 MB', async () => {
       const location = freshIn(server().url)
       const engine = oneShardOf((await databaseEngine(location))!)
       const [key, value] = [Buffer.of(1), Buffer.alloc(17_000_000, 'seven b')]
@@ -38,8 +38,7 @@ for (const [service, isInstalled, ...settings] of SERVERS)
     it('[BACKUP-3] a backup restores into the engine, and no client is admitted until the peers have reported ended sessions', () =>
       restoreInto(freshIn(server().url)))
 
-    it("[CLI-11] the engine's URL works as the --location of CLI commands", () =>
-      commandsAtDatabase(freshIn(server().url)))
+    it("the engine's URL works as the --location of CLI commands", () => commandsAtDatabase(freshIn(server().url)))
 
     it('[PROC-2] all users stay logged in while one of three servers on the engine stops and another is killed', () =>
       stopAndKill(4, ['--processes-host', '127.0.0.1', '--processes-timeout', '30s'], {

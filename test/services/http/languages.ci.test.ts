@@ -45,7 +45,7 @@ const startApp = async (sessions: Awaited<ReturnType<typeof connect>>): Promise<
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-describe.skipIf(!(await hasService('http-clients')))('[EDGE-11] services in other languages', () => {
+describe.skipIf(!(await hasService('http-clients')))('services in other languages', () => {
   it.each(Object.entries(FILES))(
     'the example in %s refuses a forged cookie, and changes and ends the session of a real one',
     async (_language, name) => {

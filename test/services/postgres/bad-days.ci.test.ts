@@ -32,7 +32,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     return { proxy, location: at(prefix, new URL(proxy.url).host) }
   }
 
-  it('[LIVE-11] starts although another connection holds a lock for longer than `lock_timeout`', async () => {
+  it('starts although another connection holds a lock for longer than `lock_timeout`', async () => {
     const id = await fill('locked')
     const other = new pg.Client({ connectionString: server.url })
     await other.connect()
@@ -50,7 +50,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect(await region.get(id)).toBeDefined()
   })
 
-  it('[STORE-30] starts empty in tables without rows', async () => {
+  it('starts empty in tables without rows', async () => {
     const id = await fill('bare')
     await server.execute(...TABLES.map((table) => `truncate bare_${table}`))
     await using region = await open(at('bare'))
@@ -58,7 +58,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect(await region.get((await region.create({})).id)).toBeDefined()
   })
 
-  it('[STORE-31] starts anew if its tables are emptied while it runs, and refills from its peer', async () => {
+  it('starts anew if its tables are emptied while it runs, and refills from its peer', async () => {
     const port = await freePort()
     const options = { secret: SECRET, shards: 2, processes: { host: '127.0.0.1' } }
     const listen = { host: '127.0.0.1', port }
@@ -80,7 +80,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect(found.map((session) => session?.data)).toEqual([{ n: 1 }, undefined, { n: 2 }])
   })
 
-  it('[STORE-22] keeps the default privileges of a backup role, but not those of PUBLIC and the web', async () => {
+  it('keeps the default privileges of a backup role, but not those of PUBLIC and the web', async () => {
     await server.execute(
       'create role backup; create role anon; create schema granted',
       'alter default privileges in schema granted grant select on tables to backup, anon, public',
@@ -92,7 +92,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect([await readableBy('backup'), await readableBy('anon')]).toEqual([`${TABLES.length}`, '0'])
   })
 
-  it('[STORE-30] opens a whole copy of its tables, and tables from before they had an origin', async () => {
+  it('opens a whole copy of its tables, and tables from before they had an origin', async () => {
     const id = await fill('whole')
     await server.execute(
       ...TABLES.map((table) => `create table copy_${table} (like whole_${table} including all)`),
@@ -110,13 +110,13 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     ['a journal beyond its end', 'tail', "insert into tail_journal values (0, 99, '')"],
     ['no description', 'nameless', 'truncate nameless_region'],
     ['no ends of their logs', 'headless', 'truncate headless_heads'],
-  ])('[STORE-30] refuses tables with %s, and names the remedy', async (_, prefix, sql) => {
+  ])('refuses tables with %s, and names the remedy', async (_, prefix, sql) => {
     await Promise.all([fill('other'), fill(prefix)])
     await server.execute(sql)
     await expect(open(at(prefix))).rejects.toThrow(/^STORE_CORRUPT: .* do not belong together.* drop these tables/)
   })
 
-  it('[LIVE-6] regains an expired lease, unless another process has opened the shard since', async () => {
+  it('regains an expired lease, unless another process has opened the shard since', async () => {
     const connect = async (id: string) => {
       const options = { region: 'eu', member: { id, address: '' }, shards: 2, leaseMs: 1 }
       const storage = await engine.connect(at('regain'), { ...options, clock: systemClock, random: systemRandom })
@@ -133,7 +133,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect(await other.open(0)).toBeUndefined()
   })
 
-  it('[LIVE-11] waits for a database that starts late, and says so', async () => {
+  it('waits for a database that starts late, and says so', async () => {
     const { proxy, location } = await proxied('late')
     const notices: string[] = []
     proxy.cut()
@@ -142,7 +142,7 @@ describe.skipIf(!(await hasPostgres()))('a region on PostgreSQL', () => {
     expect(region.health()).toEqual({ isHealthy: true })
   })
 
-  it('[LIVE-10] closes within 20 seconds while the database is silent', async () => {
+  it('closes within 20 seconds while the database is silent', async () => {
     const { proxy, location } = await proxied('silent')
     const region = await open(location)
     await Promise.all(Array.from({ length: 32 }, () => region.create({})))

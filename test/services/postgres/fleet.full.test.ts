@@ -111,7 +111,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
   afterAll(() => postgres[Symbol.asyncDispose]())
   const at = (prefix: string) => `${postgres.url}?prefix=${prefix}_`
 
-  it('[FLEET-1] no request fails on the way to two servers, in their restarts and crashes, or on the way back', async () => {
+  it('no request fails on the way to two servers, in their restarts and crashes, or on the way back', async () => {
     const shop = await install(at('journey'))
     const { app, send } = shop
     const userOf = async (cookie?: string) => JSON.parse((await send({ method: 'GET', path: '/', cookie })).text).user
@@ -161,7 +161,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
     expect(shop.log()).not.toMatch(/OPTIONS_DIFFER|SOJOURN_(UNSAFE|NO_EVENTS|CONFLICT)/)
   })
 
-  it('[FLEET-3] an app says that no server runs, at its start and later, and serves as soon as one does', async () => {
+  it('an app says that no server runs, at its start and later, and serves as soon as one does', async () => {
     const { app, addServer, health, log, poll, send } = await install(at('alone'))
     app.usesServers = true
     await app.add()
@@ -175,7 +175,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
     expect((await send({ method: 'GET', path: '/', cookie })).text).toContain('ada')
   })
 
-  it('[FLEET-3] [FLEET-10] a server fails to start without a peer of the app, names other options that it lacks, and is silent once it has them', async () => {
+  it('a server fails to start without a peer of the app, names other options that it lacks, and is silent once it has them', async () => {
     const session = { idleTimeout: '2 hours', maxLifetime: '90d', merge: ['/b', '/a'], maxPerSubject: 5 }
     const options = { region: 'eu', session, reuse: 'end', peers: { us: null }, limits: { maxSessionBytes: 100_000 } }
     // A region that has never stored a session would wait for its peer.
@@ -200,7 +200,7 @@ describe.skipIf(!(await hasPostgres()))('a fleet on PostgreSQL', { timeout: TIME
     expect(log()).not.toContain('OPTIONS_DIFFER')
   })
 
-  it('[FLEET-2] the app of a new region is unhealthy until its servers are filled, and then follows users', async () => {
+  it('the app of a new region is unhealthy until its servers are filled, and then follows users', async () => {
     const [eu, us] = [await install(at('eu')), await install(at('us'), { region: 'us' })]
     const port = await freePort()
     const link = await openProxy({ host: '127.0.0.1', port })

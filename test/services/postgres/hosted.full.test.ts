@@ -59,7 +59,7 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     ['require_auth=none', '', 'trusted', true],
     ['require_auth=none', '', 'postgres', false],
   ])(
-    '[STORE-21] the engine applies the TLS mode of the URL or the environment: ?%s with PGSSLMODE=%s as the role %s connects: %s',
+    'the engine applies the TLS mode of the URL or the environment: ?%s with PGSSLMODE=%s as the role %s connects: %s',
     async (query, variable, username, isAdmitted) => {
       vi.stubEnv('PGSSLMODE', variable)
       onTestFinished(() => void vi.unstubAllEnvs())
@@ -70,13 +70,13 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     },
   )
 
-  it('[STORE-21] the PostgreSQL engine refuses a server whose TLS version is below ssl_min_protocol_version', async () => {
+  it('the PostgreSQL engine refuses a server whose TLS version is below ssl_min_protocol_version', async () => {
     const from = (version: string) => use(server.at({ search: `sslmode=require&ssl_min_protocol_version=${version}` }))
     await from('TLSv1.2')
     await expect(from('TLSv1.3')).rejects.toThrow(/protocol version/)
   })
 
-  it('[STORE-21] the PostgreSQL engine refuses a server whose certificate PGSSLCRL revokes', async () => {
+  it('the PostgreSQL engine refuses a server whose certificate PGSSLCRL revokes', async () => {
     const { directory } = server
     await writeFile(join(directory, 'index'), '')
     await writeFile(join(directory, 'ca.cnf'), '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\n')
@@ -93,14 +93,14 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     await expect(use(location)).rejects.toThrow(/revoked/)
   })
 
-  it('[STORE-21] the PostgreSQL engine fails at once if the sslrootcert file is missing', async () => {
+  it('the PostgreSQL engine fails at once if the sslrootcert file is missing', async () => {
     await expect(use(server.at({ search: 'sslrootcert=missing.crt' }))).rejects.toMatchObject({
       code: 'INVALID_OPTION',
       message: expect.stringMatching(/sslrootcert.*ENOENT/),
     })
   })
 
-  it('[STORE-22] the PostgreSQL engine grants PUBLIC and the roles of the web no access to new tables, and leaves grants on existing tables alone', async () => {
+  it('the PostgreSQL engine grants PUBLIC and the roles of the web no access to new tables, and leaves grants on existing tables alone', async () => {
     await server.execute(
       `create role "an'on"; create role authenticator in role "an'on"; create schema "it's $$"`,
       `alter default privileges in schema "it's $$" grant all on tables to "an'on", public`,
@@ -117,7 +117,7 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     expect(await server.query(readable)).toBe('9|9')
   })
 
-  it('[STORE-23] the PostgreSQL engine calls the password function again when it reconnects', async () => {
+  it('the PostgreSQL engine calls the password function again when it reconnects', async () => {
     const passwords = [server.password]
     const password = async () => passwords.at(-1)!
     const region = await connect(server.at({ username: 'rotated', password: '' }), 'a', { password })
@@ -128,7 +128,7 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     await region.close()
   })
 
-  it('[STORE-23] the archive calls its URL function again when it reconnects', async () => {
+  it('the archive calls its URL function again when it reconnects', async () => {
     let { password } = server
     const to = async () => server.at({ username: 'archived', password, search: 'prefix=rotated_' })
     const sink = await opened(archiveSink({ to }))
@@ -138,7 +138,7 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
     expect(await server.query('select subject from rotated_archive')).toBe('ada')
   })
 
-  it('[STORE-23] the PostgreSQL engine reads locationFile again when it reconnects', async () => {
+  it('the PostgreSQL engine reads locationFile again when it reconnects', async () => {
     const [file, config] = [join(server.directory, 'location'), join(server.directory, 'sojourn.yaml')]
     const keep = (password: string) =>
       writeFile(file, server.at({ username: 'served', password, search: 'prefix=served_' }), { mode: 0o600 })
@@ -160,7 +160,7 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
   })
 
   it.runIf(hasPooler)(
-    '[STORE-24] the engine works through PgBouncer, and leaves no settings or prepared statements on the pooled connection',
+    'the engine works through PgBouncer, and leaves no settings or prepared statements on the pooled connection',
     async () => {
       const login = `user=postgres password='${server.password}'`
       await using pooler = await startService('pgbouncer', `host=127.0.0.1 port=${server.port} ${login}`)
@@ -187,23 +187,16 @@ describe.runIf(isInstalled)('hosted PostgreSQL', () => {
   it.each([
     ['local', 'on'],
     ['remote_apply', 'remote_apply'],
-  ])(
-    '[STORE-25] the PostgreSQL engine waits for the standby when the server has synchronous_commit=%s',
-    async (setting, used) => {
-      const region = await connect(
-        server.at({ search: `prefix=${setting}_&options=-csynchronous_commit%3D${setting}` }),
-      )
-      await server.execute(
-        `alter table ${setting}_journal add commit text default current_setting('synchronous_commit')`,
-      )
-      await (await region.open(0))!.journal.append(0, Buffer.from('entry'))
-      await region.close()
-      expect(await server.query(`select commit from ${setting}_journal`)).toBe(used)
-    },
-  )
+  ])('the PostgreSQL engine waits for the standby when the server has synchronous_commit=%s', async (setting, used) => {
+    const region = await connect(server.at({ search: `prefix=${setting}_&options=-csynchronous_commit%3D${setting}` }))
+    await server.execute(`alter table ${setting}_journal add commit text default current_setting('synchronous_commit')`)
+    await (await region.open(0))!.journal.append(0, Buffer.from('entry'))
+    await region.close()
+    expect(await server.query(`select commit from ${setting}_journal`)).toBe(used)
+  })
 
   it.each(['pg_cancel_backend', 'pg_terminate_backend'])(
-    '[STORE-25] the PostgreSQL engine does not confirm a write after %s has interrupted its wait for the standby',
+    'the PostgreSQL engine does not confirm a write after %s has interrupted its wait for the standby',
     async (end) => {
       const standbys = (names: string) =>
         server.execute(`alter system set synchronous_standby_names = '${names}'`, 'select pg_reload_conf()')

@@ -12,7 +12,7 @@ import { transportsOf } from '../../../packages/engines/src/postgres/tls.js'
 
 const isInstalled = await hasPostgres()
 
-describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
+describe.runIf(isInstalled)('the PostgreSQL engine', () => {
   let server: PostgresServer
   beforeAll(async () => {
     server = await PostgresServer.start()
@@ -33,7 +33,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await use(other.replace('verify-full', 'verify-ca'))).toBe(5)
   })
 
-  it('[STORE-21] the engine checks the certificate against the IP address, even if the driver does not pass it to TLS', async () => {
+  it('the engine checks the certificate against the IP address, even if the driver does not pass it to TLS', async () => {
     const search = `?sslmode=verify-full&sslrootcert=${encodeURIComponent(`${server.directory}/root.crt`)}`
     const [options] = transportsOf(parseLocation(server.at({ search })), '127.0.0.1')
     const socket = createConnection(Number(server.port), '127.0.0.1')
@@ -55,7 +55,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     await expect(connect(server.at({ username: 'app', ...schema('newer') }))).rejects.toThrow(/lacks a right/)
   })
 
-  it('[STORE-20] the PostgreSQL engine works with a single connection per process', async () => {
+  it('the PostgreSQL engine works with a single connection per process', async () => {
     await server.execute(
       `create role small login password '${server.password}' connection limit 1`,
       'create schema small authorization small',
@@ -63,7 +63,7 @@ describe.runIf(isInstalled)('[STORE-1] the PostgreSQL engine', () => {
     expect(await use(server.at({ username: 'small', search: '?schema=small' }))).toBe(1)
   })
 
-  it('[STORE-20] the PostgreSQL engine releases a shard that failed to open', async () => {
+  it('the PostgreSQL engine releases a shard that failed to open', async () => {
     const location = server.at({ search: '?prefix=broken_' })
     const [a, b] = [await connect(location, 'a'), await connect(location, 'b')]
     await server.execute('alter table broken_journal rename to away')

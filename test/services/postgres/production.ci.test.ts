@@ -68,7 +68,7 @@ it('[README-1] the production app with the changes for PostgreSQL is examples/pr
 })
 
 it.skipIf(!(await hasPostgres()))(
-  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances of the production example restart under load without a failed request, and serve a restored backup',
+  '[EXAMPLE-1] [PROC-2] two instances of the production example restart under load without a failed request, and serve a restored backup',
   async () => {
     await using postgres = await PostgresServer.start()
     const { cwd, env, printed, start, send, sojourn } = await deploy(postgres.url)

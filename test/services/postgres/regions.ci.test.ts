@@ -33,7 +33,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
   const open = (prefix: string) =>
     openRegion({ region: 'eu', location: location(prefix), secret: SECRET, processes: { host: '127.0.0.1' } })
 
-  it('[MOVE-2] [MOVE-4] a region moves from a directory into PostgreSQL and out again while it serves writes', async () => {
+  it('a region moves from a directory into PostgreSQL and out again while it serves writes', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const common = { region: 'eu', secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -62,7 +62,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(open('moving')).rejects.toThrow(`the region has moved to ${last}`)
   })
 
-  it('[MOVE-15] a move into PostgreSQL can be undone only when no process runs at the new location', async () => {
+  it('a move into PostgreSQL can be undone only when no process runs at the new location', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -79,7 +79,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(open('undone')).rejects.toThrow(`the region has moved to ${root}`)
   })
 
-  it('[MOVE-15] an undo takes back only the last step, and only if the command names it', async () => {
+  it('an undo takes back only the last step, and only if the command names it', async () => {
     const root = await mkdtemp(join(tmpdir(), 'sojourn-moves-'))
     onTestFinished(() => rm(root, { recursive: true, force: true }))
     const before = { region: 'eu', location: root, secret: SECRET, processes: { host: '127.0.0.1' } }
@@ -132,7 +132,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     )
   })
 
-  it('[EVENT-6] a region in PostgreSQL replays all events from a time before its first start, even after a checkpoint', async () => {
+  it('a region in PostgreSQL replays all events from a time before its first start, even after a checkpoint', async () => {
     const options = {
       region: 'eu',
       location: location('replay'),
@@ -149,7 +149,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect(events.map(({ event }) => event.type)).toEqual(['sojourn.session.created'])
   })
 
-  it('[TLS-1] a region in PostgreSQL encrypts calls between its processes with the certificate that its links use', async () => {
+  it('a region in PostgreSQL encrypts calls between its processes with the certificate that its links use', async () => {
     await using certificates = await CertificateDirectory.open()
     const tls = await certificates.issue('eu', { hosts: ['eu.sessions.example.net'] })
     const member = (options: Partial<RegionOptions>) =>
@@ -167,7 +167,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(plain.get(id)).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) })
   })
 
-  it('[TLS-5] a region in PostgreSQL encrypts the calls of its processes and commands with keys from its secrets', async () => {
+  it('a region in PostgreSQL encrypts the calls of its processes and commands with keys from its secrets', async () => {
     const member = (options: Partial<RegionOptions>) =>
       openRegion({
         ...{ region: 'eu', location: location('keys'), shards: 1, subjectKey: LONG_SECRET, ...FROM_SECRET },
@@ -210,7 +210,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     expect(bytes.includes('the marker')).toBe(false)
   })
 
-  it('[PROC-20] a region in PostgreSQL names the address of a process that cannot be reached', async () => {
+  it('a region in PostgreSQL names the address of a process that cannot be reached', async () => {
     const options = { region: 'eu', location: location('far'), secret: SECRET, shards: 1 }
     // Another program listens there.
     const advertise = `127.0.0.1:${server.port}`
@@ -220,7 +220,7 @@ describe.runIf(isInstalled)('a region in PostgreSQL', () => {
     await expect(other.get(id)).rejects.toThrow(new RegExp(`${advertise} runs shard 0.*processes.advertise`))
   })
 
-  it('[STORE-1] a region in PostgreSQL keeps its sessions when processes join, leave and crash', async () => {
+  it('a region in PostgreSQL keeps its sessions when processes join, leave and crash', async () => {
     const crashing = `
       import { openRegion } from 'sojourn/region'
       const options = { region: 'eu', secret: '${SECRET}', processes: { host: '127.0.0.1' } }

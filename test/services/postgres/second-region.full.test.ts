@@ -319,7 +319,7 @@ it.skipIf(!canRun)(
 )
 
 it.skipIf(!canRun)(
-  '[FLEET-1] the servers of two regions link through nginx, and a crashed region returns without its servers',
+  'the servers of two regions link through nginx, and a crashed region returns without its servers',
   async () => {
     await using certificates = await CertificateDirectory.open()
     const shop = await openShop(certificates)

@@ -109,26 +109,26 @@ describe.skipIf(!(await hasPostgres()))('the recipes of the manual', { timeout: 
     }
   }
 
-  it('[WHY-1] an idle expiry is in the archive as idle', async () => {
+  it('an idle expiry is in the archive as idle', async () => {
     const cookie = await eu.logIn('user=ada&write=all')
     await eu.sessions.touch(cookie.split(/[=!]/)[1]!, { idleTimeout: '1s' })
     await until(async () => (await reasonsOf('ada')).length, 'the entry')
     expect(await signsOf('ada', cookie)).toEqual({ archived: ['idle'], live: [0, 0], rejected: ['no_session'] })
   })
 
-  it('[WHY-1] a logout on another device is in the archive as revoked', async () => {
+  it('a logout on another device is in the archive as revoked', async () => {
     const cookie = await eu.logIn('user=bob&write=all')
     await eu.get('/?others=end', await eu.logIn('user=bob&write=all'))
     await until(async () => (await reasonsOf('bob')).length, 'the entry')
     expect(await signsOf('bob', cookie)).toEqual({ archived: ['revoked'], live: [1, 1], rejected: ['no_session'] })
   })
 
-  it('[WHY-1] after a changed key, the session is live everywhere, and its signature is rejected', async () => {
+  it('after a changed key, the session is live everywhere, and its signature is rejected', async () => {
     const cookie = await eu.logIn('user=cy&write=all')
     expect(await signsOf('cy', cookie, '/rekeyed')).toEqual({ archived: [], live: [1, 1], rejected: ['signature'] })
   })
 
-  it('[WHY-1] a lagging region lacks the session, and its link is not live', async () => {
+  it('a lagging region lacks the session, and its link is not live', async () => {
     link.stall()
     onTestFinished(async () => {
       link.flow()
@@ -158,7 +158,7 @@ describe.skipIf(!(await hasPostgres()))('the recipes of the manual', { timeout: 
     )
   }
 
-  it('[WHY-2] a slow request slows only the lock of the next one', async () => {
+  it('a slow request slows only the lock of the next one', async () => {
     const cookie = await eu.logIn('user=ed&write=all')
     const tab = () => eu.get(`/?write=majority&ms=${3 * DELAY_MS}`, cookie)
     expect(await slowDuring(() => Promise.all([tab(), tab()]))).toEqual(['lock none'])
@@ -167,7 +167,7 @@ describe.skipIf(!(await hasPostgres()))('the recipes of the manual', { timeout: 
   it.each([
     ['link slows only quorums', () => link, ['replace majority']],
     ['database slows the storage and all writes', () => database, ['append', 'replace local', 'replace majority']],
-  ])('[WHY-2] a slow %s', async (_, proxy, slow) => {
+  ])('a slow %s', async (_, proxy, slow) => {
     const cookie = await eu.logIn('user=flo')
     onTestFinished(proxy().spoil('back', { kind: 'delay', ms: DELAY_MS }))
     const writeTwice = () => eu.get('/?write=local', cookie).then(() => eu.get('/?write=majority', cookie))

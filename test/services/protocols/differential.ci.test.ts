@@ -131,7 +131,7 @@ const ENDINGS: readonly ((session: object, random: Seeded) => string[][])[] = [
   ],
 ]
 
-describe.skipIf(!(await hasService('redis')))('[KEYS-6] comparison with Redis', () => {
+describe.skipIf(!(await hasService('redis')))('comparison with Redis', () => {
   it('Sojourn replies exactly as Redis does for glob patterns in KEYS', async () => {
     await using service = await startService('redis')
     const redis = new RawClient(Number(new URL(service.url).port))
@@ -217,7 +217,7 @@ const drawPacket = (random: Seeded): Packet => {
   return { opcode: Number.parseInt(opcode!, 16), opaque: random.below(1_000), key, extras, value }
 }
 
-describe.skipIf(!(await hasService('memcached')))('[KEYS-6] comparison with Memcached', () => {
+describe.skipIf(!(await hasService('memcached')))('comparison with Memcached', () => {
   it(`Sojourn replies exactly as Memcached does in the text and meta protocols (SOJOURN_SEED=${SEED})`, async () => {
     await using service = await startService('memcached')
     const clients = [await memcachedOf(await serveProtocols(FLAGS)), new RawClient(Number(new URL(service.url).port))]

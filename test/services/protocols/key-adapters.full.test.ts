@@ -76,7 +76,7 @@ const open = async () => {
   return { url: service.url, sessions, clock, pick, compare, keyAt, betterAuth }
 }
 
-describe.skipIf(!installed || !(await hasService('redis')))('[KV-7] comparison with Redis, with 16 shards', () => {
+describe.skipIf(!installed || !(await hasService('redis')))('comparison with Redis, with 16 shards', () => {
   afterAll(closeOpened)
 
   it("Better Auth's values and counters", async () => {

@@ -134,7 +134,7 @@ const openSites = async (app: App, flags: Flags) => {
 
 for (const [name, [app, protecting]] of Object.entries(APPS))
   describe.skipIf(!installed.has(app[0]))(name, () => {
-    it('[KEYS-1] a user can log in, out and in again with default settings, even with the cookie of an ended session', async () => {
+    it('a user can log in, out and in again with default settings, even with the cookie of an ended session', async () => {
       const { eu, us, visit, logIn, expectGone, admin, settled } = await openSites(app, {})
       const browser = new Browser()
       for (const site of [us, eu]) {
@@ -154,7 +154,7 @@ for (const [name, [app, protecting]] of Object.entries(APPS))
     })
 
     if (protecting === undefined) return
-    it(`[KEYS-3] with ${JSON.stringify(protecting)}, a slow request cannot undo a logout`, async () => {
+    it(`with ${JSON.stringify(protecting)}, a slow request cannot undo a logout`, async () => {
       const { eu, us, gate, visit, logIn, expectGone } = await openSites(app, protecting)
       const browser = new Browser()
       // PHP's server answers one request at a time.
@@ -175,7 +175,7 @@ for (const [name, [app, protecting]] of Object.entries(APPS))
     })
   })
 
-it.skipIf(!hasRedis)('[KEYS-1] redis-cli sets a key in one region, and deletes it in the other', async () => {
+it.skipIf(!hasRedis)('redis-cli sets a key in one region, and deletes it in the other', async () => {
   const { eu, us, settled } = await serveRegions()
   const cli = (server: Server, ...args: string[]) => output('redis-cli', ['-u', redisUrlOf(server), ...args])
   expect(await cli(eu, 'SET', 'sess:1', '{"user":"Zoë"}', 'EX', '1800')).toBe('OK')
@@ -186,14 +186,14 @@ it.skipIf(!hasRedis)('[KEYS-1] redis-cli sets a key in one region, and deletes i
   expect(await cli(eu, 'EXISTS', 'sess:1')).toBe('0')
 })
 
-it.skipIf(!installed.has('python'))('[KEYS-4] redis-py acquires, extends and releases a lock', async () => {
+it.skipIf(!installed.has('python'))('redis-py acquires, extends and releases a lock', async () => {
   const url = redisUrlOf(await serveProtocols())
   expect(await output('env', [`REDIS_URL=${url}`, SCRIPT, 'run', 'python', 'locks.py'])).toBe(
     'True False True 3000 True 1000\nTrue 5000 None True False',
   )
 })
 
-it.skipIf(!installed.has('php'))('[KEYS-2] a PHP page and an Express app share one cart over two regions', async () => {
+it.skipIf(!installed.has('php'))('a PHP page and an Express app share one cart over two regions', async () => {
   const { eu, us, apart, settled } = await serveRegions({ 'keyspace.merge': 'sess:*' })
   const [shop, page] = await Promise.all([start(EXPRESS, eu), start(php('cart.php'), us)])
   const browser = new Browser()

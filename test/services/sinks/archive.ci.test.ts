@@ -21,7 +21,7 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
 
   archiveCases(async () => server.at({ search: `prefix=a${++archives}_` }))
 
-  it('[ARCHIVE-1] the PostgreSQL archive keeps confirmed entries through a crash, in the schema that its URL names', async () => {
+  it('the PostgreSQL archive keeps confirmed entries through a crash, in the schema that its URL names', async () => {
     await server.execute('create schema "Audit log"')
     const to = server.at({ search: 'schema=Audit%20log' })
     const sink = await opened(archiveSink({ to }))

@@ -22,13 +22,13 @@ const useBroker = (service: 'nats' | 'rabbitmq', path: string, refusal: RegExp):
   })
   afterAll(() => server[Symbol.asyncDispose]())
 
-  it('[SINK-4] a broker sink reports a wrong password without showing it', async () => {
+  it('a broker sink reports a wrong password without showing it', async () => {
     const opening = opened(sinkFromUrl(server.url.replace('for-tests', 'hunter2')))
     await expect(opening).rejects.toThrow(refusal)
     await expect(opening).rejects.not.toThrow('hunter2')
   })
 
-  it('[SINK-1] a broker sink can be closed while the broker does not respond', async () => {
+  it('a broker sink can be closed while the broker does not respond', async () => {
     const { url, proxy } = await proxied(server.url)
     const sink = await opened(sinkFromUrl(url + path))
     proxy.stall()
@@ -54,9 +54,9 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     const received = async () => (await messagesIn(name)).map((message) => message.json<CloudEvent>())
     return { sink: natsSink({ url: `${url}/${name}` }), received, interrupt }
   }
-  describeSink('[SINK-1] contract', newPlace, { describe, test })
+  describeSink('contract', newPlace, { describe, test })
 
-  it('[SINK-1] the NATS sink stores a repeated event once, and rejects one that is too large', async () => {
+  it('the NATS sink stores a repeated event once, and rejects one that is too large', async () => {
     const sink = await opened(natsSink({ url: server.url }))
     const large = sampleEvent(2, { data: { device: 'x'.repeat(2 ** 20) } })
     await sink.send([sampleEvent(1)])
@@ -70,7 +70,7 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     expect(stored).toEqual([['sojourn.session.ended', sampleEvent(1).id]])
   })
 
-  it('[SINK-1] the NATS sink fails if no stream takes the subject, or if TLS is requested and the server has none', async () => {
+  it('the NATS sink fails if no stream takes the subject, or if TLS is requested and the server has none', async () => {
     const sink = await opened(sinkFromUrl(`${server.url}/nowhere?create=false`))
     await expect(sink.send([sampleEvent(1)])).rejects.toThrow('no stream takes the subject nowhere.ended')
     await expect(opened(sinkFromUrl(`${server.url}?tls`))).rejects.toThrow(/tls/i)
@@ -82,7 +82,7 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     ['localhost', 'DNS:localhost', true],
     ['localhost', 'IP:127.0.0.1', false],
   ])(
-    '[SINK-1] the NATS sink accepts only a certificate for the dialed host: %s with a certificate for %s gives %s',
+    'the NATS sink accepts only a certificate for the dialed host: %s with a certificate for %s gives %s',
     async (host, name, isTaken) => {
       const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
       onTestFinished(() => rm(directory, { recursive: true }))
@@ -120,9 +120,9 @@ describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {
     }
     return { sink: rabbitmqSink({ url, exchange: queue, queue }), received, interrupt }
   }
-  describeSink('[SINK-1] contract', newPlace, { describe, test })
+  describeSink('contract', newPlace, { describe, test })
 
-  it('[SINK-1] the RabbitMQ sink does not count an event as delivered if it is routed to no queue', async () => {
+  it('the RabbitMQ sink does not count an event as delivered if it is routed to no queue', async () => {
     const send = async (query: string) =>
       (await opened(sinkFromUrl(`${server.url}/%2F?${query}`))).send([sampleEvent(1)])
     await expect(send('create=false')).rejects.toThrow("no exchange 'sojourn'")
@@ -130,7 +130,7 @@ describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {
     expect(await send('unroutable=reject')).toMatchObject([{ id: sampleEvent(1).id }])
   })
 
-  it("[SINK-4] the RabbitMQ sink verifies the broker's certificate", async () => {
+  it("the RabbitMQ sink verifies the broker's certificate", async () => {
     const { url, caFile } = await behindTls(server.url)
     await expect(opened(rabbitmqSink({ url, tls: true }))).rejects.toThrow(/certificate/)
     expect(

@@ -90,9 +90,9 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
       interrupt: () => kafka.run('crash').then(() => restart),
     }
   }
-  describeSink('[SINK-1] contract', newPlace, { describe, test })
+  describeSink('contract', newPlace, { describe, test })
 
-  it('[SINK-1] the Kafka sink uses the session handle as message key, and rejects an event that is too large', async () => {
+  it('the Kafka sink uses the session handle as message key, and rejects an event that is too large', async () => {
     const url = await createTopic()
     const large = sampleEvent(2, { data: { device: 'x'.repeat(2 ** 20) } })
     for (const compression of ['gzip', 'snappy', 'lz4'] as const)
@@ -116,7 +116,7 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
     ])
   })
 
-  it("[SINK-1] the Kafka sink splits a batch above the topic's limit, and rejects only an event that exceeds it alone", async () => {
+  it("the Kafka sink splits a batch above the topic's limit, and rejects only an event that exceeds it alone", async () => {
     const url = await createTopic({ 'max.message.bytes': '8000' })
     const events = Array.from({ length: 60 }, (_, at) =>
       sampleEvent(at, { data: { device: 'x'.repeat(at === 7 ? 9_000 : 900) } }),
@@ -127,7 +127,7 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
   })
 
   it.each(['snappy', 'lz4'])(
-    '[SINK-6] the Kafka sink reads back a topic that the broker has compressed with %s',
+    'the Kafka sink reads back a topic that the broker has compressed with %s',
     async (type) => {
       const url = await createTopic({ 'compression.type': type })
       // Several blocks in each partition.
@@ -139,7 +139,7 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
     },
   )
 
-  it('[SINK-4] the Kafka sink reports a wrong password without showing it, and a missing topic', async () => {
+  it('the Kafka sink reports a wrong password without showing it, and a missing topic', async () => {
     await expect(opened(kafkaSink({ url: newTopic(), password: 'hunter2' }))).rejects.toThrow(
       /^(?!.*hunter2).*authentication/i,
     )
@@ -147,7 +147,7 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
   })
 
   it.skipIf(!withPostgres)(
-    '[SINK-5] [SINK-6] the Kafka sink and the archive receive all events of a server that was killed',
+    'the Kafka sink and the archive receive all events of a server that was killed',
     async () => {
       await using postgres = await PostgresServer.start()
       const [events, state] = [newTopic(), newTopic()]
@@ -199,7 +199,7 @@ archive: { to: "${postgres.url}", keep: 90d, data: [/user] }`)
     },
   )
 
-  it('[SINK-6] a snapshot in Kafka can be restored, and ended sessions stay ended despite older states and compaction', async () => {
+  it('a snapshot in Kafka can be restored, and ended sessions stay ended despite older states and compaction', async () => {
     const url = await createTopic({
       'cleanup.policy': 'compact',
       'segment.ms': '100',

@@ -114,7 +114,7 @@ describe.each([
     return { paths, env, command }
   }
 
-  it.runIf(isInstalled)('[EXPR-17] [EXPR-19] [EXPR-20] random browsers lose no login, write or logout', async () => {
+  it.runIf(isInstalled)('random browsers lose no login, write or logout', async () => {
     const { env, command } = await setUp()
     await using fleet = new Fleet()
     const shoppers: Shopper[] = []
@@ -163,7 +163,7 @@ describe.each([
     await Promise.all(shoppers.map((shopper) => shopper.check()))
   })
 
-  it.runIf(isInstalled)('[EXPR-18] an outage of either store fails requests, and logs nobody out', async () => {
+  it.runIf(isInstalled)('an outage of either store fails requests, and logs nobody out', async () => {
     const { paths, env } = await setUp()
     await using fleet = new Fleet()
     await fleet.deploy(0, apps.both, env)

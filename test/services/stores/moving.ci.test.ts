@@ -84,7 +84,7 @@ describe.each([
   ['connect-pg-simple', await hasPostgres(), postgres],
   ['connect-mongo', await hasService('mongod'), mongodb],
 ] as const)('migrating from %s', (_, isInstalled, start) => {
-  it.runIf(isInstalled)('[EXPR-17] an instance with syncWith and an old one show the same session', async () => {
+  it.runIf(isInstalled)('an instance with syncWith and an old one show the same session', async () => {
     await using former = await start()
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, syncWith: former.store })
@@ -100,7 +100,7 @@ describe.each([
   })
 
   it.runIf(isInstalled)(
-    '[EXPR-15] [CLI-10] [EXPR-31] [CLI-13] sessions move from the previous store on first use or by a bulk import, and a logout stays final',
+    'sessions move from the previous store on first use or by a bulk import, and a logout stays final',
     async () => {
       await using former = await start()
       const [first, second] = [await loggedIn(former.store), await loggedIn(former.store)]

@@ -6,7 +6,7 @@ import { hasService, startService } from '#support/services/services.js'
 import { scratchDirectory } from '#support/services/sinks.js'
 
 it.runIf(await hasService('redis-cluster'))(
-  '[CLI-10] `sojourn import` reads all primaries of a Redis Cluster, and fails if it cannot list them',
+  '`sojourn import` reads all primaries of a Redis Cluster, and fails if it cannot list them',
   async () => {
     await using service = await startService('redis-cluster')
     const url = service.url.split(',')[0]!

@@ -29,32 +29,29 @@ const sharedRedis = async () => {
   }
 }
 
-it.runIf(hasRedis)(
-  '[EXPR-41] an import evicts nothing, and works with the memory that its dry run states',
-  async () => {
-    await using redis = await sharedRedis()
-    const { url, client, figure } = redis
-    await using region = await redis.open()
-    await Promise.all(Array.from({ length: COUNT }, (_, index) => client.setEx(`sess:${index}`, 3_600, ENTRY)))
-    const run = (...flags: string[]) =>
-      sojourn(['import', 'redis', url, '--location', url, '--json', ...flags], { SOJOURN_SECRET: SECRET })
-    const usedBytes = await figure('used_memory')
-    await client.configSet('maxmemory', `${Math.ceil(usedBytes / 0.85)}`)
+it.runIf(hasRedis)('an import evicts nothing, and works with the memory that its dry run states', async () => {
+  await using redis = await sharedRedis()
+  const { url, client, figure } = redis
+  await using region = await redis.open()
+  await Promise.all(Array.from({ length: COUNT }, (_, index) => client.setEx(`sess:${index}`, 3_600, ENTRY)))
+  const run = (...flags: string[]) =>
+    sojourn(['import', 'redis', url, '--location', url, '--json', ...flags], { SOJOURN_SECRET: SECRET })
+  const usedBytes = await figure('used_memory')
+  await client.configSet('maxmemory', `${Math.ceil(usedBytes / 0.85)}`)
 
-    const dryRun = await run('--finish', '--dry-run')
-    for (const { code, stdout, stderr } of [dryRun, await run('--finish'), await run()])
-      expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('Raise maxmemory')])
-    expect(await region.count()).toBe(0)
+  const dryRun = await run('--finish', '--dry-run')
+  for (const { code, stdout, stderr } of [dryRun, await run('--finish'), await run()])
+    expect([code === 0, stdout + stderr]).toEqual([false, expect.stringContaining('Raise maxmemory')])
+  expect(await region.count()).toBe(0)
 
-    await client.configSet('maxmemory', `${Math.ceil((usedBytes + JSON.parse(dryRun.stdout).neededBytes) / 0.75)}`)
-    expect(await run('--finish')).toMatchObject({ code: 0 })
-    // Sessions that are there already need no memory.
-    expect(await run()).toMatchObject({ code: 0 })
-    expect([await region.count(), await figure('evicted_keys')]).toEqual([COUNT, 0])
-  },
-)
+  await client.configSet('maxmemory', `${Math.ceil((usedBytes + JSON.parse(dryRun.stdout).neededBytes) / 0.75)}`)
+  expect(await run('--finish')).toMatchObject({ code: 0 })
+  // Sessions that are there already need no memory.
+  expect(await run()).toMatchObject({ code: 0 })
+  expect([await region.count(), await figure('evicted_keys')]).toEqual([COUNT, 0])
+})
 
-it.runIf(hasRedis)('[EXPR-41] syncWith warns only if Redis can evict', async () => {
+it.runIf(hasRedis)('syncWith warns only if Redis can evict', async () => {
   await using redis = await sharedRedis()
   using warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const warns = async (maxmemory: string, policy: string) => {
@@ -89,7 +86,7 @@ const managedRedis = async (url: string, hidesLimit: boolean): Promise<string> =
 it.runIf(hasRedis).each([
   ['finds the limit', false, 'Raise maxmemory'],
   ['says that the limit is hidden', true, 'hides its maxmemory'],
-])('[EXPR-41] if scripts may not call INFO, an import %s, and syncWith warns', async (_, hidesLimit, text) => {
+])('if scripts may not call INFO, an import %s, and syncWith warns', async (_, hidesLimit, text) => {
   await using redis = await sharedRedis()
   const location = await managedRedis(redis.url, hidesLimit)
   await redis.client.set('sess:a', ENTRY)

@@ -75,7 +75,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       return browser
     }
 
-    it('[WEB-2] a visitor who stores nothing gets no session record and no cookie', async () => {
+    it('a visitor who stores nothing gets no session record and no cookie', async () => {
       const before = await regions.eu.count()
       const response = await new Browser().request('GET', app.url)
       expect(response.status).toBe(200)
@@ -83,7 +83,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect(await regions.eu.count()).toBe(before)
     })
 
-    it('[WEB-1] a login, a change and a logout each show in the other of two linked regions on LevelDB', async () => {
+    it('a login, a change and a logout each show in the other of two linked regions on LevelDB', async () => {
       await using linked = await openRegions(['eu', 'us'], { disk: true, ports: { clock } })
       onTestFinished(() => {
         store.state.region = regions.eu
@@ -104,7 +104,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(withOldCookie, '/')).before).toEqual({})
     })
 
-    it('[WEB-55] save, reload and destroy take a quorum, which a partition leaves unmet', async () => {
+    it('save, reload and destroy take a quorum, which a partition leaves unmet', async () => {
       await using linked = await openRegions(['eu', 'us'], { ports: { clock } })
       store.state.region = linked.eu
       onTestFinished(() => {
@@ -125,19 +125,19 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect(await linked.eu.count()).toBe(0)
     })
 
-    it('[WEB-1] three concurrent requests that each write one field keep all three fields', async () => {
+    it('three concurrent requests that each write one field keep all three fields', async () => {
       const browser = await loggedIn()
       await Promise.all(['a', 'b', 'c'].map((field) => get(browser.copy(), `/add?name=${field}&of=3`)))
       expect((await get(browser, '/')).before).toMatchObject({ user: 'ada', fields: { a: 1, b: 1, c: 1 } })
     })
 
-    it('[WEB-1] increments of a counter by concurrent requests add up', async () => {
+    it('increments of a counter by concurrent requests add up', async () => {
       const browser = await loggedIn()
       await Promise.all([1, 2, 3].map(() => get(browser.copy(), '/count?of=3')))
       expect((await get(browser, '/')).before.views).toBe(3)
     })
 
-    it('[WEB-1] two requests that each assign an object leave one complete object, not a mixture', async () => {
+    it('two requests that each assign an object leave one complete object, not a mixture', async () => {
       const browser = await loggedIn()
       await Promise.all(['x', 'y'].map((by) => get(browser.copy(), `/assign?name=${by}&of=2`)))
       const { profile } = (await get(browser, '/')).before
@@ -166,7 +166,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(old, '/')).before).toEqual({})
     })
 
-    it('[WEB-13] a write to the previous session object is saved after regenerate, even if it sets the same value', async () => {
+    it('a write to the previous session object is saved after regenerate, even if it sets the same value', async () => {
       const browser = await loggedIn()
       await get(browser, '/add?name=tea')
       for (const name of ['ada', 'grace']) {
@@ -175,7 +175,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       }
     })
 
-    it('[WEB-7] reading the session id after a logout starts no new session', async () => {
+    it('reading the session id after a logout starts no new session', async () => {
       const browser = await loggedIn()
       const before = await regions.eu.count()
       await get(browser, '/logout-logged')
@@ -183,7 +183,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect(await regions.eu.count()).toBe(before - 1)
     })
 
-    it('[WEB-1] a logout is not undone by a concurrent slow request', async () => {
+    it('a logout is not undone by a concurrent slow request', async () => {
       const browser = await loggedIn()
       const { handle } = await get(browser, '/')
       const slow = get(browser.copy(), '/add?name=late&of=2&gate=here,go')
@@ -195,7 +195,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(browser, '/')).before).toEqual({})
     })
 
-    it('[WEB-35] an idle session expires, unless "remember me" has extended it', async () => {
+    it('an idle session expires, unless "remember me" has extended it', async () => {
       const [browser, remembered] = [await loggedIn(), new Browser()]
       const response = await remembered.request('GET', `${app.url}/remember`)
       expectMaxAge(response.headers.getSetCookie().join(), 2_592_000)
@@ -204,7 +204,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it('[WEB-11] a response that sets or renews the cookie is marked as private for caches', async () => {
+    it('a response that sets or renews the cookie is marked as private for caches', async () => {
       const browser = new Browser()
       const responses = [await browser.request('GET', `${app.url}/login?name=ada`)]
       clock.advance(10 * MINUTE_MS)
@@ -216,7 +216,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
         ])
     })
 
-    it("[WEB-57] a user's page is private without a cookie, and a visitor's is not", async () => {
+    it("a user's page is private without a cookie, and a visitor's is not", async () => {
       const browser = await loggedIn()
       // The first use renews the cookie.
       await get(browser, '/')
@@ -231,14 +231,14 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
     it.each([
       ['GET with CORS', { 'sec-fetch-site': 'same-site', origin: 'https://www.shop.test' }],
       ["POST that a server makes with the headers of a link's request", { 'sec-fetch-site': 'cross-site' }],
-    ])('[WEB-4] a %s gets the session', async (kind, headers) => {
+    ])('a %s gets the session', async (kind, headers) => {
       const method = kind.split(' ')[0]!
       // With JSON, because SvelteKit 3 itself refuses a POST that has neither an origin nor a content type.
       const response = await (await loggedIn()).request(method, app.url, method === 'POST' ? {} : undefined, headers)
       expect(await response.json()).toMatchObject({ before: { user: 'ada' } })
     })
 
-    it('[WEB-35] an active user stays logged in for longer than the idle timeout', async () => {
+    it('an active user stays logged in for longer than the idle timeout', async () => {
       const browser = new Browser()
       const login = await browser.request('GET', `${app.url}/login?name=ada`)
       expectMaxAge(login.headers.getSetCookie().join(), hasLastingCookies ? 2_592_000 : 1_800)
@@ -269,7 +269,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(browser, '/hear')).heard).toEqual([])
     })
 
-    it('[WEB-2] while the store is unavailable, anonymous visitors are served and logged-in users get status 503', async () => {
+    it('while the store is unavailable, anonymous visitors are served and logged-in users get status 503', async () => {
       const browser = await loggedIn()
       store.state.isAway = true
       try {
@@ -281,7 +281,7 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it("[WEB-4] a page of another site cannot change the session with the user's cookie", async () => {
+    it("a page of another site cannot change the session with the user's cookie", async () => {
       const browser = await loggedIn()
       const response = await browser.request('POST', `${app.url}/add?name=evil`, undefined, {
         'sec-fetch-site': 'cross-site',

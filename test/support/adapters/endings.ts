@@ -41,7 +41,7 @@ const runEnding = async (url: string, browser: Browser, name: string, query = ''
 
 /** @param start an app that answers with `respondTo`, and has the option `onDropped` of routes.mjs */
 export const describeEndings = (name: string, start: StartApp, { setsCookies = true, ...own }: Endings = {}): void => {
-  describe(`[WEB-16] the end of a request in ${name}`, () => {
+  describe(`the end of a request in ${name}`, () => {
     let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
     let app: Awaited<ReturnType<StartApp>>
     beforeAll(async () => {

@@ -100,7 +100,7 @@ export const withCloseReport = (folder: Folder): Record<string, string> => {
 
 export const describeRestart = (folder: Folder, project: string | undefined): void => {
   it.skipIf(!project || !HAS_POSTGRES)(
-    `[OPEN-2] [PROC-22] [EXAMPLE-1] [PROC-27] [OPEN-4] two instances of ${folder} restart under load without a failed request`,
+    `[EXAMPLE-1] two instances of ${folder} restart under load without a failed request`,
     async () => {
       expect(existsSync(join(project!, 'data')), 'a region that the build has opened').toBe(false)
       await using postgres = await PostgresServer.start()

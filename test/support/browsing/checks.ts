@@ -7,7 +7,7 @@ import { type Exchange, FROM_CACHE } from './world.js'
 const isBefore = (one: Exchange, other: Exchange) => one.arrivedAt < other.sentAt
 const overlap = (one: Exchange, other: Exchange) => one !== other && !isBefore(one, other) && !isBefore(other, one)
 const isOk = ({ status }: Exchange) => status === 200 || status === 204
-/** A change of a counter or an array may fail if its answer is lost, because it cannot be repeated [WEB-39]. */
+/** A change of a counter or an array may fail if its answer is lost, because it cannot be repeated. */
 const isRepeatable = (step: Step) => step !== 'count' && step !== 'flash' && step !== 'take'
 const metOutage = ({ fault, steps }: Exchange) =>
   fault !== undefined && (fault !== 'loses' || !steps.every(isRepeatable))
@@ -150,7 +150,7 @@ class Browsing {
     const readsAtOnce = !this.#limits.readsLate && page.sentIds.length === 1
     const ends = (other: Exchange): boolean => {
       if (other === page || isBefore(other, write) || isBefore(page, other)) return false
-      // The page came in time, however long it has waited since, unless it has waited for a logout (TURN-6).
+      // The page came in time, however long it has waited since, unless it has waited for a logout.
       const isDestroyed = this.#limits.lock && other.steps.some(isLogout)
       if (readsAtOnce && !isDestroyed && !overlap(other, write) && page.sentAt < other.switchedAt!) return false
       const step = identityStep(other)

@@ -38,7 +38,7 @@ export interface Exchange extends Plan {
   /** The session ids in the request, and in the response. That of a deleted cookie is empty. */
   readonly sentIds: readonly string[]
   setIds: readonly string[]
-  /** True if it had no cookie, or only dead ones, which count as none [WEB-58]. */
+  /** True if it had no cookie, or only dead ones, which count as none. */
   lacksCookie?: boolean
   /** True if the request or its response had a guest's spare cookie. */
   hasSpare?: boolean

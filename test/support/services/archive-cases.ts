@@ -28,7 +28,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     return { to, sink, second, archive, days }
   }
 
-  it('[ARCHIVE-1] the archive stores each event once, however often and in whatever order regions deliver it', async () => {
+  it('the archive stores each event once, however often and in whatever order regions deliver it', async () => {
     const { sink, second, archive } = await start()
     const about = {
       subject: 'ada',
@@ -53,7 +53,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     )
   })
 
-  it('[ARCHIVE-1] the archive stores the states of ended sessions after a gap, and a full end event after one without details', async () => {
+  it('the archive stores the states of ended sessions after a gap, and a full end event after one without details', async () => {
     const { sink, days } = await start()
     const type = 'sojourn.session.state'
     await sink.send([endOn(1, {}, { type: 'sojourn.session.gap' }), endOn(2, { state: 'live' }, { type })])
@@ -65,7 +65,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect([await days(), await days({ subject: 'ada' })]).toEqual([[4, 4, 3], [4]])
   })
 
-  it('[ARCHIVE-1] the archive finds entries by subject, handle and time range', async () => {
+  it('the archive finds entries by subject, handle and time range', async () => {
     const { sink, days } = await start()
     await sink.send([1, 2, 3, 4, 5].map((number) => endOn(number, { subject: number % 2 ? 'ada' : 'adam' })))
     expect(await days({ subject: 'ada', limit: 2 })).toEqual([5, 3])
@@ -74,7 +74,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     for (const subject of [undefined, { $ne: '' }]) await expect(days({ subject })).rejects.toThrow('INVALID_OPTION')
   })
 
-  it('[ARCHIVE-1] the archive stores and finds entries with quotes, null bytes and query operators in their text', async () => {
+  it('the archive stores and finds entries with quotes, null bytes and query operators in their text', async () => {
     const { sink, archive } = await start()
     const subject = 'o\'neil"; $1 %\n\0🍵'
     const plain = { 'a.b': '\\u0000', $set: [{ _bsontype: 'Long' }], '': null }
@@ -83,7 +83,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect([await archive.forget('%'), await archive.forget(subject)]).toEqual([0, 1])
   })
 
-  it('[ARCHIVE-2] the archive erases a subject and drops its repeated and late events, until the next login', async () => {
+  it('the archive erases a subject and drops its repeated and late events, until the next login', async () => {
     const { sink, archive, days } = await start()
     const ada = { subject: 'ada' }
     const events = [endOn(1, ada), endOn(2, ada), endOn(3, { subject: 'bob', session: ada })]
@@ -93,11 +93,11 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect(await days()).toEqual([12, 3])
   })
 
-  it('[ARCHIVE-2] the archive reports a mistyped URL as an error, not as an empty archive', async () => {
+  it('the archive reports a mistyped URL as an error, not as an empty archive', async () => {
     await expect(openArchive(await newUrl())).rejects.toThrow(/SINK_FAILED.*(does not exist|no such file)/)
   })
 
-  it('[ARCHIVE-3] the archive deletes entries older than `keep`, even while no session ends', async () => {
+  it('the archive deletes entries older than `keep`, even while no session ends', async () => {
     const { to, sink, days } = await start()
     await sink.send([1, 2, 3, 4].map((number) => endOn(number, {})))
     let now = day(9)

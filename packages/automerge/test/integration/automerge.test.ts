@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 
 describe('exportDocument', () => {
-  it("[API-1] exportDocument returns the session's data as a loadable document, with the same bytes in every region", async () => {
+  it("exportDocument returns the session's data as a loadable document, with the same bytes in every region", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ user: 'ada', n: 1, cart: { items: ['x', { y: 1 }] }, at: new Date(5) })
@@ -21,7 +21,7 @@ describe('exportDocument', () => {
     expect(await exportDocument(eu, 'unknown')).toBeUndefined()
   })
 
-  it('[API-1] Automerge merges the exports of one session with different data', async () => {
+  it('Automerge merges the exports of one session with different data', async () => {
     await using regions = await openRegions(['eu'])
     const { id } = await regions.eu.create({})
     let merged = clone((await exportDocument(regions.eu, id))!)
@@ -32,7 +32,7 @@ describe('exportDocument', () => {
     expect(merged).toMatchObject({ user: 'ada', theme: 'dark' })
   })
 
-  it('[API-1] exportDocument preserves every number, in fields, nested objects and arrays', async () => {
+  it('exportDocument preserves every number, in fields, nested objects and arrays', async () => {
     await using regions = await openRegions(['eu'])
     const sizes = [0.1, 42, 2 ** 31, 2 ** 53 - 2, 2 ** 53 - 1, 2 ** 53, 2 ** 63, 1e19, 1e21, Number.MAX_VALUE]
     for (const n of sizes.flatMap((size) => [size, -size])) {

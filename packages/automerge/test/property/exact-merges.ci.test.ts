@@ -232,7 +232,7 @@ class Shop {
   }
 }
 
-it('[AM-2] [AM-6] each edit of a document is stored or reported, and no other item changes', async () => {
+it('each edit of a document is stored or reported, and no other item changes', async () => {
   const sessions = await open()
   const property = fc.asyncProperty(history, async (given) => {
     const cart = given.products?.map((number) => SHAPES[given.shape](number))

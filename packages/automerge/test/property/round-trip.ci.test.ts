@@ -114,7 +114,7 @@ const continuesAMerge = (document: A.Doc<AnyData>, handedIn: A.Doc<AnyData>): bo
   return known.length > 0 && known.length < edits.length
 }
 
-it('[AM-2] [AM-3] [AM-4] a session gets every edit of the merged documents once, and keeps its own writes', async () => {
+it('a session gets every edit of the merged documents once, and keeps its own writes', async () => {
   const history = fc.array(step, { minLength: 10, maxLength: 40 })
   const property = fc.asyncProperty(history, fc.boolean(), async (steps, hasIds) => {
     await using regions = await openRegions(['eu', 'us'])

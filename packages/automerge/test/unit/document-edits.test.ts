@@ -9,7 +9,7 @@ const countersOf = (length: number) => {
   return editsBetween({ base: {}, next }).counters
 }
 
-it('[AM-2] names each counter by itself, unless there are more than a client can send', () => {
+it('names each counter by itself, unless there are more than a client can send', () => {
   expect(countersOf(1_024)).toHaveLength(1_024)
   expect(countersOf(1_025)).toEqual(['/counts/*'])
 })

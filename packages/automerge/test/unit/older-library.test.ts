@@ -1,7 +1,7 @@
 import { openReplica } from '@sojourn/replica'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('[AM-5] with Automerge before 3.2, an export works, and a merge names the version that it needs', async () => {
+it('with Automerge before 3.2, an export works, and a merge names the version that it needs', async () => {
   vi.resetModules()
   vi.doMock('@automerge/automerge', async (original) => {
     const { saveBundle: _, ...older } = await original<Record<string, unknown>>()

@@ -21,7 +21,7 @@ const serveWatched = async (region: ServeOptions['region'] = {}) => {
   return { ...served, create: vi.spyOn(sessions, 'create'), get: vi.spyOn(sessions, 'get') }
 }
 
-it('[CLI-15] bench counts its calls, and uses only short-lived sessions that it creates and ends', async () => {
+it('bench counts its calls, and uses only short-lived sessions that it creates and ends', async () => {
   const { url, replica, create, get } = await serveWatched()
   const { id, lastUsedAt } = await replica.create({ user: 'ada' })
   create.mockClear()
@@ -43,7 +43,7 @@ it('[CLI-15] bench counts its calls, and uses only short-lived sessions that it 
   expect(await replica.get(id)).toMatchObject({ data: { user: 'ada' }, lastUsedAt })
 })
 
-it('[CLI-15] bench calls at the given level, and reports the calls that miss their quorum', async () => {
+it('bench calls at the given level, and reports the calls that miss their quorum', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '1m' } } })
   const linked = await bench(servers.get('eu').url('clients'), '--level', 'majority')
   expect(linked).toMatchObject({ code: 0, stdout: expect.stringMatching(/^writes +[1-9].* 0\nreads +[1-9].* 0$/m) })
@@ -59,7 +59,7 @@ it('[CLI-15] bench calls at the given level, and reports the calls that miss the
   expect(await (await opened.connect({ url, token: TOKENS.read })).count()).toBe(0)
 })
 
-it('[CLI-15] after Ctrl-C, bench ends its sessions, and prints the figures so far', async () => {
+it('after Ctrl-C, bench ends its sessions, and prints the figures so far', async () => {
   const { url, replica } = await opened.serve()
   const child = startSojourn(['bench', '--url', url, '--duration', '1h'], ENV)
   onTestFinished(() => child.kill('SIGKILL'))
@@ -69,14 +69,14 @@ it('[CLI-15] after Ctrl-C, bench ends its sessions, and prints the figures so fa
   expect(await replica.count()).toBe(0)
 })
 
-it('[CLI-15] if bench cannot create a session, it ends the others, and gives the reason', async () => {
+it('if bench cannot create a session, it ends the others, and gives the reason', async () => {
   const { url, replica, create } = await serveWatched()
   create.mockImplementationOnce(() => replica.create({ payload: 'x'.repeat(600_000) }))
   expect(await bench(url)).toMatchObject({ code: 5, stderr: expect.stringContaining('maxSessionBytes') })
   expect(await replica.count()).toBe(0)
 })
 
-it('[CLI-15] if the server goes away, bench says how many sessions remain', async () => {
+it('if the server goes away, bench says how many sessions remain', async () => {
   const { url, get, close } = await serveWatched()
   get.mockImplementationOnce(async () => void close())
   expect(await bench(url)).toMatchObject({ code: 5, stderr: expect.stringMatching(/did not end \d+ .* within 2 min/) })
@@ -90,24 +90,24 @@ it.each([
   ['--callers 1000 --size 16000 --duration 1h', 'session.maxLifetime is 10 min'],
   ['--size 4kB', 'a whole number'],
   ['--level quorum', 'local, majority, all'],
-])('[CLI-15] bench refuses %s before it creates a session', async (flags, reason) => {
+])('bench refuses %s before it creates a session', async (flags, reason) => {
   const { url, create } = await serveWatched({ session: { maxLifetime: '10m' } })
   expect(await bench(url, ...flags.split(' '))).toMatchObject({ code: 2, stderr: expect.stringContaining(reason) })
   expect(create).not.toHaveBeenCalled()
 })
 
-it.each(['http://', 'HTTPS://', ''])('[CLI-15] bench asks for a WebSocket address instead of "%s"', async (scheme) => {
+it.each(['http://', 'HTTPS://', ''])('bench asks for a WebSocket address instead of "%s"', async (scheme) => {
   const { url } = await opened.serve()
   const stderr = expect.stringMatching(/--url is .* clients port .* ws:/)
   expect(await bench(url.replace('ws://', scheme))).toMatchObject({ code: 2, stderr })
 })
 
-it('[CLI-15] if the server needs a token, bench says how to give one', async () => {
+it('if the server needs a token, bench says how to give one', async () => {
   await using servers = await openServers(['eu'])
   const stderr = expect.stringMatching(/TOKEN_REFUSED.*SOJOURN_TOKEN.*--token-file/)
   expect(await commandHere(['bench', '--url', servers.get('eu').url('clients')])).toMatchObject({ code: 5, stderr })
 })
 
-it('[CLI-15] bench has no default server', async () => {
+it('bench has no default server', async () => {
   expect(await commandHere(['bench'])).toMatchObject({ code: 2, stderr: expect.stringContaining('give --url') })
 })

@@ -10,7 +10,7 @@ import { createAdminClients } from '../../src/admin/admin-client.js'
 import { backUp } from '../../src/backup/backup.js'
 import { createProcessOutput, outputFor } from '../../src/terminal/output.js'
 
-it('[BACKUP-2] `sojourn backup` reports a lost connection and leaves no file if the stream breaks off', async () => {
+it('`sojourn backup` reports a lost connection and leaves no file if the stream breaks off', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-broken-'))
   const server = createServer((_, response) => response.write('sojourn-backup 1\n', () => response.socket?.end()))
   onTestFinished(() => {

@@ -40,8 +40,8 @@ const moving = async () => {
   return { sessions, clock, previous, both, snapshot, finish, save, importPlainly }
 }
 
-describe('[EXPR-19] sojourn import --finish', () => {
-  it('[EXPR-21] takes over the sessions, logins and logouts of old instances, as its dry run has counted', async () => {
+describe('sojourn import --finish', () => {
+  it('takes over the sessions, logins and logouts of old instances, as its dry run has counted', async () => {
     const { sessions, previous, finish, save } = await moving()
     for (const id of ['same', 'changed', 'gone']) await save(id, { n: 1 })
     for (const id of ['changed', 'new']) previous.write(id, { user: { id: 7, username: 'ada' } })
@@ -139,7 +139,7 @@ describe('[EXPR-19] sojourn import --finish', () => {
   })
 })
 
-it('[EXPR-17] an import before the canary undoes no later change or logout', async () => {
+it('an import before the canary undoes no later change or logout', async () => {
   const { previous, both, importPlainly } = await moving()
   for (const id of ['a', 'b']) previous.write(id, { n: 1 })
   await importPlainly()
@@ -163,7 +163,7 @@ const PHASES = [
 ]
 
 it.each(Array.from({ length: runs(30) }, (_, seed) => seed + 1))(
-  '[EXPR-17] through deploys, rollbacks and breaks, every request sees what a single store would show (seed %i)',
+  'through deploys, rollbacks and breaks, every request sees what a single store would show (seed %i)',
   async (seed) => {
     const { sessions, clock, previous, both, finish, save } = await moving()
     const stores: Record<string, SojournStore> = { both, moved: new SojournStore({ sessions, clock }) }

@@ -47,7 +47,7 @@ const importing = async (
   return { code, ...(printed[0] as object) }
 }
 
-describe('[CLI-10] sojourn import', () => {
+describe('sojourn import', () => {
   it('an id loses the prefix of its key, and another prefix is reported once', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = ['sess:a', 'b', 'shop:c', 'shop:d'].map((id) => JSON.stringify({ id, data: { n: 1 } }))
@@ -56,7 +56,7 @@ describe('[CLI-10] sojourn import', () => {
     expect(notices).toEqual([expect.stringMatching(/line 3.*--prefix/)])
   })
 
-  it('[DATA-4] an imported session keeps the order of its keys', async () => {
+  it('an imported session keeps the order of its keys', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const data =
       '{"cookie":{"originalMaxAge":60000,"httpOnly":true},"viewed":{"tea":1,"coffee":1},"answers":[{"z":1,"a":2}]}'
@@ -64,7 +64,7 @@ describe('[CLI-10] sojourn import', () => {
     expect(JSON.stringify((await eu.get('a'))!.data)).toBe(data)
   })
 
-  it('[EXPR-15] [EXPR-31] a generation of @fastify/session gets the id that adoption gives it, so a logout holds', async () => {
+  it('a generation of @fastify/session gets the id that adoption gives it, so a logout holds', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const stored = { user: 'ada', __fastifySessionMetadata: { generation: 'second' } }
     const idOf = (key: string) => `@fastify/session:v1.${Buffer.from(`["${key}","second"]`).toString('base64url')}`
@@ -105,7 +105,7 @@ describe('[CLI-10] sojourn import', () => {
     { SESSION_ID: 'a', SESSION_DATA: sess, EXPIRY_DATE: past },
     { id: 'a', data: sess, expiresAt: null, expires: past },
     { id: 'a', data: { cookie: { originalMaxAge: null, expires: past } } },
-  ])('[CLI-13] an import revives no session that has expired or was deleted: %j', async (line) => {
+  ])('an import revives no session that has expired or was deleted: %j', async (line) => {
     expect(await importing(JSON.stringify(line))).toMatchObject({ code: 0, imported: 0, expired: 1 })
   })
 
@@ -116,7 +116,7 @@ describe('[CLI-10] sojourn import', () => {
     expect(await importing(JSON.stringify({ ...line, expiresAt: null }))).toMatchObject({ code: 0, imported: 1 })
   })
 
-  it('[CLI-13] an import skips sessions that already exist or have ended, so it can be run again', async () => {
+  it('an import skips sessions that already exist or have ended, so it can be run again', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = ['a', 'b', 'c']
       .map((id) => JSON.stringify({ id, data: { n: 1 }, expiresAt: inMinutes(10) }))
@@ -153,7 +153,7 @@ describe('[CLI-10] sojourn import', () => {
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
   })
 
-  it('[EXPR-40] a dry run names the typed values of mongoexport', async () => {
+  it('a dry run names the typed values of mongoexport', async () => {
     const line = JSON.stringify({ _id: 'a', session: { cart: [{ $oid: '01' }, { $oid: '02' }], filter: { $gt: 1 } } })
     expect(await importing(line)).toMatchObject({ code: 0, retypedFields: ['/cart/* ($oid)'] })
   })
@@ -169,7 +169,7 @@ describe('[CLI-10] sojourn import', () => {
     expect((await eu.get('a'))?.data).toEqual({ n: 1 })
   })
 
-  it('[CLI-13] an import skips the session of a user who has since been logged out everywhere', async () => {
+  it('an import skips the session of a user who has since been logged out everywhere', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const lines = ['ada', 'bob'].map((user) => JSON.stringify({ id: user, data: { user } })).join('\n')
     await eu.endSubject('ada')

@@ -14,7 +14,7 @@ import { until } from '#support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close().then(closeOpened))
 
-it('[RELAY-1] [CLI-12] a relayed peer passes the check and counts as up, until the relay ends', async () => {
+it('a relayed peer passes the check and counts as up, until the relay ends', async () => {
   const folder = await temporary()
   const listen = { host: '127.0.0.1', port: 0 }
   const open = async (region: string, peers: RegionOptions['peers']) =>

@@ -73,14 +73,14 @@ const diverge = async ({ eu, us }: Regions<Name>, { id, handle }: World['idle'])
   return () => refusal.mockRestore()
 }
 
-it('[CLI-16] `sojourn verify --with-peers` goes on after its wait while its rounds prove ranges', () =>
+it('`sojourn verify --with-peers` goes on after its wait while its rounds prove ranges', () =>
   withRegions(['eu', 'us'], { seed: 1 }, async (regions) => {
     await regions.settled()
     const { eu } = regions
     expect(await comparePeer(shardsOf(eu), 'us', { waitMs: 0, clock: eu.runtime.clock })).toBe('same')
   }))
 
-describe('[CLI-16] `sojourn verify --with-peers` under traffic', () => {
+describe('`sojourn verify --with-peers` under traffic', () => {
   it.each<[string, number, RegionsOptions<Name>]>([
     ['a small store', 500, {}],
     ['a store whose lists are truncated', 2_000, { limits: { targetFrameBytes: 8_000 } }],

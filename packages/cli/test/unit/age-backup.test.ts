@@ -55,7 +55,7 @@ const keyPair = async (make: () => Promise<string> = generateX25519Identity) => 
   return { recipients: recipients!, identities: identities! }
 }
 
-describe('[CRYPT-8] age files', () => {
+describe('age files', () => {
   it.each([
     ['X25519', generateX25519Identity],
     ['post-quantum', generateHybridIdentity],
@@ -145,7 +145,7 @@ describe('[CRYPT-8] age files', () => {
   })
 })
 
-describe('[CRYPT-8] backups with age', () => {
+describe('backups with age', () => {
   it('an age backup is verified without its private key, and contains the rows that the region sent', async () => {
     const { recipients, identities } = await keyPair()
     const encoding = ageEncoding(recipients)
@@ -202,7 +202,7 @@ describe('[CRYPT-8] backups with age', () => {
   })
 })
 
-it('[CRYPT-8] a mix of post-quantum and classic age recipients is rejected with an error that names one of each', async () => {
+it('a mix of post-quantum and classic age recipients is rejected with an error that names one of each', async () => {
   const [safe, classic] = [
     await identityToRecipient(await generateHybridIdentity()),
     await identityToRecipient(await generateX25519Identity()),

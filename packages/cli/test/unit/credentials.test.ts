@@ -4,7 +4,7 @@ import { readCredentials } from '../../src/admin/admin-client.js'
 
 const tokenOf = (SOJOURN_TOKEN: string) => readCredentials({} as never, { SOJOURN_TOKEN }).token
 
-it('[TOKEN-1] SOJOURN_TOKEN may end with a line break, but may not have several lines', () => {
+it('SOJOURN_TOKEN may end with a line break, but may not have several lines', () => {
   expect(tokenOf('a-token-of-operators\n')).toBe('a-token-of-operators')
   expect(() => tokenOf('one-token\nanother-token\n')).toThrow('give one token')
 })

@@ -12,7 +12,7 @@ it.each([
   ['backup eu.backup eu-data', '--location'],
   ['serve eu.yaml', '--config'],
   ['settings surplus', undefined],
-])('[CLI-8] sojourn %s suggests %s, and does not repeat the value', async (line, flag) => {
+])('sojourn %s suggests %s, and does not repeat the value', async (line, flag) => {
   const words = line.split(' ')
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   onTestFinished(() => write.mockRestore())

@@ -20,7 +20,7 @@ const readSlowly = async (compressed: Uint8Array): Promise<number> => {
   return bytes
 }
 
-test('[BACKUP-4] a truncated gzip stream is reported as a damaged backup', async () => {
+test('a truncated gzip stream is reported as a damaged backup', async () => {
   const compressed = gzipSync(randomBytes(BACKUP_BYTES))
   expect(await readSlowly(compressed)).toBe(BACKUP_BYTES)
   await expect(readSlowly(compressed.subarray(0, -6))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })

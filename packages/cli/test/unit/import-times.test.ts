@@ -4,7 +4,7 @@ import { normalizeSession } from '../../src/import/imported-session.js'
 
 afterEach(() => void vi.unstubAllEnvs())
 
-describe.each(['Europe/Berlin', 'America/New_York'])('[CLI-13] an import in %s', (zone) => {
+describe.each(['Europe/Berlin', 'America/New_York'])('an import in %s', (zone) => {
   it.each([
     '2027-01-05T00:00:00.000',
     '2027-01-05 00:00:00.000000',

@@ -13,7 +13,7 @@ const PAGE = join(ROOT, 'docs/reference/commands.md')
 const MAX_WORDS = 25
 const all = commandPaths(COMMANDS)
 
-describe('[CLI-8] the table of commands', () => {
+describe('the table of commands', () => {
   it('no sentence in the help of a command is longer than 25 words', () => {
     const sentences = all.flatMap(({ path, command }) => [
       command.about,
@@ -54,7 +54,7 @@ describe('[CLI-8] the table of commands', () => {
   })
 })
 
-describe('[CLI-7] colours', () => {
+describe('colours', () => {
   const cases: [what: string, env: NodeJS.ProcessEnv, onTerminal: boolean, elsewhere: boolean][] = [
     ['are used only on terminals by default', { TERM: 'xterm' }, true, false],
     ['are off if NO_COLOR is set', { NO_COLOR: '1' }, false, false],
@@ -72,7 +72,7 @@ describe('[CLI-7] colours', () => {
   )
 })
 
-describe('[CLI-7] progress', () => {
+describe('progress', () => {
   const open = (isLive: boolean) => {
     let now = 0
     const written: string[] = []

@@ -27,7 +27,7 @@ for (const name of ['getBuiltinModule', 'nextTick', 'emitWarning']) process[name
 it.each([
   ['a production build', true, ''],
   ['a development build, whose bundler keeps unused code', false, THROWING],
-])('[EDGE-4] the client runs without Node.js modules and globals in %s', async (_, treeshake, globals) => {
+])('the client runs without Node.js modules and globals in %s', async (_, treeshake, globals) => {
   const { code, needs } = await bundleForEdge(PROGRAM, treeshake)
   expect(needs).toEqual([])
   if (treeshake) expect(gzipSync(code).length).toBeLessThan(29_500)

@@ -47,7 +47,7 @@ class LateClock {
 
 const lostConnection = () => new TypeError('fetch failed')
 
-describe('[EDGE-1] a client over fetch', () => {
+describe('a client over fetch', () => {
   it('a fetch client sends the calls of one tick in one request, in order', async () => {
     const served = await opened.serve()
     const bodies: string[] = []
@@ -140,7 +140,7 @@ describe('[EDGE-1] a client over fetch', () => {
   })
 })
 
-describe('[EDGE-2] a fetch request that gets no response', () => {
+describe('a fetch request that gets no response', () => {
   it('a fetch client retries a request whose response is lost, and its writes are applied once', async () => {
     const { replica, ...served } = await opened.serve()
     let losing = 0
@@ -233,7 +233,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     for (to of [one, two, one, two]) expect(await client.count()).toBe(1)
   })
 
-  it('[NET-12] a fetch call that reaches no server fails with the error of each address, at once or at its deadline', async () => {
+  it('a fetch call that reaches no server fails with the error of each address, at once or at its deadline', async () => {
     const [served, other] = [await opened.serve(), opened.add(await openProxy(() => undefined))]
     const urls = [other, served.proxy].map(({ url }) => url.replace('ws:', 'http:'))
     const client = await connect({ urls, timeout: '30s' })
@@ -265,7 +265,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     ])
   })
 
-  it('[NET-12] a fetch client reports a write as not applied if no connection was made', async () => {
+  it('a fetch client reports a write as not applied if no connection was made', async () => {
     const refused = async () => {
       throw new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) })
     }
@@ -274,7 +274,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(error.mayHaveApplied).toBeUndefined()
   })
 
-  it('[NET-12] a write that has failed as not applied is not sent with the rest of its batch', async () => {
+  it('a write that has failed as not applied is not sent with the rest of its batch', async () => {
     const { replica, ...served } = await opened.serve()
     const { id } = await replica.create({})
     let isDown = true

@@ -51,7 +51,7 @@ describe('a lost connection during logins and logouts', () => {
     await until(() => replica.status().totals.commits === commits + 4, 'the commits')
   })
 
-  it('[NET-20] a login and a rotation in flight are repeated if the server restarts, and apply once', async () => {
+  it('a login and a rotation in flight are repeated if the server restarts, and apply once', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const client = await opened.connect({ url: served.url })
@@ -70,7 +70,7 @@ describe('a lost connection during logins and logouts', () => {
     expect(await client.get(guest.id)).toBeUndefined()
   })
 
-  it('[NET-19] isLive and the calls that end other sessions are retried at another server after a lost connection', async () => {
+  it('isLive and the calls that end other sessions are retried at another server after a lost connection', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })
@@ -116,7 +116,7 @@ describe('a lost connection during logins and logouts', () => {
 })
 
 describe('logins and subjects through a client', () => {
-  it('[NET-1] the error for an unmet quorum at a login carries the session with its new id, handle and subject', async () => {
+  it('the error for an unmet quorum at a login carries the session with its new id, handle and subject', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url })

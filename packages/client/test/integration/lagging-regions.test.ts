@@ -25,7 +25,7 @@ const spend = (data: AnyData) => {
 }
 
 describe.each(WAYS)('%s', (way) => {
-  it('[QUO-12] a local write finds a session that another region has just created', async () => {
+  it('a local write finds a session that another region has just created', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, way })
     const [eu, us] = cluster.apps as [SessionApi, SessionApi]
     const writes = [
@@ -87,7 +87,7 @@ describe.each(['embedded', 'socket', 'fetch'] as const)('%s', (way) => {
     },
   )
 
-  it('[WEB-55] a login that misses the default write quorum is stored whole, and its cookie is sent', async () => {
+  it('a login that misses the default write quorum is stored whole, and its cookie is sent', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, write: 'all', way })
     const eu = cluster.apps[0]!
     const visitor = await eu.create({ cart: ['tea'] })
@@ -105,7 +105,7 @@ it('[NET-16] an update that reads again keeps its place before later calls', asy
   expect(sessions.map(({ data }) => data.credit)).toEqual([0, 5])
 })
 
-it('[NET-22] updates whose functions throw do not read from a quorum while a logout waits behind them', async () => {
+it('updates whose functions throw do not read from a quorum while a logout waits behind them', async () => {
   await using cluster = await openSlowCluster({ ...LOCAL, read: 'all', write: 'all', way: 'socket' })
   const eu = cluster.apps[0]!
   const { id } = await eu.create({ credit: 0 })
@@ -116,7 +116,7 @@ it('[NET-22] updates whose functions throw do not read from a quorum while a log
 })
 
 describe('behind one address for all regions', () => {
-  it('[QUO-12] a login keeps its data', async () => {
+  it('a login keeps its data', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, way: 'balancer' })
     const sessions = cluster.apps[0]!
     const visitor = await sessions.create({ cart: ['tea'] }, { write: 'all' })
@@ -124,7 +124,7 @@ describe('behind one address for all regions', () => {
     expect((await sessions.get(id, { read: 'all' }))?.data).toEqual({ cart: ['tea'], user: 'ada' })
   })
 
-  it('[NET-22] the function of an update runs once if nobody else writes', async () => {
+  it('the function of an update runs once if nobody else writes', async () => {
     await using cluster = await openSlowCluster({ ...LOCAL, way: 'balancer' })
     const sessions = cluster.apps[0]!
     const data = { z: { y: new Date(1), 2: -0 }, bytes: new Uint8Array(2), none: [], cart: [{ tags: ['a'] }] }

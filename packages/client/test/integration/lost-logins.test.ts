@@ -61,7 +61,7 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     return { replica: first.replica, id, ...(await connectThroughBalancer(first, second)) }
   }
 
-  it.each(CALL_NAMES)('[EDGE-2] [NET-20] %s is applied once, and returns the new id', async (name) => {
+  it.each(CALL_NAMES)('%s is applied once, and returns the new id', async (name) => {
     const { replica, id, client, loseAnswer } = await openServers()
     const { head } = replica.status()
     const session = await loseAnswer(() => CALLS[name](client, id))
@@ -71,7 +71,7 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     expect(replica.status().head).toBe(head + 1)
   })
 
-  it('[EDGE-2] [NET-20] a repeated login does not undo a logout that came between', async () => {
+  it('a repeated login does not undo a logout that came between', async () => {
     const { replica, id, client, loseAnswer } = await openServers()
     const logOut = async () => void (await replica.endSubject('ada'))
     const error = await codeOf(loseAnswer(() => CALLS.elevate(client, id), logOut))
@@ -79,29 +79,26 @@ describe.each(['a socket', 'fetch'] as const)('a client that uses %s', (protocol
     expect(await replica.isLive(sessionKey(id))).toBe(false)
   })
 
-  it.each(CALL_NAMES)(
-    '[EDGE-2] [NET-20] %s is repeated in a region that has not heard of the first attempt',
-    async (name) => {
-      await using regions = await openRegions(['eu', 'us'], REGION)
-      const { id } = await regions.eu.create({ cart: ['tea'] })
-      await regions.settled()
-      const { client, loseAnswer } = await connectThroughBalancer(
-        await opened.serve({ on: regions.eu }),
-        await opened.serve({ on: regions.us }),
-      )
-      regions.cut('eu', 'us')
-      const session = await loseAnswer(() => CALLS[name](client, id))
-      regions.heal('eu', 'us')
-      await regions.settled()
-      for (const region of [regions.eu, regions.us])
-        expect(await region.get(session.id)).toMatchObject({ data: { cart: ['tea'] } })
-      expect(regions.faults).toEqual([])
-      await opened.close()
-    },
-  )
+  it.each(CALL_NAMES)('%s is repeated in a region that has not heard of the first attempt', async (name) => {
+    await using regions = await openRegions(['eu', 'us'], REGION)
+    const { id } = await regions.eu.create({ cart: ['tea'] })
+    await regions.settled()
+    const { client, loseAnswer } = await connectThroughBalancer(
+      await opened.serve({ on: regions.eu }),
+      await opened.serve({ on: regions.us }),
+    )
+    regions.cut('eu', 'us')
+    const session = await loseAnswer(() => CALLS[name](client, id))
+    regions.heal('eu', 'us')
+    await regions.settled()
+    for (const region of [regions.eu, regions.us])
+      expect(await region.get(session.id)).toMatchObject({ data: { cart: ['tea'] } })
+    expect(regions.faults).toEqual([])
+    await opened.close()
+  })
 })
 
-it('[NET-20] a rotation to a secret that the session has had changes nothing', async () => {
+it('a rotation to a secret that the session has had changes nothing', async () => {
   const { replica } = await opened.serve({ region: { subjectKey: REGION.subjectKey } })
   const { id: first } = await replica.create({})
   const { id: second } = await replica.rotate(first)

@@ -60,7 +60,7 @@ it('[NET-16] calls that wait for a connection are not overtaken by a later updat
   expect((await answers).map((session) => session?.data)).toEqual([{ n: 1 }, { n: 10 }, { n: 10 }])
 })
 
-it('[NET-16] [NET-18] calls queued behind an update with a function run before a later endAll', async () => {
+it('[NET-16] calls queued behind an update with a function run before a later endAll', async () => {
   const { url } = await opened.serve()
   const client = await opened.connect({ url })
   const { id } = await client.create({ n: 0 })

@@ -34,7 +34,7 @@ const open = async (addressCount = 2) => {
   return { client, clock, near, hangFor }
 }
 
-it('[EDGE-1] a read leaves a silent address, which only reads try again until it answers', async () => {
+it('a read leaves a silent address, which only reads try again until it answers', async () => {
   const { client, clock, near, hangFor } = await open()
   for (let count = 1; count <= 3; count++) {
     expect((await Promise.all([client.count(), hangFor(2_000)]))[0]).toBe(count)
@@ -46,7 +46,7 @@ it('[EDGE-1] a read leaves a silent address, which only reads try again until it
   expect([await client.count(), await client.count()]).toEqual([0, 0])
 })
 
-it('[EDGE-1] a write waits for a slow address, because no other one could recognize it', async () => {
+it('a write waits for a slow address, because no other one could recognize it', async () => {
   const { client, near, hangFor } = await open()
   const creating = client.create({})
   ;(await hangFor(3_000))()
@@ -58,7 +58,7 @@ it('[EDGE-1] a write waits for a slow address, because no other one could recogn
 it.each([
   ['for half of its timeout', 2, 1_999],
   ['that is the only one', 1, 3_999],
-])('[EDGE-1] a read waits for a slow address %s', async (_, addressCount, ms) => {
+])('a read waits for a slow address %s', async (_, addressCount, ms) => {
   const { client, hangFor } = await open(addressCount)
   const counting = client.count()
   ;(await hangFor(ms))()

@@ -22,7 +22,7 @@ const isAway = (client: Client) =>
   )
 
 describe('a server that is down', () => {
-  it('[NET-12] while no server is reachable, calls fail at once with UNAVAILABLE and the error of each address', async () => {
+  it('while no server is reachable, calls fail at once with UNAVAILABLE and the error of each address', async () => {
     const { url, proxy, replica } = await opened.serve()
     const other = opened.add(await openProxy(() => undefined))
     const refused: ConnectionChange[] = []
@@ -48,7 +48,7 @@ describe('a server that is down', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it.each(['ws:', 'http:'])('[NET-12] a refused dial fails no call if the next one succeeds: %s', async (protocol) => {
+  it.each(['ws:', 'http:'])('a refused dial fails no call if the next one succeeds: %s', async (protocol) => {
     const { url, proxy } = await opened.serve()
     let refusals = 0
     const onRefused = () => ++refusals === 2 && proxy.heal()
@@ -69,7 +69,7 @@ describe('a server that is down', () => {
     expect(refusals).toBeGreaterThanOrEqual(2)
   })
 
-  it('[NET-12] over HTTP, a failure before an idle time begins no outage', async () => {
+  it('over HTTP, a failure before an idle time begins no outage', async () => {
     const { url } = await opened.serve()
     let [skippedMs, refusals] = [0, 0]
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
@@ -87,7 +87,7 @@ describe('a server that is down', () => {
     expect(await client.count()).toBe(0)
   })
 
-  it('[NET-12] a pause between two dials begins no outage', async () => {
+  it('a pause between two dials begins no outage', async () => {
     const { url, proxy } = await opened.serve()
     let skippedMs = 0
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
@@ -103,7 +103,7 @@ describe('a server that is down', () => {
     expect(await client.count()).toBe(0)
   })
 
-  it('[NET-12] when its server is down, a read in flight fails, but a write that may have been applied waits', async () => {
+  it('when its server is down, a read in flight fails, but a write that may have been applied waits', async () => {
     const gate = new Gate()
     const { url, proxy, replica, listener } = await opened.serve({ around: gate.around })
     const { id } = await replica.create({ n: 0 })
@@ -120,7 +120,7 @@ describe('a server that is down', () => {
     expect((await write).data).toEqual({ n: 1 })
   })
 
-  it('[NET-12] connect fails with TOKEN_REFUSED only if no other server might accept the token', async () => {
+  it('connect fails with TOKEN_REFUSED only if no other server might accept the token', async () => {
     const strict = await opened.serve({ tokens: { check: () => undefined } })
     const refused = { token: 'x', connectTimeout: 3_000 }
     expect(await codeOf(connect({ url: strict.url, ...refused }))).toMatchObject({ code: 'TOKEN_REFUSED' })
@@ -129,7 +129,7 @@ describe('a server that is down', () => {
     for (const why of ['TOKEN_REFUSED', 'ECONNREFUSED', 'within 3000 ms']) expect(error.message).toContain(why)
   })
 
-  it("[NET-12] SojournStore reports the client's error instead of its own TIMEOUT, because it waits longer by default", async () => {
+  it("SojournStore reports the client's error instead of its own TIMEOUT, because it waits longer by default", async () => {
     const { url, proxy, replica } = await opened.serve({ region: { consistency: { timeout: '30s' } } })
     const waits: number[] = []
     const clock: Clock = {
@@ -154,7 +154,7 @@ describe('a server that is down', () => {
     expect(error.message).toContain(url)
   })
 
-  it("[NET-12] the default connect timeout is longer than a starting server's wait for its peers", () => {
+  it("the default connect timeout is longer than a starting server's wait for its peers", () => {
     const flags = new Map([['region', 'eu']])
     const { readyPeerWait } = loadConfig({ file: undefined, env: {}, flags }).settings
     expect(resolveOptions({ url: 'ws://x' }).connectTimeoutMs).toBeGreaterThan(readyPeerWait + 1_000)
@@ -162,7 +162,7 @@ describe('a server that is down', () => {
 })
 
 describe('a server that is back', () => {
-  it('[NET-13] after a reconnect, waiting calls are sent before those made in the linkChanged listener', async () => {
+  it('after a reconnect, waiting calls are sent before those made in the linkChanged listener', async () => {
     const { url, proxy, replica } = await opened.serve()
     const { id } = await replica.create({ n: 0 })
     const within: Promise<unknown>[] = []
@@ -187,7 +187,7 @@ describe('a server that is back', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 20 + within.length } })
   })
 
-  it('[NET-13] an error thrown by the linkChanged listener becomes an uncaught exception, and the connection stays open', async () => {
+  it('an error thrown by the linkChanged listener becomes an uncaught exception, and the connection stays open', async () => {
     const { url } = await opened.serve()
     const thrown: unknown[] = []
     const before = process.listeners('uncaughtException')
@@ -207,7 +207,7 @@ describe('a server that is back', () => {
     expect(client.status().totals.connections).toBe(1)
   })
 
-  it('[NET-13] an end pending at the previous server is retried, even if later calls were already answered', async () => {
+  it('an end pending at the previous server is retried, even if later calls were already answered', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })

@@ -3,7 +3,7 @@ import { FAILOVER_SITUATIONS, runFailover } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 
 describe.each(['socket', 'fetch'] as const)(
-  '[NET-23] [NET-24] [NET-25] [NET-26] [NET-27] a %s client, which uses the nearest server that is neither silent nor impaired,',
+  'a %s client, which uses the nearest server that is neither silent nor impaired,',
   (transport) => {
     it.each(FAILOVER_SITUATIONS)('%s', async (situation) => {
       expect((await runFailover(1, { situation, transport, shards: 1, siblingRuns: 'none' })).violations).toEqual([])

@@ -53,7 +53,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
     [['client', 'worker', 'owner']],
     [['client', 'second client', 'worker', 'second worker']],
     [['second client', 'client', 'owner']],
-  ] as const)('[QUO-18] the waits of overlapping calls do not add up: %j', async (senders) => {
+  ] as const)('the waits of overlapping calls do not add up: %j', async (senders) => {
     const { cluster, apps } = await open(level)
     for (const [name, calls] of Object.entries(STREAMS[level])) {
       const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
@@ -70,7 +70,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
   })
 
   it.each(['client', 'worker'] as const)(
-    '[QUO-18] in a partition, the logout of a %s is stored behind its updates',
+    'in a partition, the logout of a %s is stored behind its updates',
     async (sender) => {
       const { cluster, apps, us } = await open(level)
       const streams = Object.entries(STREAMS[level])
@@ -92,7 +92,7 @@ describe.each(['majority', 'local'] as const)('with the default level %s', (leve
 })
 
 it.each(['owner', 'worker'] as const)(
-  "[QUO-18] a fetch client's function is not starved while the %s keeps changing its field",
+  "a fetch client's function is not starved while the %s keeps changing its field",
   async (sender) => {
     const { cluster, apps } = await open('majority', 'fetch')
     const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
@@ -114,7 +114,7 @@ it.each(['owner', 'worker'] as const)(
   },
 )
 
-it('[QUO-18] the functions of two fetch clients do not pile up in a busy session', async () => {
+it('the functions of two fetch clients do not pile up in a busy session', async () => {
   const { cluster, apps } = await open('majority', 'fetch')
   const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
   const durations: Promise<number>[] = []
@@ -132,7 +132,7 @@ it('[QUO-18] the functions of two fetch clients do not pile up in a busy session
   expect((await apps.owner.get(id))?.data).toEqual({ n: 120 })
 })
 
-it('[EDGE-1] a read over fetch waits for the changes of its own request, and for no others', async () => {
+it('a read over fetch waits for the changes of its own request, and for no others', async () => {
   const { cluster, apps } = await open('majority', 'fetch')
   const { id } = await apps.client.create({ n: 0 }, { write: 'all' })
   const read = async () => (await apps.client.get(id, { read: 'local' }))?.data.n
@@ -142,7 +142,7 @@ it('[EDGE-1] a read over fetch waits for the changes of its own request, and for
   expect(await firstRequest).toEqual([0, undefined, 1])
 })
 
-it('[QUO-18] writes over fetch keep the order of their arrival', async () => {
+it('writes over fetch keep the order of their arrival', async () => {
   const { cluster, apps } = await open('majority', 'fetch')
   const { id } = await apps.client.create({ n: 0 }, { write: 'all' })
   const incremented = apps.client.increment(id, '/n')
@@ -174,7 +174,7 @@ const roundTripsOf = async (cluster: FailoverCluster, call: Promise<unknown>): P
   return Math.floor((cluster.time.now - startedAt) / ROUND_TRIP_MS)
 }
 
-it('[QUO-18] a function does not use an earlier read that has served the update before it', async () => {
+it('a function does not use an earlier read that has served the update before it', async () => {
   const { cluster, apps } = await open('majority')
   const { id } = await apps.owner.create({ n: 0 }, { write: 'all' })
   const { network, app } = cluster
@@ -192,7 +192,7 @@ it('[QUO-18] a function does not use an earlier read that has served the update 
   await Promise.all(earlier)
 })
 
-it("[QUO-18] an update inside another session's function does not use a read from before that function ran", async () => {
+it("an update inside another session's function does not use a read from before that function ran", async () => {
   const { cluster, apps } = await open('majority')
   const create = () => apps.owner.create({ n: 0 }, { write: 'all' })
   const [outer, inner] = [await create(), await create()]
@@ -218,7 +218,7 @@ describe.each([
   ['client', 'socket'],
   ['client', 'fetch'],
 ] as const)('%s (%s)', (sender, transport) => {
-  it('[QUO-17] an update with `read` sees the regions that it asks, and writes nothing without them', async () => {
+  it('an update with `read` sees the regions that it asks, and writes nothing without them', async () => {
     const { cluster, apps, us } = await open('local', transport)
     const sessions = apps[sender]
     const { id } = await sessions.create({ n: 0 }, { write: 'all' })
@@ -261,7 +261,7 @@ describe.each([
       expect((await Promise.all(calls)).map((session) => session?.data.n)).toEqual([1, 2, 3, 3])
     })
 
-  it('[QUO-12] updates and `endOthers` of unknown ids leave the allowance of cookies', async () => {
+  it('updates and `endOthers` of unknown ids leave the allowance of cookies', async () => {
     const { cluster, apps, us } = await open('local', transport)
     const old = cluster.server('eu-1')
     await cluster.stopListening('eu-1')

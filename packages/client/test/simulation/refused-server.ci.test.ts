@@ -46,7 +46,7 @@ it.each([
   { transport: 'socket', shards: 1, crashes: false },
   { transport: 'socket', shards: 4, crashes: true },
   { transport: 'fetch', shards: 2, crashes: false },
-] as const)('[NET-24] a logout holds for a new client of a refused server: %j', async ({ crashes, ...setting }) => {
+] as const)('a logout holds for a new client of a refused server: %j', async ({ crashes, ...setting }) => {
   const { cluster, id } = await startWithSessions(setting)
   await restartRefused(cluster, { crashes })
   await cluster.server('us-1').region.end(id)
@@ -56,7 +56,7 @@ it.each([
   expect(impairmentsOf(cluster, 'us-1')).toBeUndefined()
 })
 
-it('[NET-24] a refused server stays stale after a restart, and takes clients again with the right secret', async () => {
+it('a refused server stays stale after a restart, and takes clients again with the right secret', async () => {
   const { cluster } = await startWithSessions({ shards: 2 })
   await restartRefused(cluster)
   await cluster.server('eu-1').region.create({})
@@ -70,7 +70,7 @@ it('[NET-24] a refused server stays stale after a restart, and takes clients aga
   expect(impairmentsOf(cluster, 'eu-1')).toBeUndefined()
 })
 
-it('[NET-24] a refused server takes clients again once a peer has accepted it', async () => {
+it('a refused server takes clients again once a peer has accepted it', async () => {
   const { cluster } = await startWithSessions()
   await restartRefused(cluster)
   cluster.secrets.set('us', WRONG_SECRET)
@@ -82,7 +82,7 @@ it.each([
   ['a partition', (cluster: FailoverCluster) => cluster.partition(), 'us'],
   ['the crash of a peer', (cluster: FailoverCluster) => cluster.kill(cluster.server('us-1').host), 'ap'],
   ['the restart of a peer', (cluster: FailoverCluster) => cluster.restartServer('ap-1'), 'us'],
-])('[NET-24] a refused server stays stale after %s', async (_, fault, region) => {
+])('a refused server stays stale after %s', async (_, fault, region) => {
   const { cluster } = await startWithSessions()
   await restartRefused(cluster)
   await fault(cluster)
@@ -90,14 +90,14 @@ it.each([
   expect(await regionOfNewClient(cluster)).toBe(region)
 })
 
-it('[NET-24] a refused server keeps its clients if no other answers', async () => {
+it('a refused server keeps its clients if no other answers', async () => {
   const { cluster, id } = await startWithSessions()
   await restartRefused(cluster)
   for (const name of ['us-1', 'ap-1']) cluster.kill(cluster.server(name).host)
   expect(await (await newClient(cluster)).get(id)).toBeDefined()
 })
 
-it('[NET-24] a refused region stays stale when another process takes its shards', async () => {
+it('a refused region stays stale when another process takes its shards', async () => {
   const { cluster } = await startWithSessions({ shards: 2 })
   await restartRefused(cluster)
   await cluster.openProcess('eu-2')
@@ -106,7 +106,7 @@ it('[NET-24] a refused region stays stale when another process takes its shards'
   expect(await regionOfNewClient(cluster)).toBe('us')
 })
 
-it('[NET-24] a client keeps its logout at a server that is refused only after it has begun to serve', async () => {
+it('a client keeps its logout at a server that is refused only after it has begun to serve', async () => {
   const { cluster, id } = await startWithSessions()
   const heal = cluster.partition()
   await restartRefused(cluster)
@@ -123,7 +123,7 @@ it.each([
   { write: 'logout', shards: 1, crashes: false },
   { write: 'logout', shards: 4, crashes: true },
   { write: 'change', shards: 4, crashes: false },
-] as const)('[NET-24] a refused server keeps its clients if it starts with an unconfirmed write: %j', async (row) => {
+] as const)('a refused server keeps its clients if it starts with an unconfirmed write: %j', async (row) => {
   const { cluster, id } = await startWithSessions({ shards: row.shards })
   const heal = cluster.partition()
   for (const region of ['us', 'ap']) {
@@ -143,7 +143,7 @@ it.each([
   }
 })
 
-it('[NET-24] a refused server is not ahead for the writes that its peers were making when it stopped', async () => {
+it('a refused server is not ahead for the writes that its peers were making when it stopped', async () => {
   const { cluster, id } = await startWithSessions()
   const { region } = cluster.server('us-1')
   const keepBusy = async () => {
@@ -153,7 +153,7 @@ it('[NET-24] a refused server is not ahead for the writes that its peers were ma
   expect(await regionOfNewClient(cluster)).toBe('us')
 })
 
-it('[NET-24] a running server keeps its clients if its peers restart with another secret', async () => {
+it('a running server keeps its clients if its peers restart with another secret', async () => {
   const { cluster } = await startWithSessions()
   for (const region of ['us', 'ap']) {
     cluster.secrets.set(region, WRONG_SECRET)
@@ -162,14 +162,14 @@ it('[NET-24] a running server keeps its clients if its peers restart with anothe
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a server keeps its clients if one peer refuses it, and the other one does not answer', async () => {
+it('a server keeps its clients if one peer refuses it, and the other one does not answer', async () => {
   const { cluster } = await startWithSessions()
   cluster.kill(cluster.server('ap-1').host)
   await restartRefused(cluster)
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a server keeps its clients if only incoming connections fail, because anybody can open those', async () => {
+it('a server keeps its clients if only incoming connections fail, because anybody can open those', async () => {
   const { cluster } = await startWithSessions()
   const { network } = cluster
   const dial = network.dial.bind(network)
@@ -189,7 +189,7 @@ it('[NET-24] a server keeps its clients if only incoming connections fail, becau
   expect(cluster.statusOf('eu-1').totals.refused.FRAME_UNEXPECTED).toBeGreaterThan(0)
 })
 
-it('[NET-24] a first region keeps its clients if its first peers refuse it, because they lack its sessions', async () => {
+it('a first region keeps its clients if its first peers refuse it, because they lack its sessions', async () => {
   const options = { hasPeers: false }
   const cluster = await start({}, options)
   const { id } = await cluster.client.create({})

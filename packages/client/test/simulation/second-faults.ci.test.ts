@@ -31,7 +31,7 @@ describe.each([
     return { cluster, client: cluster.client, id, settle, replace }
   }
 
-  it('[NET-24] stays at a partitioned server that fills up, until its logouts can follow', async () => {
+  it('stays at a partitioned server that fills up, until its logouts can follow', async () => {
     const { cluster, client, id, settle } = await start()
     const heal = cluster.cutOff('eu-1')
     await settle()
@@ -45,7 +45,7 @@ describe.each([
   it.each([
     ['long', SETTLE_MS],
     ['just', 0],
-  ])('[NET-24] does not leave a full server for one that has %s been partitioned', async (_, partitionMs) => {
+  ])('does not leave a full server for one that has %s been partitioned', async (_, partitionMs) => {
     const { cluster, client, id, settle } = await start()
     const heal = cluster.cutOff('us-1')
     await cluster.after(partitionMs)
@@ -56,7 +56,7 @@ describe.each([
     expect([await settle(), await client.get(id)]).toEqual(['us', undefined])
   })
 
-  it('[NET-24] does not leave a full server for a partitioned one that has all its writes so far', async () => {
+  it('does not leave a full server for a partitioned one that has all its writes so far', async () => {
     const { cluster, settle } = await start()
     await settle()
     cluster.cutOff('us-1')
@@ -65,7 +65,7 @@ describe.each([
     expect(await settle()).toBe('eu')
   })
 
-  it('[NET-24] avoids a server that was already full when it was partitioned', async () => {
+  it('avoids a server that was already full when it was partitioned', async () => {
     const { cluster, settle } = await start()
     cluster.fillDisk('eu-1')
     await settle()
@@ -73,7 +73,7 @@ describe.each([
     expect([await settle(), await settle(await cluster.connect('new app'))]).toEqual(['us', 'us'])
   })
 
-  it('[NET-25] does not return to two empty servers that link only with each other', async () => {
+  it('does not return to two empty servers that link only with each other', async () => {
     const { cluster, client, id, settle, replace } = await start()
     const heal = cluster.cutOff('us-1')
     await Promise.all([replace('eu-1', 'ap-1'), settle()])
@@ -83,7 +83,7 @@ describe.each([
     expect([await settle(), (await client.get(id))?.id]).toEqual(['eu', id])
   })
 
-  it('[NET-24] does not leave a server that has started alone for two empty ones', async () => {
+  it('does not leave a server that has started alone for two empty ones', async () => {
     const { cluster, id, settle, replace } = await start()
     cluster.cutOff('eu-1')
     await replace('us-1', 'ap-1')
@@ -92,7 +92,7 @@ describe.each([
     expect([await settle(client), (await client.get(id))?.id]).toEqual(['eu', id])
   })
 
-  it('[NET-25] returns from a partitioned server to a replaced one that the third has filled', async () => {
+  it('returns from a partitioned server to a replaced one that the third has filled', async () => {
     const { cluster, client, id, settle, replace } = await start()
     await settle()
     cluster.cutOff('us-1')
@@ -101,14 +101,14 @@ describe.each([
     expect([await settle(), (await client.get(id))?.id]).toEqual(['eu', id])
   })
 
-  it('[NET-24] leaves a server that misses its quorums, even for two empty ones', async () => {
+  it('leaves a server that misses its quorums, even for two empty ones', async () => {
     const { cluster, settle, replace } = await start('majority')
     cluster.cutOff('eu-1')
     await replace('us-1', 'ap-1')
     expect(await settle()).toBe('us')
   })
 
-  it('[NET-25] is told to wait for writes that arrive through the third region', async () => {
+  it('is told to wait for writes that arrive through the third region', async () => {
     const { cluster, settle } = await start()
     const probe = (name: string, positions: string[]) =>
       cluster.server(name).region.probeShards({ region: 'us', positions }, new AbortController().signal)

@@ -14,7 +14,7 @@ const start = async (transport: 'socket' | 'fetch') => {
   return { cluster, client, id, eu: cluster.server('eu-1').host }
 }
 
-it('[NET-23] a busy server finishes its open write, before later calls go to the next server', async () => {
+it('a busy server finishes its open write, before later calls go to the next server', async () => {
   const { cluster, client, id, eu } = await start('socket')
   eu.pause()
   const writing = client.increment(id, '/views')
@@ -29,7 +29,7 @@ it('[NET-23] a busy server finishes its open write, before later calls go to the
   expect(client.status().region).toBe('us')
 })
 
-it('[NET-23] an open write at a dead server fails at the failover if a logout follows it', async () => {
+it('an open write at a dead server fails at the failover if a logout follows it', async () => {
   const { client, id, eu } = await start('socket')
   eu.pause()
   const calls = [client.increment(id, '/views').catch(({ code }) => code), client.end(id)]
@@ -37,7 +37,7 @@ it('[NET-23] an open write at a dead server fails at the failover if a logout fo
   await Promise.all(calls)
 })
 
-it('[EDGE-1] a write returns to the nearest server if the current one has died since the last call', async () => {
+it('a write returns to the nearest server if the current one has died since the last call', async () => {
   const { cluster, client, id } = await start('fetch')
   await cluster.stopListening('eu-1')
   await client.get(id)
@@ -46,7 +46,7 @@ it('[EDGE-1] a write returns to the nearest server if the current one has died s
   expect((await client.increment(id, '/views')).data).toEqual({ views: 1 })
 })
 
-it('[EDGE-1] only one read waits for the search while no server is better than the impaired one', async () => {
+it('only one read waits for the search while no server is better than the impaired one', async () => {
   const { cluster, client, id } = await start('fetch')
   cluster.server('eu-1').region.readiness.stop()
   for (const name of ['us-1', 'ap-1']) cluster.server(name).host.pause()

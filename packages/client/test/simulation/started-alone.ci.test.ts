@@ -31,7 +31,7 @@ const regionOfNewClient = async (cluster: FailoverCluster) => {
 }
 
 it.each([1, 4])(
-  '[NET-24] a new client stays at a restarted server with a logout that no peer has (shards: %i)',
+  'a new client stays at a restarted server with a logout that no peer has (shards: %i)',
   async (shards) => {
     const cluster = await start({ shards })
     const { id } = await cluster.client.create({}, { write: 'all' })
@@ -45,7 +45,7 @@ it.each([1, 4])(
   },
 )
 
-it('[NET-24] a new client stays with its logout at a server that has crashed before its first checkpoint', async () => {
+it('a new client stays with its logout at a server that has crashed before its first checkpoint', async () => {
   const cluster = await start()
   const { id } = await cluster.client.create({}, { write: 'all' })
   cluster.partition()
@@ -54,7 +54,7 @@ it('[NET-24] a new client stays with its logout at a server that has crashed bef
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a new client stays at a restarted server with a logout that only a stopped peer has', async () => {
+it('a new client stays at a restarted server with a logout that only a stopped peer has', async () => {
   const cluster = await start()
   const { id } = await cluster.client.create({}, { write: 'all' })
   cluster.cutOff('us-1')
@@ -64,7 +64,7 @@ it('[NET-24] a new client stays at a restarted server with a logout that only a 
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] clients stay together at a server that has restarted without links, before and after a logout', async () => {
+it('clients stay together at a server that has restarted without links, before and after a logout', async () => {
   const cluster = await start({ shards: 4 })
   const { id } = await cluster.client.create({}, { write: 'all' })
   await cluster.after(SETTLE_MS)
@@ -75,7 +75,7 @@ it('[NET-24] clients stay together at a server that has restarted without links,
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a client stays at a server that restarts with its first peers, and does not reach them', async () => {
+it('a client stays at a server that restarts with its first peers, and does not reach them', async () => {
   const options = { hasPeers: false }
   const cluster = await start({}, options)
   await cluster.client.create({})
@@ -85,7 +85,7 @@ it('[NET-24] a client stays at a server that restarts with its first peers, and 
   expect(await regionOfNewClient(cluster)).toBe('eu')
 })
 
-it('[NET-24] a replaced server that has linked once keeps its clients after a restart without links', async () => {
+it('a replaced server that has linked once keeps its clients after a restart without links', async () => {
   const cluster = await start()
   await cluster.client.create({}, { write: 'all' })
   await cluster.restartServer('eu-1', { isEmpty: true })
@@ -99,7 +99,7 @@ it.each([
   ['stops', 1],
   ['crashes', 1],
   ['crashes', 2],
-])('[NET-24] a client stays in a partitioned region whose other process %s (shards: %i)', async (event, shards) => {
+])('a client stays in a partitioned region whose other process %s (shards: %i)', async (event, shards) => {
   const cluster = await startPartitioned({ siblingRuns: 'some', shards })
   const sibling = cluster.server('eu-2')
   expect(sibling.region.membership.shards.all).toHaveLength(1)

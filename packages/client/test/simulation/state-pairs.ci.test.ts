@@ -19,7 +19,7 @@ const LIMITS: Record<string, RegExp> = {
 }
 
 describe.each(['socket', 'fetch'] as const)(
-  '[NET-28] with two of three servers faulty, %s clients settle on one server, and keep their sessions',
+  'with two of three servers faulty, %s clients settle on one server, and keep their sessions',
   (transport) => {
     it.each(EVERYTHING ? [...STATE_PAIRS.keys()] : SAMPLE[transport])('%s', async (name) => {
       const problems = await runStatePair(name, transport, 1)

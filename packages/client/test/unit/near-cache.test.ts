@@ -25,7 +25,7 @@ const IDS = ['a', 'b', 'c'].flatMap((locator) =>
 )
 
 describe('the near cache', () => {
-  it('[NET-15] the near cache returns each entry by its full id until it is invalidated or evicted', () => {
+  it('the near cache returns each entry by its full id until it is invalidated or evicted', () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), id: fc.nat(8), bytes: fc.nat(40) }),
       fc.record({ kind: fc.constant('get' as const), id: fc.nat(8), bytes: fc.constant(0) }),
@@ -67,7 +67,7 @@ describe('the near cache', () => {
     )
   })
 
-  it('[NET-15] the near cache serves an old id until its grace period ends, and the current id until the session expires', () => {
+  it('the near cache serves an old id until its grace period ends, and the current id until the session expires', () => {
     const cache = new NearCache({ maxEntries: 9, maxBytes: 1_000 }, { monotonic: at(0) })
     const [old, now] = [snapshot(1, 500), snapshot(1)]
     cache.set(IDS[0]!, old, SERVER, true)

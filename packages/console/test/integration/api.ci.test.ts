@@ -119,7 +119,7 @@ const updateOf = async (server: Server, region: string, headers: Flags) => {
   return expect.unreachable()
 }
 
-describe('[CON-1] console sign-in', () => {
+describe('console sign-in', () => {
   it('every console call needs a sign-in with the right scope, even if the admin API allows anyone', async () => {
     const server = await start({ 'admin.dangerouslyAllowAnyone': 'true' })
     expect(await statusOf(server, 'POST', '/console/api/sign-in', { ...OWN_PAGE, ...bearer('wrong') })).toBe(401)
@@ -155,7 +155,7 @@ describe('[CON-1] console sign-in', () => {
     },
   )
 
-  it("[CON-2] a sign-in cookie works only from the console's own pages, and only for the console's calls", async () => {
+  it("a sign-in cookie works only from the console's own pages, and only for the console's calls", async () => {
     const server = await start()
     const page = await signIn(server, TOKENS.admin)
     for (const from of [{}, ...['same-site', 'cross-site', 'none'].map((site) => ({ 'sec-fetch-site': site }))])
@@ -178,7 +178,7 @@ describe('[CON-1] console sign-in', () => {
   })
 })
 
-describe('[CON-3] live data in the console', () => {
+describe('live data in the console', () => {
   it('the live stream counts each call once, and resumes after its last event', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
@@ -234,7 +234,7 @@ describe('[CON-3] live data in the console', () => {
     expect(error).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringMatching(/us .*scope read/) })
   })
 
-  it('[CON-11] each sample has the live sessions of its own second, in all shards', async () => {
+  it('each sample has the live sessions of its own second, in all shards', async () => {
     const { clock, advance } = manualClock()
     const server = await start({ shards: '4' }, { clock }, await temporary())
     const client = await clientOf(server)
@@ -255,7 +255,7 @@ describe('[CON-3] live data in the console', () => {
   })
 })
 
-it("[CON-4] the console replaces a damaged history file, and still has last week's figures after a restart", async () => {
+it("the console replaces a damaged history file, and still has last week's figures after a restart", async () => {
   const data = await temporary()
   const file = join(data, 'history.json')
   await writeFile(file, '[[1,')
@@ -279,7 +279,7 @@ it("[CON-4] the console replaces a damaged history file, and still has last week
   expect(await last(later)).toEqual({ at: at + WEEK, lastWeek: { low, high: { ...low, created: 2, ended: 1 } } })
 })
 
-describe('[CON-5] inspecting a session', () => {
+describe('inspecting a session', () => {
   it.each([
     [{}, undefined],
     [{ 'console.showData': '/user/name,/a~1b/0,/missing/x,/constructor' }, { '/user/name': 'Ada', '/a~1b/0': 7 }],
@@ -316,7 +316,7 @@ describe('[CON-5] inspecting a session', () => {
     expect(await inspect(handle.slice(0, 11))).toMatchObject({ error: { code: 'INVALID_OPTION' } })
   })
 
-  it('[CON-9] an inspection says if an id was replaced, and does not count it as reused', async () => {
+  it('an inspection says if an id was replaced, and does not count it as reused', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
     const client = await clientOf(server)
@@ -364,7 +364,7 @@ describe('[CON-5] inspecting a session', () => {
   })
 })
 
-describe('[CON-8] browsing sessions', () => {
+describe('browsing sessions', () => {
   const pageOf = (server: Server, request: object) => ask<AdminAnswer<'recent'>>(server, '/recent', request)
   const pagesOf = async (server: Server, limit: number, between = async () => {}) => {
     const pages = [await pageOf(server, { limit })]
@@ -410,7 +410,7 @@ describe('[CON-8] browsing sessions', () => {
   })
 })
 
-it('[CON-6] the receipt of a logout confirms a region only once that region has stored the logout', async () => {
+it('the receipt of a logout confirms a region only once that region has stored the logout', async () => {
   await using servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '50ms' } } })
   const eu = servers.get('eu')
   const { handle } = await (await clientOf(eu)).create({})

@@ -6,7 +6,7 @@ import { build, createLogger } from 'vite'
 import { expect, it, onTestFinished } from 'vitest'
 import { ROOT } from '#support/sources.js'
 
-it('[DEMO-5] bundling the demo prints no warning', async () => {
+it('bundling the demo prints no warning', async () => {
   const outDir = await mkdtemp(join(tmpdir(), 'sojourn-demo-'))
   onTestFinished(() => rm(outDir, { recursive: true }))
   const warnings: string[] = []

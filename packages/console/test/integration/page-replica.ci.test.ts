@@ -19,7 +19,7 @@ const outcomeOf = async (World: typeof ShopWorld) => {
 }
 
 // If this fails after a change of the replica, packages/console/web/demo/platform probably lacks something.
-it('[DEMO-6] the browser bundle of the replica sends the same frames as the replica on Node.js', async () => {
+it('the browser bundle of the replica sends the same frames as the replica on Node.js', async () => {
   const globals = {
     TextEncoder,
     TextDecoder,

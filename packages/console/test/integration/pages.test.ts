@@ -9,7 +9,7 @@ import { servePages } from '#support/pages/page-server.js'
 import { filesBelow } from '#support/sources.js'
 
 describe.each(['demo', 'console'])('static files of the %s', (page) => {
-  it("[DEMO-9] a page's files total less than 169 kB with Brotli, and contain no inline code", async () => {
+  it("a page's files total less than 169 kB with Brotli, and contain no inline code", async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -25,17 +25,14 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     ['gzip, deflate, br, zstd', 'br'],
     ['GZIP; q=0.5, br;q=0', 'gzip'],
     ['identity', null],
-  ])(
-    '[DEMO-9] a page is compressed with an encoding that the client accepts: "%s" gives %s',
-    async (accepted, encoding) => {
-      const origin = await servePages()
-      const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
-      expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])
-      expect(await answer.text()).toMatch(/^<!doctype html>/)
-    },
-  )
+  ])('a page is compressed with an encoding that the client accepts: "%s" gives %s', async (accepted, encoding) => {
+    const origin = await servePages()
+    const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
+    expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])
+    expect(await answer.text()).toMatch(/^<!doctype html>/)
+  })
 
-  it('[DEMO-9] a client that accepts only gzip gets every file, although the build has no such copies', async () => {
+  it('a client that accepts only gzip gets every file, although the build has no such copies', async () => {
     const built = readdirSync(new URL(`../../dist/pages/${page}/`, import.meta.url))
     expect(built.filter((name) => name.endsWith('.gzip'))).toEqual([])
     for (const name of built.filter((name) => !name.endsWith('.br'))) {
@@ -48,20 +45,20 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     }
   })
 
-  it("[DEMO-9] a request path cannot reach any file other than the page's own", () => {
+  it("a request path cannot reach any file other than the page's own", () => {
     for (const rest of ['/..', '/../../index.js', '/%2e%2e/index.js', '/index.html.br', '/constructor', '/no.js', 's/'])
       expect(pageAnswer(`/${page}${rest}`, 'br'), rest).toBeUndefined()
   })
 })
 
-it("[DEMO-9] the demo's other topics add less than 10 kB with Brotli", () => {
+it("the demo's other topics add less than 10 kB with Brotli", () => {
   const folder = new URL('../../dist/pages/demo/', import.meta.url)
   const names = readdirSync(folder).filter((name) => /^(?!index-).*\.(js|css)\.br$/.test(name))
   expect(names).not.toEqual([])
   expect(names.reduce((bytes, name) => bytes + statSync(new URL(name, folder)).size, 0)).toBeLessThan(10_000)
 })
 
-it('[DEMO-5] each page is served under its own name, and the sidebar lists it once', () => {
+it('each page is served under its own name, and the sidebar lists it once', () => {
   const read = (name: string) => (pageAnswer(`/manual/${name}.md`, 'br') as { text: string }).text
   const listed = [...read('_sidebar').matchAll(/\]\(\/(.*)\)/g)].map(([, name]) => name!)
   const pages = filesBelow('docs', '.md')
@@ -72,15 +69,12 @@ it('[DEMO-5] each page is served under its own name, and the sidebar lists it on
   for (const name of listed) expect(read(name)).toMatch(/^# /)
 })
 
-it.each(['monitoring', 'getting-started'])(
-  '[DEMO-5] the manual serves the screenshots of the page %s as WebP',
-  async (page) => {
-    const { text } = pageAnswer(`/manual/${page}.md`) as { text: string }
-    const pictures = text.match(/(?<=<img src=")[^"]+/g) ?? []
-    expect(pictures).not.toEqual([])
-    for (const name of pictures) {
-      const { type, stream } = pageAnswer(`/manual/${name}`, 'br') as { type: string; stream: AsyncIterable<Buffer> }
-      expect([type, (await buffer(stream)).toString('latin1', 8, 12)]).toEqual(['image/webp', 'WEBP'])
-    }
-  },
-)
+it.each(['monitoring', 'getting-started'])('the manual serves the screenshots of the page %s as WebP', async (page) => {
+  const { text } = pageAnswer(`/manual/${page}.md`) as { text: string }
+  const pictures = text.match(/(?<=<img src=")[^"]+/g) ?? []
+  expect(pictures).not.toEqual([])
+  for (const name of pictures) {
+    const { type, stream } = pageAnswer(`/manual/${name}`, 'br') as { type: string; stream: AsyncIterable<Buffer> }
+    expect([type, (await buffer(stream)).toString('latin1', 8, 12)]).toEqual(['image/webp', 'WEBP'])
+  }
+})

@@ -20,7 +20,7 @@ const expectSame = (use: (platform: typeof NODE, bytes: Uint8Array, text: string
     { numRuns: runs(200) },
   )
 
-describe('[DEMO-6] browser replacements for Node.js modules', () => {
+describe('browser replacements for Node.js modules', () => {
   it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)(
     "the browser's Buffer converts text like that of Node.js in the encoding %s",
     (encoding) =>

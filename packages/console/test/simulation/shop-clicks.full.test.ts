@@ -2,7 +2,7 @@
 import { QUIET_MS, REPAIRS, ShopWorld } from '@sojourn/sim/shop'
 import { expect, it } from 'vitest'
 
-it('[DEMO-8] ten thousand random clicks lose no write in Sojourn, but many in the last-write-wins store', async () => {
+it('ten thousand random clicks lose no write in Sojourn, but many in the last-write-wins store', async () => {
   const world = await ShopWorld.open(4711)
   const { sojourn, blob } = world
   for (let click = 0; click < 10_000; click++) {

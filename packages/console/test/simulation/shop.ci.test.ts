@@ -36,7 +36,7 @@ const expectSettled = ({ writes, sojourn, blob }: ShopWorld) => {
 
 describe('the simulation behind the demo page', () => {
   it.each([1, 2, 4711])(
-    '[DEMO-7] the demo reaches the expected totals after each step of its guided tour, with seed %i',
+    'the demo reaches the expected totals after each step of its guided tour, with seed %i',
     async (seed) => {
       const world = await played([], seed)
       const totals = []
@@ -48,7 +48,7 @@ describe('the simulation behind the demo page', () => {
     },
   )
 
-  it('[DEMO-6] the demo sends the same frames for the same seed and clicks, and different ones for another seed', async () => {
+  it('the demo sends the same frames for the same seed and clicks, and different ones for another seed', async () => {
     const world = await played([])
     for (let click = 0; click < 40; click++) {
       await world.clickAtRandom()
@@ -60,7 +60,7 @@ describe('the simulation behind the demo page', () => {
     expect((await played(script, 2)).fingerprint).not.toBe(world.fingerprint)
   })
 
-  it("[DEMO-8] the demo's last-write-wins store loses nothing in a partition if no writes are concurrent", async () => {
+  it("the demo's last-write-wins store loses nothing in a partition if no writes are concurrent", async () => {
     const { blob } = await played([
       'eu-ap.cut',
       'eu.login',
@@ -93,7 +93,7 @@ describe('the simulation behind the demo page', () => {
       ['replaced', 'lost to 4', 'kept'],
     ],
     ['only the plain store loses it to an order', ['ap.post', 'eu.tea'], ['kept', 'kept'], ['lost to 3', 'kept']],
-  ])('[DEMO-8] deliveries in a partition: %s', async (_name, clicks, inSojourn, inBlob) => {
+  ])('deliveries in a partition: %s', async (_name, clicks, inSojourn, inBlob) => {
     const world = await played(['eu.login', 500, ...PARTITION_ASIA, ...clicks, 500, ...HEAL_LINKS, QUIET_MS])
     const verdictsIn = (ledger: Ledger) =>
       world.writes.slice(1).map((write) => {
@@ -110,17 +110,17 @@ describe('the simulation behind the demo page', () => {
     ['an overwritten delivery', [...PARTITION_ASIA, 'ap.post', 30, 'eu.pickup']],
     ['two deliveries and a logout', [...PARTITION_ASIA, 'ap.post', 30, 'eu.pickup', 500, 'us.logout']],
     ['an order in a region that has missed a logout', ['us.stop', 'eu.logout', 500, 'us.start', 'us.tea']],
-  ])('[DEMO-7] after the links have healed, no write is still on its way: %s', async (_name, script) => {
+  ])('after the links have healed, no write is still on its way: %s', async (_name, script) => {
     expectSettled(await played(['eu.login', 500, ...script, 500, ...HEAL_LINKS, QUIET_MS]))
   })
 
-  it('[DEMO-8] choosing a lost delivery again does not undo its loss', async () => {
+  it('choosing a lost delivery again does not undo its loss', async () => {
     const { sojourn } = await played(['eu.login', 500, 'us.post', 'ap.pickup', 500, 'us.post', 500])
     expect([sojourn.lost, sojourn.shownIn('ap').delivery?.number]).toEqual([1, 4])
   })
 
   it.each([1, 2, 3])(
-    '[DEMO-8] among random clicks, Sojourn loses a delivery only to a later one, with seed %i',
+    'among random clicks, Sojourn loses a delivery only to a later one, with seed %i',
     async (seed) => {
       const world = await played([], seed)
       const random = new Prng(`deliveries ${seed}`)
@@ -139,13 +139,13 @@ describe('the simulation behind the demo page', () => {
     },
   )
 
-  it('[DEMO-8] a restarted shop refuses a second login, and shows the one that it has missed', async () => {
+  it('a restarted shop refuses a second login, and shows the one that it has missed', async () => {
     const { sojourn, writes } = await played(['us.stop', 'ap.login', 500, 'us.start', 'us.login'])
     expect(sojourn.verdictOn(writes.at(-1)!)).toBe('refused')
     expect([sojourn.lost, sojourn.shownIn('us').cart]).toEqual([0, []])
   })
 
-  it('[DEMO-8] the demo merges a full cart over the slowest links before its simulation pauses', async () => {
+  it('the demo merges a full cart over the slowest links before its simulation pauses', async () => {
     const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
     const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')
     const { sojourn } = await played([
@@ -173,7 +173,7 @@ describe("the demo's ledger of acknowledged writes", () => {
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
     ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
   ] as const)(
-    '[DEMO-8] the demo counts a write as lost if later reads lack its effect: %s',
+    'the demo counts a write as lost if later reads lack its effect: %s',
     (_name, actions: readonly ShopAction[], reads, lost) => {
       const ledger = new Ledger()
       for (const [at, action] of actions.entries())

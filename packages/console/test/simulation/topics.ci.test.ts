@@ -30,7 +30,7 @@ describe('quorums in the demo', () => {
     return `${isMet ? 'met' : 'failed'} ${Math.round(afterMs)} (${confirmations}) in ${world.holdersOf(order)}`
   }
 
-  it.each(SEEDS)('[DEMO-10] each step of the tour ends as its caption says, with seed %i', async (seed) => {
+  it.each(SEEDS)('each step of the tour ends as its caption says, with seed %i', async (seed) => {
     const world = await QuorumWorld.open(seed)
     const results = []
     for (const { script } of QUORUMS_TOUR) {
@@ -48,32 +48,29 @@ describe('quorums in the demo', () => {
     expect(summaryOf(world, world.orders[3]!)).toBe('met 80 (eu 0,us 80) in eu,us,ap')
   })
 
-  it('[DEMO-10] the first item travels as that item, and not as a whole session', async () => {
+  it('the first item travels as that item, and not as a whole session', async () => {
     const world = await QuorumWorld.open(1)
     await world.play(['eu.tea', 20])
     expect(world.flights.map(({ cargo }) => cargo)).toEqual(['tea', 'tea'])
   })
 
-  it.each(SEEDS)(
-    '[DEMO-10] the confirmations of random writes agree with their answers, with seed %i',
-    async (seed) => {
-      const world = await QuorumWorld.open(seed)
-      const random = new Prng(`quorums ${seed}`)
-      while (world.allows('eu.tea')) {
-        if (random.chance(0.4)) await world.play([linkClick(random)])
-        await world.play([`level.${random.pick(WRITE_LEVELS)}`, `${random.pick(REGIONS)}.tea`, random.int(0, 400)])
-        for (const order of world.orders.slice(-3))
-          expect(world.holdersOf(order)).toEqual(expect.arrayContaining(Object.keys(order.confirmedAfterMs)))
-      }
-      await world.play([...HEAL_LINKS, QUIET_MS])
-      for (const order of world.orders) {
-        const hasEnough = Object.keys(order.confirmedAfterMs).length > WRITE_LEVELS.indexOf(order.level)
-        expect(hasEnough, JSON.stringify(order)).toBe(order.answer!.isMet)
-      }
-      expect(world.orders.some(({ answer }) => !answer!.isMet)).toBe(true)
-      for (const region of REGIONS) expect(world.carts[region]).toHaveLength(MAX_CART_LINES)
-    },
-  )
+  it.each(SEEDS)('the confirmations of random writes agree with their answers, with seed %i', async (seed) => {
+    const world = await QuorumWorld.open(seed)
+    const random = new Prng(`quorums ${seed}`)
+    while (world.allows('eu.tea')) {
+      if (random.chance(0.4)) await world.play([linkClick(random)])
+      await world.play([`level.${random.pick(WRITE_LEVELS)}`, `${random.pick(REGIONS)}.tea`, random.int(0, 400)])
+      for (const order of world.orders.slice(-3))
+        expect(world.holdersOf(order)).toEqual(expect.arrayContaining(Object.keys(order.confirmedAfterMs)))
+    }
+    await world.play([...HEAL_LINKS, QUIET_MS])
+    for (const order of world.orders) {
+      const hasEnough = Object.keys(order.confirmedAfterMs).length > WRITE_LEVELS.indexOf(order.level)
+      expect(hasEnough, JSON.stringify(order)).toBe(order.answer!.isMet)
+    }
+    expect(world.orders.some(({ answer }) => !answer!.isMet)).toBe(true)
+    for (const region of REGIONS) expect(world.carts[region]).toHaveLength(MAX_CART_LINES)
+  })
 })
 
 describe('expiry in the demo', () => {
@@ -82,7 +79,7 @@ describe('expiry in the demo', () => {
       .map((stage) => ('leftMs' in stage ? `${stage.name} ${Math.ceil(stage.leftMs / 1_000)}` : stage.name))
       .join()
 
-  it.each(SEEDS)('[DEMO-11] each step of the tour ends as its caption says, with seed %i', async (seed) => {
+  it.each(SEEDS)('each step of the tour ends as its caption says, with seed %i', async (seed) => {
     const world = await ExpiryWorld.open(seed)
     const results = []
     for (const { script } of EXPIRY_TOUR) {
@@ -99,7 +96,7 @@ describe('expiry in the demo', () => {
     ])
   })
 
-  it('[DEMO-11] a partitioned region misses a renewal until the links heal, and no use extends the lifetime', async () => {
+  it('a partitioned region misses a renewal until the links heal, and no use extends the lifetime', async () => {
     const world = await ExpiryWorld.open(1)
     await world.play(['eu.login', 8_000, ...PARTITION_ASIA, 'eu.use', 2_000])
     expect(stagesOf(world)).toBe('live 8,live 8,expired 3')
@@ -108,17 +105,14 @@ describe('expiry in the demo', () => {
     expect(world.stageIn('eu')).toMatchObject({ isAtLimit: true })
   })
 
-  it.each(SEEDS)(
-    '[DEMO-11] after random clicks, time runs until every record is collected, with seed %i',
-    async (seed) => {
-      const world = await ExpiryWorld.open(seed)
-      const random = new Prng(`expiry ${seed}`)
-      for (let click = 0; click < 100; click++) {
-        const action = random.weighted({ login: 3, use: 5, logout: 1 })
-        await world.play([linkClick(random), `${random.pick(REGIONS)}.${action}`, random.int(0, 2_000)])
-      }
-      await world.play([10_000, 'eu.login', 'eu.logout', ...HEAL_LINKS, Number.POSITIVE_INFINITY])
-      expect(stagesOf(world)).toBe('collected,collected,collected')
-    },
-  )
+  it.each(SEEDS)('after random clicks, time runs until every record is collected, with seed %i', async (seed) => {
+    const world = await ExpiryWorld.open(seed)
+    const random = new Prng(`expiry ${seed}`)
+    for (let click = 0; click < 100; click++) {
+      const action = random.weighted({ login: 3, use: 5, logout: 1 })
+      await world.play([linkClick(random), `${random.pick(REGIONS)}.${action}`, random.int(0, 2_000)])
+    }
+    await world.play([10_000, 'eu.login', 'eu.logout', ...HEAL_LINKS, Number.POSITIVE_INFINITY])
+    expect(stagesOf(world)).toBe('collected,collected,collected')
+  })
 })

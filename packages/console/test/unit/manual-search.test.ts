@@ -27,7 +27,7 @@ Never add it again.
 const SECTIONS = sectionsOf('/regions', PAGE, (heading) => heading.toLowerCase().replaceAll(' ', '-'))
 const titlesFor = (query: string) => search(SECTIONS, query).sections.map(({ title }) => title)
 
-it('[DEMO-12] a section has the text that a reader sees, without markup', () => {
+it('a section has the text that a reader sees, without markup', () => {
   expect(SECTIONS.slice(1, 3)).toMatchObject([
     {
       href: '#/regions?id=addresses',
@@ -47,6 +47,6 @@ it.each([
   ['dress', []],
   ['add zebra', []],
   ['(*', []],
-])('[DEMO-12] the search for %s needs all words, prefers whole ones, and ranks titles first', (query, titles) => {
+])('the search for %s needs all words, prefers whole ones, and ranks titles first', (query, titles) => {
   expect(titlesFor(query)).toEqual(titles)
 })

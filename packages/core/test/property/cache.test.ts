@@ -86,7 +86,7 @@ describe('the cache', () => {
     expect(cache.count).toBe(100)
   })
 
-  test('[MEMORY-4] a full cache replaces an entry only after ten seconds, and only for a key that comes back', () => {
+  test('a full cache replaces an entry only after ten seconds, and only for a key that comes back', () => {
     let now = 0
     const cache = new Cache<number>({ maxEntries: 100, maxBytes: Infinity }, { monotonic: () => now })
     const keptOf = (from: number, count: number) =>
@@ -108,7 +108,7 @@ describe('the cache', () => {
     expect([keptOf(2_000, 60), cache.has('k3'), cache.count]).toEqual([60, true, 100])
   })
 
-  test.each([2, 400, 2_000])('[MEMORY-4] a new crowd that comes in a fixed order replaces the old one: %i', (size) => {
+  test.each([2, 400, 2_000])('a new crowd that comes in a fixed order replaces the old one: %i', (size) => {
     let now = 0
     const cache = new Cache<number>({ maxEntries: size, maxBytes: Infinity }, { monotonic: () => now })
     const missesOf = (crowd: string) => {

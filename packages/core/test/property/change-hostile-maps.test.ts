@@ -168,7 +168,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
 ]
 
 describe('changes with nested maps', () => {
-  test('[WIRE-1] decodeChange accepts the hand-built chunk with nested maps that the malformed cases start from', () => {
+  test('decodeChange accepts the hand-built chunk with nested maps that the malformed cases start from', () => {
     expect(accepts(assemble(inMaps()))).toBe(true)
     // 3@OTHER is a map of another author.
     expect(accepts(assemble(inMaps({ 2: bytesOf(0, 1, run(2, 3)) })))).toBe(true)
@@ -177,7 +177,7 @@ describe('changes with nested maps', () => {
     expect(accepts(assemble({ columns: { 66: bytesOf(0x7f, 0), 86: bytesOf(0x7f, 0), 87: undefined } }))).toBe(true)
   })
 
-  test('[WIRE-1] decodeChange assigns each operation of a hand-built chunk to the right map', () => {
+  test('decodeChange assigns each operation of a hand-built chunk to the right map', () => {
     const inMap = (obj: OpId | undefined) => ({ obj, key: '/k', pred: [] })
     expect(decodeChange(assemble(inMaps()), LIMITS).change.ops).toStrictEqual([
       { action: 'make', ...inMap(undefined) },
@@ -187,7 +187,7 @@ describe('changes with nested maps', () => {
   })
 
   // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] decodeChange refuses a change that contains %s', (_, reason, bytes) => {
+  test.each(HOSTILE)('decodeChange refuses a change that contains %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })

@@ -231,7 +231,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
 ]
 
 describe('decoding untrusted changes', () => {
-  test('[WIRE-1] decodeChange accepts the hand-built chunk that the malformed cases start from', () => {
+  test('decodeChange accepts the hand-built chunk that the malformed cases start from', () => {
     expect(accepts(assemble())).toBe(true)
     expect(accepts(assemble(nulls(3)))).toBe(true)
     expect(accepts(assemble(nulls(LIMITS.maxOps)))).toBe(true)
@@ -243,12 +243,12 @@ describe('decoding untrusted changes', () => {
   })
 
   // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] decodeChange refuses a malformed chunk: %s', (_, reason, bytes) => {
+  test.each(HOSTILE)('decodeChange refuses a malformed chunk: %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })
 
-  test('[WIRE-1] decodeChange accepts a change at each limit, and refuses one just above it', () => {
+  test('decodeChange accepts a change at each limit, and refuses one just above it', () => {
     const bytes = assemble({ startOp: bytesOf(9), columns: { 112: run(-1, 2), 113: run(2, 1), 115: run(2, 1) } })
     const exact: ChangeLimits = { maxOps: 1, maxPreds: 2, maxDeps: 1 }
     expect(accepts(bytes, exact)).toBe(true)
@@ -256,7 +256,7 @@ describe('decoding untrusted changes', () => {
       expect(accepts(bytes, { ...exact, [limit]: exact[limit] - 1 }), limit).toBe(false)
   })
 
-  test('[WIRE-1] decodeChange refuses a change with any bit flipped', () => {
+  test('decodeChange refuses a change with any bit flipped', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.nat(7), (change, at, bit) => {
         const bytes = encodeChange(change).bytes
@@ -267,7 +267,7 @@ describe('decoding untrusted changes', () => {
     )
   })
 
-  test('[WIRE-1] decodeChange refuses a change that is truncated or has extra bytes', () => {
+  test('decodeChange refuses a change that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 8 }), (change, at, tail) => {
         const { bytes } = encodeChange(change)
@@ -278,7 +278,7 @@ describe('decoding untrusted changes', () => {
     )
   })
 
-  test('[WIRE-1] decodeChange refuses random bytes, both as a chunk and as the content of a chunk', () => {
+  test('decodeChange refuses random bytes, both as a chunk and as the content of a chunk', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(accepts(bytes)).toBe(false)
@@ -290,7 +290,7 @@ describe('decoding untrusted changes', () => {
 
   // The forged checksum is right, so that the parser gets the damaged bytes. If it accepts them, they must be exactly
   // what the encoder writes for that change (`accepts` checks it).
-  test('[WIRE-1] decodeChange accepts a modified chunk only if it is the canonical encoding of another change', () => {
+  test('decodeChange accepts a modified chunk only if it is the canonical encoding of another change', () => {
     const edit = fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'add'), at: fc.nat(), byte: fc.nat(255) })
     let accepted = 0
     fc.assert(

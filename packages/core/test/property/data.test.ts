@@ -108,7 +108,7 @@ const planted = (data: Data, path: readonly string[], inArrays: number, value: u
 const path = fc.array(awkwardKey, { minLength: 1, maxLength: 4 })
 
 describe('invalid session data', () => {
-  test.each(REFUSED)('[DATA-1] session data is refused, with the path of the value, if it contains %s', (_, make) => {
+  test.each(REFUSED)('session data is refused, with the path of the value, if it contains %s', (_, make) => {
     fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
@@ -121,7 +121,7 @@ describe('invalid session data', () => {
   test.each([
     ['an object in itself', cyclic],
     ['an array in itself', cyclicArray],
-  ])('[DATA-1] session data is refused if it contains a cycle: %s', (_, make) => {
+  ])('session data is refused if it contains a cycle: %s', (_, make) => {
     fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
@@ -131,7 +131,7 @@ describe('invalid session data', () => {
     )
   })
 
-  test('[DATA-1] session data is refused if it is nested one level deeper than the limit', () => {
+  test('session data is refused if it is nested one level deeper than the limit', () => {
     const nested = (depth: number, wrap: (inner: unknown) => unknown): unknown =>
       depth === 0 ? 1 : wrap(nested(depth - 1, wrap))
     for (const wrap of [(inner: unknown) => ({ inner }), (inner: unknown) => [inner]]) {
@@ -141,7 +141,7 @@ describe('invalid session data', () => {
   })
 
   // A session with such a key could not be decoded, so its write must not be acknowledged.
-  test('[DATA-1] session data is refused if a key at any depth is one byte longer than the limit', () => {
+  test('session data is refused if a key at any depth is one byte longer than the limit', () => {
     const options = { ...OPTIONS, maxKeyBytes: 1_024 }
     const wraps: ((key: string) => object)[] = [
       (key) => ({ [key]: 1 }),
@@ -165,7 +165,7 @@ describe('invalid session data', () => {
   })
 
   // A session with such a field could not be decoded, so its write must not be acknowledged.
-  test('[DATA-1] an increment is refused if its field is nested too deeply or its key is too long', () => {
+  test('an increment is refused if its field is nested too deeply or its key is too long', () => {
     const bounds = { maxDepth: MAX_DEPTH, maxKeyBytes: 8 }
     const refused = (limit: string) =>
       expect.objectContaining({ code: 'INVALID_DATA', message: expect.stringContaining(limit) })
@@ -192,11 +192,11 @@ describe('invalid session data', () => {
     ['bytes', Uint8Array.of(1)],
     ['a class instance', new Cart()],
     ['undefined', undefined],
-  ])('[DATA-1] session data is refused if its root is %s', (_, data) => {
+  ])('session data is refused if its root is %s', (_, data) => {
     expect(refusal(data)).toMatchObject({ code: 'INVALID_DATA', path: '' })
   })
 
-  test('[DATA-1] an invalid value is also refused when it is saved over existing data', () => {
+  test('an invalid value is also refused when it is saved over existing data', () => {
     fc.assert(
       fc.property(tree, path, fc.constantFrom(...REFUSED), (base, at, [, make]) => {
         expect(() => diff(base, planted(base, at, 0, make()), OPTIONS)).toThrow(
@@ -214,7 +214,7 @@ describe('valid session data', () => {
     return changes.reduce(receive, EMPTY_FOLD)
   }
 
-  test('[DATA-1] any tree of valid values is read back unchanged', () => {
+  test('any tree of valid values is read back unchanged', () => {
     fc.assert(
       fc.property(tree, (data) => {
         for (const shown of [dataOf(createdFold(data, ACTOR)), dataOf(travelled(data))]) {
@@ -227,7 +227,7 @@ describe('valid session data', () => {
     )
   })
 
-  test('[DATA-1] a valid value is read back unchanged from a field, from an array, and from an object in an array', () => {
+  test('a valid value is read back unchanged from a field, from an array, and from an object in an array', () => {
     fc.assert(
       fc.property(tree, (data) => {
         const all = { field: data, array: [data, [data]], object: [{ data }], ...data }
@@ -247,11 +247,11 @@ describe('valid session data', () => {
     ['reserved keys inside arrays', { a: [{ $date: 1 }, { $: 1 }, { $$: { $number: '-0' } }] }, undefined],
     ['empty values', { a: {}, b: [], c: '', d: new Uint8Array(), e: [[], {}] }, undefined],
     ['inherited names', { a: [{ toString: 1, toJSON: 2, length: 3 }], toJSON: 'x', hasOwnProperty: null }, undefined],
-  ])('[DATA-1] session data is read back correctly in the edge case of %s', (_, data: Data, expected) => {
+  ])('session data is read back correctly in the edge case of %s', (_, data: Data, expected) => {
     expect(dataOf(travelled(data))).toEqual(expected ?? data)
   })
 
-  test('[DATA-1] a read returns frozen data, with copies of dates and bytes, which cannot be frozen', () => {
+  test('a read returns frozen data, with copies of dates and bytes, which cannot be frozen', () => {
     const mutable = { date: new Date(1), bytes: Uint8Array.of(1), list: [new Date(2), Uint8Array.of(2)] }
     const fold = createdFold({ ...mutable, inner: { list: [{ deep: 1 }] } }, ACTOR)
     const view = materialize(fold)
@@ -269,7 +269,7 @@ describe('valid session data', () => {
     expect(plain.data).toBe(plain.data)
   })
 
-  test("[DATA-1] stored data keeps no reference to the caller's values or to received bytes", () => {
+  test("stored data keeps no reference to the caller's values or to received bytes", () => {
     const bytes = Uint8Array.of(1, 2)
     const date = new Date(7)
     const fold = createdFold({ bytes, date }, ACTOR)

@@ -114,7 +114,7 @@ test('[END-1] [EXP-2] [EXP-5] a touch renews only a live session, and writes onl
   )
 })
 
-test('[EXP-6] the latest change of the idle timeout wins, whatever other regions renew meanwhile', () => {
+test('the latest change of the idle timeout wins, whatever other regions renew meanwhile', () => {
   const step = fc.record({
     action: fc.constantFrom('renew', 'change', 'receive'),
     at: fc.nat(2),
@@ -149,7 +149,7 @@ test('[EXP-6] the latest change of the idle timeout wins, whatever other regions
   )
 })
 
-test('[EXP-3] [EXP-6] a change of the idle timeout or a renewal counts even in the millisecond of the previous write', () => {
+test('a change of the idle timeout or a renewal counts even in the millisecond of the previous write', () => {
   const timeouts = fc.constantFrom(500, 2_000)
   fc.assert(
     fc.property(

@@ -154,7 +154,7 @@ test.each([
   ['three requests in one region', 3, 1],
   ['three requests in two regions', 3, 2],
   ['three requests in three regions', 3, 3],
-])('[DOC-10] [CONFLICT-1] with any options, %s leave only shapes that a handler left', (_, requests, regions) =>
+])('with any options, %s leave only shapes that a handler left', (_, requests, regions) =>
   fc.assert(
     fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
       const history = play(seeded(seed), requests, regions)

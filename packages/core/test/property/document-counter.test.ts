@@ -116,7 +116,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] a counter keeps its exact sum beyond 2^53, while reads show the nearest safe integer', () => {
+  test('a counter keeps its exact sum beyond 2^53, while reads show the nearest safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const start = fc.oneof(fc.integer({ min: max - 50, max }), fc.integer({ min: -max, max: 50 - max }), fc.integer())
     // No actor alone can add more than 2^53.
@@ -168,7 +168,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] a counter that has overflowed accepts every increment toward 0', () => {
+  test('a counter that has overflowed accepts every increment toward 0', () => {
     const max = Number.MAX_SAFE_INTEGER
     const step = fc.oneof(fc.integer({ min: 1, max }), fc.constantFrom(max, max - 1, 5))
     fc.assert(
@@ -198,7 +198,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] a field in `counters` is overwritten, not incremented, if it changes by more than a safe integer', () => {
+  test('a field in `counters` is overwritten, not incremented, if it changes by more than a safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const options = { ...OPTIONS, counters: new Set(['/n']) }
     // So far apart that the difference is not a safe integer, nor exactly a number.

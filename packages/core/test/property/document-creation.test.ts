@@ -53,7 +53,7 @@ describe('the fast path for new documents', () => {
       expectSame(data, { maxDepth: MAX_DEPTH })
   })
 
-  test('[DATA-1] createDocument throws the same error as the general write path for invalid values and at each limit', () => {
+  test('createDocument throws the same error as the general write path for invalid values and at each limit', () => {
     const wrong = fc.constantFrom<unknown>(
       undefined,
       Number.NaN,

@@ -118,7 +118,7 @@ describe('the secrets of a session id', () => {
     }
   })
 
-  test('[CRED-5] if a session has too many valid secrets, a rotation evicts the oldest once they are a minute old', () => {
+  test('if a session has too many valid secrets, a rotation evicts the oldest once they are a minute old', () => {
     let many = newCredentials(secretOf(0), 0)
     // Each tab rotates the first secret within its grace period.
     for (let n = 1; n <= 40; n++) many = supersede(many, secretOf(0), secretOf(n), n, 1_000)
@@ -225,7 +225,7 @@ describe('the secrets of a session id', () => {
   })
 })
 
-test('[EXP-3] a login or rotation in a region whose clock is days behind does not end the session early', () => {
+test('a login or rotation in a region whose clock is days behind does not end the session early', () => {
   const day = 86_400_000
   const later = NOW + 3 * day
   const record: LiveRecord = {
@@ -262,7 +262,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
     )
   })
 
-  test('[WIRE-2] logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
+  test('logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
       end: { reason: 'revoked', timestamp: { time: 1, count: 0, actor: ACTORS[0]! }, retainUntil: 9 },
@@ -334,7 +334,7 @@ describe('cutoffs (logging a user out everywhere)', () => {
     expect(cutoff!.entries).toHaveLength(1)
   })
 
-  test('[CUT-2] a logout cutoff leaves the same tombstone whether a region applies it before or after a rotation', () => {
+  test('a logout cutoff leaves the same tombstone whether a region applies it before or after a rotation', () => {
     const loggedIn = (secret: number, at: Timestamp): LiveRecord => ({
       ...base(secret),
       identity: {

@@ -39,7 +39,7 @@ const expectText = ({ view, record }: ListRegion, text: string): void => {
   expect(views.map(({ data }) => JSON.stringify(data))).toEqual(views.map(() => text))
 }
 
-test('[DATA-4] [REC-2] without overlap, every region shows the keys as the last write had them', () =>
+test('[REC-2] without overlap, every region shows the keys as the last write had them', () =>
   forSeeds(200, (random) => {
     const data = anyObject(random)
     const regions = listRegions(data).slice(0, 2)
@@ -54,7 +54,7 @@ test('[DATA-4] [REC-2] without overlap, every region shows the keys as the last 
     }
   }))
 
-test('[DATA-4] [CONV-2] after overlapping writes, all regions show the same order', () =>
+test('[CONV-2] after overlapping writes, all regions show the same order', () =>
   forSeeds(150, (random) => {
     const regions = listRegions(anyObject(random))
     const declared = DECLARATIONS[random.below(DECLARATIONS.length)]
@@ -72,7 +72,7 @@ test('[DATA-4] [CONV-2] after overlapping writes, all regions show the same orde
     for (const region of regions) expectText(region, JSON.stringify(regions[0].data))
   }))
 
-test('[DATA-4] overlapping requests in one region add their keys in the order of their writes', () => {
+test('overlapping requests in one region add their keys in the order of their writes', () => {
   const [eu] = listRegions({ cart: { tea: 1, milk: 1 }, address: { street: 'a', city: 'b' } })
   const read = eu.data
   eu.write((s) => Object.assign(s.cart, { sugar: 1 }), {}, read)
@@ -81,7 +81,7 @@ test('[DATA-4] overlapping requests in one region add their keys in the order of
   expectText(eu, '{"cart":{"tea":2,"milk":1,"sugar":1,"coffee":1},"address":{"zip":1,"city":"c"}}')
 })
 
-test('[DATA-4] between regions, the later order wins, and the keys that it does not name follow, sorted', () => {
+test('between regions, the later order wins, and the keys that it does not name follow, sorted', () => {
   const [eu, us] = listRegions({ tea: 1, milk: 1 })
   eu.write((s) => Object.assign(s, { sugar: 1, rum: 1 }))
   us.now++
@@ -91,7 +91,7 @@ test('[DATA-4] between regions, the later order wins, and the keys that it does 
     expect(Object.keys(region.data)).toEqual(['tea', 'milk', 'coffee', 'bread', 'rum', 'sugar'])
 })
 
-test('[DATA-4] a new key travels as a delta with its order, and a region with a slow clock can still move keys', () => {
+test('a new key travels as a delta with its order, and a region with a slow clock can still move keys', () => {
   const [eu, us] = listRegions({ tea: 1, milk: 1 })
   eu.write((s) => Object.assign(s, { coffee: 1 }))
   const item = decodeItem(encodeItem(eu.items[0]!))
@@ -104,7 +104,7 @@ test('[DATA-4] a new key travels as a delta with its order, and a region with a 
   expect(Object.keys(eu.data)).toEqual(['tea', 'milk', 'coffee', 'bread'])
 })
 
-test('[DATA-4] sorted keys store no order, and neither does an assignment or another item of the same shape', () => {
+test('sorted keys store no order, and neither does an assignment or another item of the same shape', () => {
   const line = (sku: string) => ({ sku, quantity: 1, price: 4 })
   expect(listRegions({ a: 1, b: { 9: 1, 10: 1, c: [{ d: 1, e: 2 }] } })[0].record.others).toBeUndefined()
   const [eu] = listRegions({ views: 1, cart: [line('tea')] })
@@ -115,7 +115,7 @@ test('[DATA-4] sorted keys store no order, and neither does an assignment or ano
   expect(eu.record.others).toBe(others)
 })
 
-test('[DATA-4] any bytes are an order, which shows all the data', () =>
+test('any bytes are an order, which shows all the data', () =>
   fc.assert(
     fc.property(fc.integer(), fc.array(fc.oneof(fc.nat(4), fc.nat(255))), (seed, bytes) => {
       const data = anyObject(seeded(seed))

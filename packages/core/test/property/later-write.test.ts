@@ -122,7 +122,7 @@ test('[LATER-1] the later of concurrent writes wins all their common fields, and
   )
 })
 
-test('[DOC-6] [DOC-8] [DOC-9] objects that two regions create merge unless they disagree or are atomic, and otherwise the later one wins', () => {
+test('[DOC-6] [DOC-9] objects that two regions create merge unless they disagree or are atomic, and otherwise the later one wins', () => {
   // These values are easily confused.
   const ids: Data[string][] = [
     0,
@@ -155,7 +155,7 @@ test('[DOC-6] [DOC-8] [DOC-9] objects that two regions create merge unless they 
   )
 })
 
-test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys and renewal, and its delta gives a peer the writer's record", () => {
+test("[CONV-2] a write stores exactly its data, order of keys and renewal, and its delta gives a peer the writer's record", () => {
   const edit = fc.oneof(
     fc.tuple(fc.constantFrom(...FIELDS), fc.constantFrom('a', 'b', undefined)),
     fc.tuple(fc.constant(['cart']), fc.option(fc.subarray(['tea', 'cup', 'pot']), { freq: 3, nil: undefined })),
@@ -195,7 +195,7 @@ test("[CONV-2] [DATA-4] [EXP-3] a write stores exactly its data, order of keys a
   )
 })
 
-test('[DOC-3] [DOC-5] an increment after concurrent assignments is added to the winner, with or without times', () => {
+test('[DOC-3] an increment after concurrent assignments is added to the winner, with or without times', () => {
   fc.assert(
     fc.property(actorIds, fc.boolean(), fc.infiniteStream(fc.nat(2)), (authors, hasTimes, numbers) => {
       const assignments = authors.map((author, index) => {

@@ -200,7 +200,7 @@ describe('the idle deadline', () => {
     fc.record({ idle: fc.constant(idle), gaps: fc.array(gap(idle), { maxLength: 40 }) }),
   )
 
-  test('[EXP-3] a session in regular use never reaches its idle deadline, although most uses are not written', () => {
+  test('a session in regular use never reaches its idle deadline, although most uses are not written', () => {
     const set = fc.option(fc.oneof(fc.constant(0), fc.nat(2 * IDLE)), { nil: undefined })
     fc.assert(
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
@@ -221,7 +221,7 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[EXP-3] a session in regular use in several regions never reaches its idle deadline if they exchange renewals', () => {
+  test('a session in regular use in several regions never reaches its idle deadline if they exchange renewals', () => {
     const use = fc.tuple(fc.nat(2), fc.nat(IDLE - 1))
     const rounds = fc.array(fc.array(use, { minLength: 1, maxLength: 4 }), { maxLength: 12 })
     fc.assert(
@@ -246,7 +246,7 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[EXP-3] a renewal is written only when it moves the idle deadline by more than the granularity', () => {
+  test('a renewal is written only when it moves the idle deadline by more than the granularity', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 20, max: 10 ** 9 }),

@@ -63,7 +63,7 @@ const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 const MERGED = { merge: ['/cart'] }
 
 describe('arrays in `merge`', () => {
-  test('[LIST-1] [LIST-2] [LIST-3] an array in `merge` keeps each inserted element once, with its edits, until it is removed', () =>
+  test('[LIST-1] an array in `merge` keeps each inserted element once, with its edits, until it is removed', () =>
     forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
@@ -99,7 +99,7 @@ describe.each([
   ['with', MERGED],
   ['without', {}],
 ])('arrays of few values', (word, declared) => {
-  test(`[LIST-9] [CONV-2] ${word} \`merge\`, equal items are stored as they were written, and all regions agree on them`, () =>
+  test(`[CONV-2] ${word} \`merge\`, equal items are stored as they were written, and all regions agree on them`, () =>
     forSeeds(100, (random) => {
       const { below } = random
       const values = below(2) === 0 ? ['tea', 'pot'] : [{ sku: 'tea' }, { sku: 'pot' }]
@@ -183,7 +183,7 @@ const expectOperations = (registers: Registers, backend: Backend, object: string
 }
 
 describe('random session data with arrays', () => {
-  test('[DOC-5] [LIST-9] random writes to arrays converge in all regions, and a write on current data stores exactly that data', () =>
+  test('random writes to arrays converge in all regions, and a write on current data stores exactly that data', () =>
     forSeeds(75, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
 
   test('[DOC-1] Automerge builds, saves and loads the same operations and heads from random writes to arrays', () =>

@@ -250,7 +250,7 @@ const agreed = (writers: readonly Writer[]): { readonly fold: FoldedDocument; re
 }
 
 describe('merged objects', () => {
-  test('[DOC-5] merged objects show the same data as a model that keeps every operation', () => {
+  test('merged objects show the same data as a model that keeps every operation', () => {
     let merged = 0
     fc.assert(
       fc.property(schedules, ({ count, steps }) => {
@@ -324,7 +324,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-7] a field that was written to a replaced object never appears in the object that replaced it', () => {
+  test('a field that was written to a replaced object never appears in the object that replaced it', () => {
     fc.assert(
       fc.property(object, object, object, fc.boolean(), (start, put, edits, isDeleted) => {
         fc.pre(!sameValue(start, put))
@@ -346,7 +346,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-8] carts that were created concurrently keep all their items, and their counters add up', () => {
+  test('carts that were created concurrently keep all their items, and their counters add up', () => {
     const items = fc.dictionary(fc.constantFrom('tea', 'milk', 'rice', 'salt'), fc.constant(1), {
       maxKeys: 3,
       noNullPrototype: true,

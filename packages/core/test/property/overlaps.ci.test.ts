@@ -49,7 +49,7 @@ describe.each([
   ['three requests in two regions', 3, 2],
   ['three requests in three regions', 3, 3],
 ])('with the default options', (requests, requestCount, regionCount) => {
-  test(`[LIST-7] [CONFLICT-1] ${requests} act like some of them in sequence, and each lost edit is reported`, () =>
+  test(`${requests} act like some of them in sequence, and each lost edit is reported`, () =>
     fc.assert(
       fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
         const random = seeded(seed)

@@ -75,7 +75,7 @@ const expectRefusedOrUsable = (bytes: Uint8Array, known: SessionRecord): void =>
 }
 
 describe('the encoding of records', () => {
-  test('[WIRE-2] decodeRecord returns the record that was encoded', () => {
+  test('decodeRecord returns the record that was encoded', () => {
     fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
@@ -91,7 +91,7 @@ describe('the encoding of records', () => {
 
   // Buffer's `slice` is a view. With it, a decoded value would change with its frame, and a caller that writes into the
   // bytes of a session would change the record.
-  test('[WIRE-2] a decoded record shares no memory with its input', () => {
+  test('a decoded record shares no memory with its input', () => {
     const data = { bytes: Uint8Array.of(1, 2, 3), list: [Uint8Array.of(4)] }
     const document = createdFold(data, '0a'.repeat(16))
     const bytes = Buffer.from(encodeRecord({ kind: 'live', document, ...LIFE }))
@@ -103,7 +103,7 @@ describe('the encoding of records', () => {
     expect(dataOf(read.document)).toEqual(data)
   })
 
-  test('[WIRE-2] an encoded tombstone takes at most 48 bytes', () => {
+  test('an encoded tombstone takes at most 48 bytes', () => {
     fc.assert(
       fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, retainUntil, count) => {
         const bytes = encodeRecord({
@@ -123,7 +123,7 @@ describe('decoding damaged records', () => {
     { minLength: 1, maxLength: 4 },
   )
 
-  test('[WIRE-2] decodeRecord accepts damaged bytes only if they are the canonical encoding of another record', () => {
+  test('decodeRecord accepts damaged bytes only if they are the canonical encoding of another record', () => {
     fc.assert(
       fc.property(record, damage, (written, blows) => {
         const bytes = [...encodeRecord(written)]
@@ -142,7 +142,7 @@ describe('decoding damaged records', () => {
     )
   })
 
-  test('[WIRE-2] decodeRecord refuses a record that is truncated or has extra bytes', () => {
+  test('decodeRecord refuses a record that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(record, fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 9 }), (written, at, tail) => {
         const bytes = encodeRecord(written)
@@ -161,7 +161,7 @@ describe('decoding damaged records', () => {
     )
   })
 
-  test('[WIRE-2] decodeRecord refuses random bytes unless they form a valid record', () => {
+  test('decodeRecord refuses random bytes unless they form a valid record', () => {
     const bytes = fc.tuple(fc.constantFrom(0, 1, 2), fc.uint8Array({ maxLength: 200 }))
     fc.assert(
       fc.property(bytes, record, ([kind, rest], known) => {

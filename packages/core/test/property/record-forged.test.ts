@@ -134,7 +134,7 @@ describe('decoding forged records', () => {
     expect(() => decode(bytes)).toThrow(reason)
   }
 
-  test('[WIRE-2] decodeRecord accepts the hand-built records that the forged cases start from', () => {
+  test('decodeRecord accepts the hand-built records that the forged cases start from', () => {
     expect(decode(encoded(sound))).toEqual({ kind: 'live', ...LIFE, document: sound })
     expect(encoded((decode(encoded(sound)) as { document: FoldedDocument }).document).equals(encoded(sound))).toBe(true)
     for (const [, at] of BOTH) decode(at('fd', [op(A, 12), op(B, 12, { value: LAST_DATE })]))
@@ -224,9 +224,9 @@ describe('decoding forged records', () => {
     ['overwritten maps nested deeper than any session', 'deeper than 256', () => deep(1, { lost: { k: lostIn(256) } })],
     ['an overwritten map in the deepest map', 'deeper than 256', () => deep(256, { lost: { k: new Map() } })],
     ['eighty thousand overwritten maps', 'deeper than 256', () => manyLost(80_000)],
-  ] as const)('[WIRE-2] decodeRecord refuses a forged record: %s', (_, reason, make) => expectRefused(make(), reason))
+  ] as const)('decodeRecord refuses a forged record: %s', (_, reason, make) => expectRefused(make(), reason))
 
-  test('[WIRE-2] decodeRecord refuses a count that exceeds the remaining bytes before it allocates anything', () => {
+  test('decodeRecord refuses a count that exceeds the remaining bytes before it allocates anything', () => {
     const huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]
     const [actor, field, aMap] = [
       [1, ...Buffer.from(A, 'hex'), 1, 9],
@@ -247,7 +247,7 @@ describe('decoding forged records', () => {
       expectRefused(withDocument(Uint8Array.from([...before, ...huge])), 'an integer is above')
   })
 
-  test('[WIRE-2] decodeRecord accepts maps at the maximum depth', () => {
+  test('decodeRecord accepts maps at the maximum depth', () => {
     decode(deep(256, { registers: { k: [op(A, 300)] }, lost: { k: HASH } }))
     decode(deep(1, { lost: { k: lostIn(255) } }))
   })
@@ -276,18 +276,17 @@ describe('decoding forged records', () => {
       ],
       ['a float that is infinite', 'not in its own form', [op(A, 13, { value: Number.POSITIVE_INFINITY })]],
       ['a float that is not a number', 'not in its own form', [op(A, 13, { value: Number.NaN })]],
-    ] as const)('[WIRE-2] decodeRecord refuses a malformed field: %s', (_, reason, register) =>
+    ] as const)('decodeRecord refuses a malformed field: %s', (_, reason, register) =>
       expectRefused(at('fd', register), reason),
     )
 
-    test('[WIRE-2] decodeRecord refuses a reserved key', () =>
-      expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
-    test('[WIRE-2] decodeRecord refuses a date out of range', () =>
+    test('decodeRecord refuses a reserved key', () => expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
+    test('decodeRecord refuses a date out of range', () =>
       expectRefused(
         swapped(at('fd', [op(A, 13, { value: LAST_DATE })]), intHex(8.64e15), intHex(8.64e15 + 1)),
         'a date is out of range',
       ))
-    test('[WIRE-2] decodeRecord refuses a stored array that is nested too deeply', () => {
+    test('decodeRecord refuses a stored array that is nested too deeply', () => {
       const array = Buffer.from('['.repeat(100_000) + ']'.repeat(100_000))
       expectRefused(at('fd', [op(A, 13, { value: Buffer.concat([Uint8Array.of(1), array]) })]), 'nested too deep')
     })

@@ -46,7 +46,7 @@ const ended = (others?: UnknownParts): SessionRecord => ({
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))
 
 describe('record parts from a newer version', () => {
-  test('[REC-1] unknown parts of a record are kept when the session is written, touched or rotated', () => {
+  test('unknown parts of a record are kept when the session is written, touched or rotated', () => {
     fc.assert(
       fc.property(parts, (others) => {
         for (const made of [live(others), ended(others)]) expect(decodeRecord(encodeRecord(made))).toEqual(made)
@@ -60,7 +60,7 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test('[REC-1] merging the unknown parts of records is associative, commutative and idempotent', () => {
+  test('merging the unknown parts of records is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
@@ -78,7 +78,7 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test('[REC-1] unknown parts of a record count toward its version', () => {
+  test('unknown parts of a record count toward its version', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const isSame = Buffer.compare(encodeRecord(a), encodeRecord(b)) === 0
@@ -97,7 +97,7 @@ describe('record parts from a newer version', () => {
     ['of a kind that is known', [4, 0]],
     ['longer than the remaining bytes', [8, 2, 0]],
     ['tagged above the maximum', [0x80, 2, 0]],
-  ])('[REC-1] decodeRecord refuses a record with an extra part that is %s', (_, bytes) => {
+  ])('decodeRecord refuses a record with an extra part that is %s', (_, bytes) => {
     const bad = Buffer.concat([encodeRecord(live()), Uint8Array.from(bytes)])
     expect(() => decodeRecord(bad)).toThrow(expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')))
   })

@@ -16,7 +16,7 @@ const idle = fc
     return { timestamp: { time, count, actor }, idleTimeoutMs, deadline, retainUntil: deadline + more }
   })
 
-it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', () => {
+it('a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', () => {
   fc.assert(
     fc.property(idle, time, fc.constantFrom(...ACTORS), fc.option(idleTimeoutMs), (idle, now, actor, granularityMs) => {
       const renewal = { granularityMs: granularityMs ?? undefined, isClockVerified: false }

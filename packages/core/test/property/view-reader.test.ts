@@ -34,9 +34,9 @@ describe('a view that is read from the bytes', () => {
     ['an empty key', { '': 1, inner: { '': [2] } }],
     ['keys that differ only beyond ASCII', { a: { é: 1, 'Ã©': 2, '\ufffd': 3 }, b: { 'Ã©': 1, é: 2 } }],
     ['more fields than it sorts itself', { map: Object.fromEntries([...Array(300).keys()].map((n) => [`k${-n}`, n])) }],
-  ])('[DATA-1] has %s', (_, data) => expectSameView(createdFold(data, ACTOR)))
+  ])('has %s', (_, data) => expectSameView(createdFold(data, ACTOR)))
 
-  test('[MEMORY-5] decodes no object or array for a write of another field', () => {
+  test('decodes no object or array for a write of another field', () => {
     const bytes = bytesOf(createdFold({ cart: [{ sku: 'tea' }], views: 1 }, ACTOR))
     const view = readView(bytes, 'STORE_CORRUPT')
     const next = setInView(view, [{ path: ['views'], value: 2 }])
@@ -46,7 +46,7 @@ describe('a view that is read from the bytes', () => {
     expect(next.data).toEqual({ cart: [{ sku: 'cup' }], views: 2 })
   })
 
-  test('[NET-7] refuses the key __proto__', () => {
+  test('refuses the key __proto__', () => {
     const bytes = bytesOf(createdFold({ inner: { __PROTO__: { isAdmin: true } } }, ACTOR))
     bytes.set(Buffer.from('proto'), Buffer.from(bytes).indexOf('PROTO'))
     expect(() => readView(bytes, 'FRAME_INVALID').data).toThrow(/FRAME_INVALID.*reserved/)

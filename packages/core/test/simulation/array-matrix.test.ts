@@ -21,7 +21,7 @@ const CARTS: readonly (readonly (readonly string[])[])[] = [
   [['new in us']],
 ]
 
-it('[MATRIX-1] concurrent changes of an array have the results that the manual describes', async () => {
+it('concurrent changes of an array have the results that the manual describes', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions
@@ -45,7 +45,7 @@ it('[MATRIX-1] concurrent changes of an array have the results that the manual d
   expect(regions.faults).toEqual([])
 })
 
-it('[LATER-1] [LIST-6] [LIST-13] when two regions create the same session, the later one wins each field, and arrays in `merge` are merged', async () => {
+it('[LATER-1] when two regions create the same session, the later one wins each field, and arrays in `merge` are merged', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { maxClockSkew: '1d', ports: { clock } })
   const { eu, us } = regions

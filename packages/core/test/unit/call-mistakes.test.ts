@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest'
 
 const wrapped = (methods: AnyData): AnyData => withCallChecks(methods)
 
-it('[OPT-5] a refused call does nothing, and fails as its method does', async () => {
+it('a refused call does nothing, and fails as its method does', async () => {
   const run = vi.fn()
   const sessions = wrapped({ count: run, status: run, sessions: run })
   await expect(sessions.count({ subject: 'ada' })).rejects.toMatchObject({ code: 'INVALID_OPTION' })
@@ -14,14 +14,14 @@ it('[OPT-5] a refused call does nothing, and fails as its method does', async ()
   expect(run).not.toHaveBeenCalled()
 })
 
-it('[OPT-5] ids that look like handles cause lookups, whose failures do not fail the calls', async () => {
+it('ids that look like handles cause lookups, whose failures do not fail the calls', async () => {
   const isLive = vi.fn(() => Promise.reject(new Error('unavailable')))
   const sessions = wrapped({ end: async () => false, isLive })
   const results = await Promise.all(Array.from({ length: 20 }, () => sessions.end('a'.repeat(32))))
   expect([new Set(results), isLive.mock.calls.length]).toEqual([new Set([false]), 20])
 })
 
-it("[OPT-5] binding an app's wrapper of a method keeps that wrapper", async () => {
+it("binding an app's wrapper of a method keeps that wrapper", async () => {
   const sessions = wrapped({ count: async () => 1 })
   expect(new Proxy(sessions.count, { apply: () => 2 }).bind(sessions)()).toBe(2)
   expect(callbackify(sessions.count).bind(sessions)(() => {})).toBeUndefined()

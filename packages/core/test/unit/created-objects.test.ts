@@ -22,7 +22,7 @@ const emptyCarts = () => {
   return { eu, us, read }
 }
 
-describe('[DOC-10] a line that two requests create', () => {
+describe('a line that two requests create', () => {
   it('keeps its counter if it wins whole', () => {
     const { eu, read } = emptyCarts()
     eu.write(addTea({ addedAt: 1 }), COUNTED)
@@ -99,7 +99,7 @@ describe('[DOC-10] a line that two requests create', () => {
 it.each<[string, Declared]>([
   ['counters', COUNTED],
   ['fields beside its arrays', { ...COUNTED, merge: ['/cart/*'] }],
-])('[DOC-7] the %s of a dropped line do not reach the cart that has replaced its own', (_, declared) => {
+])('the %s of a dropped line do not reach the cart that has replaced its own', (_, declared) => {
   const { eu, read } = emptyCarts()
   const cart = { tea: { quantity: 5, notes: [], addedAt: 1 } }
   eu.write((session) => Object.assign(session, { cart }), declared)
@@ -112,7 +112,7 @@ it.each<[string, Declared]>([
   expect(eu.conflicts).toContainEqual({ pointer: '/cart/tea', kind: 'dropped' })
 })
 
-it('[CONFLICT-1] an atomic object that replaces one which was created meanwhile is reported', () => {
+it('an atomic object that replaces one which was created meanwhile is reported', () => {
   const [eu] = listRegions({})
   const read = eu.data
   for (const cart of [{ tea: 1 }, { jam: 1 }])

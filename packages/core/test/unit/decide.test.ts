@@ -61,7 +61,7 @@ const ended = (): SessionRecord => endSession(created(), T, END).next!
 const END = { key: KEY, reason: 'logout', author: OURS, maxLifetimeMs: 30 * 24 * HOUR } as const
 
 describe('creating a session', () => {
-  test('[API-1] a new session starts its idle timeout and its lifetime at the current time', () => {
+  test('a new session starts its idle timeout and its lifetime at the current time', () => {
     const decision = decided(createSession(undefined, T, request({ n: 1 })))
     expect(decision).toMatchObject({ item: undefined, event: { name: 'created' } })
     expect(decision.next).toMatchObject({
@@ -83,7 +83,7 @@ describe('creating a session', () => {
 })
 
 describe('changing a session', () => {
-  test('[API-1] an update replicates its changes and the renewed idle deadline as one delta', () => {
+  test('an update replicates its changes and the renewed idle deadline as one delta', () => {
     const now = T + 10 * MINUTE
     const decision = decided(changed(created(), now, [set('/n', 2)]))
     expect(dataOf(decision.next)).toEqual({ n: 2 })
@@ -92,13 +92,13 @@ describe('changing a session', () => {
     expect((decision.item as Item & { type: 'changes' }).changes).toHaveLength(1)
   })
 
-  test('[EXP-3] an update keeps the idle deadline if `touch` is false', () => {
+  test('an update keeps the idle deadline if `touch` is false', () => {
     const decision = decided(changed(created(), T + 10 * MINUTE, [set('/n', 2)], false))
     expect(decision.item).toMatchObject({ type: 'changes', idle: undefined })
     expect((decision.next as LiveRecord).idle.deadline).toBe(T + 30 * MINUTE)
   })
 
-  test('[EXP-3] an update without edits only renews the session, and writes nothing if it was just renewed', () => {
+  test('an update without edits only renews the session, and writes nothing if it was just renewed', () => {
     const record = created()
     const now = T + 10 * MINUTE
     expect(decided(changed(record, now, []))).toMatchObject({
@@ -122,7 +122,7 @@ describe('changing a session', () => {
     ).toMatchObject(refused)
   })
 
-  test('[API-1] an update succeeds one millisecond before the session expires', () => {
+  test('an update succeeds one millisecond before the session expires', () => {
     expect(dataOf(decided(changed(created(), T + 30 * MINUTE - 1, [set('/n', 2)])).next)).toEqual({ n: 2 })
   })
 })
@@ -131,7 +131,7 @@ describe('touching a session', () => {
   const touched = (now: number, renewal = {}) =>
     decided(touchSession(created(), now, { key: KEY, renewal, author: OURS }))
 
-  test('[EXP-3] a touch extends the deadline by an extra twentieth, and is written again only when that margin is used up', () => {
+  test('a touch extends the deadline by an extra twentieth, and is written again only when that margin is used up', () => {
     const first = touched(T + 1)
     expect(first).toMatchObject({ item: { type: 'lease', idle: { deadline: T + 1 + REACH } }, event: undefined })
     const again = (now: number, renewal = {}) =>
@@ -175,7 +175,7 @@ describe('ending a session', () => {
   })
 })
 
-test('[API-1] a session that moves to a new id keeps its lifetime and idle timeout, and gets the given data', () => {
+test('a session that moves to a new id keeps its lifetime and idle timeout, and gets the given data', () => {
   const now = T + 10 * MINUTE
   const { next, event } = decided(
     createSuccessorSession(created(), now, {
@@ -216,7 +216,7 @@ describe('writes from a peer', () => {
     expect(applyItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
   })
 
-  test("[SYNC-1] a peer's write that depends on a missing change requires the whole record to be fetched", () => {
+  test("a peer's write that depends on a missing change requires the whole record to be fetched", () => {
     const first = theirs(record, T + 1, [set('/n', 2)])
     const second = theirs(first.next as LiveRecord, T + 2, [set('/n', 3)])
     expect(applyItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })

@@ -29,7 +29,7 @@ describe('parseDuration', () => {
     ['1 hour 30 minutes', 5_400_000],
     [' 5m', 300_000],
     ['5m\n', 300_000],
-  ])('[OPT-1] parseDuration converts a number or a text with a unit to milliseconds: %j is %d ms', (given, ms) => {
+  ])('parseDuration converts a number or a text with a unit to milliseconds: %j is %d ms', (given, ms) => {
     expect(parseDuration(given, 'session.idleTimeout')).toBe(ms)
   })
 
@@ -63,7 +63,7 @@ describe('parseDuration', () => {
     [true],
     [[5]],
     [{ ms: 5 }],
-  ])('[OPT-1] parseDuration rejects a malformed or out-of-range duration with INVALID_OPTION: %j', (given) => {
+  ])('parseDuration rejects a malformed or out-of-range duration with INVALID_OPTION: %j', (given) => {
     expect(() => parseDuration(given, 'session.idleTimeout')).toThrow(
       expect.objectContaining({ code: 'INVALID_OPTION', option: 'session.idleTimeout' }),
     )

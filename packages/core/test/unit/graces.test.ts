@@ -14,7 +14,7 @@ const secrets = [0, 1, 2].map(() => resolveId(newSessionId(systemRandom)).secret
 const [first, second, third] = secrets as [string, string, string]
 
 describe('grace periods of secrets', () => {
-  it('[API-1] opensUntil is undefined until a secret is superseded, and is then the end of its grace period', () => {
+  it('opensUntil is undefined until a secret is superseded, and is then the end of its grace period', () => {
     const made = newCredentials(first, 1_000)
     const never = () => expect.unreachable('it is not asked where none was superseded')
     expect(opensUntil(made, never)).toBeUndefined()
@@ -40,7 +40,7 @@ describe('includesWrite', () => {
   const [feed, other] = ['a'.repeat(32), 'b'.repeat(32)]
   const at = (sequence: number, of = feed) => formatWritePosition({ feed: of, sequence })
 
-  it('[API-1] includesWrite compares positions of one feed by number, and is false for other feeds and malformed tokens', () => {
+  it('includesWrite compares positions of one feed by number, and is false for other feeds and malformed tokens', () => {
     expect([includesWrite(at(36), at(35)), includesWrite(at(35), at(35)), includesWrite(at(35), at(36))]).toEqual([
       true,
       true,

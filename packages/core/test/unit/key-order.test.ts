@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { inOrder } from '../../src/crdt/document/order/shown-order.js'
 import { orderAfterWrite, orderOfValue } from '../../src/crdt/document/order/written-order.js'
 
-describe('[DATA-4] the order of keys', () => {
+describe('the order of keys', () => {
   const cart = { tea: { qty: 1, price: 4 }, cup: { qty: 2, price: 9 }, pot: { price: 30, qty: 1 } }
 
   it('is stored as names, shapes and picks', () => {

@@ -16,7 +16,7 @@ const made = (id: string, data: () => unknown, more: Partial<SessionSource> = {}
   })
 
 describe('LazySession', () => {
-  test('[API-1] a lazy session computes its data once, on first access', () => {
+  test('a lazy session computes its data once, on first access', () => {
     let count = 0
     const session = made('id', () => ({ made: ++count }))
     expect(count).toBe(0)
@@ -25,7 +25,7 @@ describe('LazySession', () => {
     expect(session.data).toBe(data)
   })
 
-  test('[API-1] a lazy session computes its data again if the first attempt throws', () => {
+  test('a lazy session computes its data again if the first attempt throws', () => {
     let isBroken = true
     const session = made('id', () => {
       if (isBroken) throw new Error('broken')
@@ -36,7 +36,7 @@ describe('LazySession', () => {
     expect(session.data).toEqual({ user: 'ada' })
   })
 
-  test('[API-1] a lazy session can be spread, cloned and serialized like a plain object', () => {
+  test('a lazy session can be spread, cloned and serialized like a plain object', () => {
     const session = () => made('id', () => ({ user: 'ada' }))
     const { id, handle, ...times } = facts()
     const plain = { id, handle, data: { user: 'ada' }, ...times }
@@ -46,12 +46,12 @@ describe('LazySession', () => {
     expect(Object.keys(session())).toEqual(Object.keys(plain))
   })
 
-  test('[API-1] a lazy session shares no data with other sessions', () => {
+  test('a lazy session shares no data with other sessions', () => {
     const [one, other] = [made('1', () => ({ n: 1 })), made('2', () => ({ n: 2 }))]
     expect([one.data, other.data, one.data]).toEqual([{ n: 1 }, { n: 2 }, { n: 1 }])
   })
 
-  test('[API-1] a lazy session looks up its login once, on first access, and lists it among its fields', () => {
+  test('a lazy session looks up its login once, on first access, and lists it among its fields', () => {
     let count = 0
     const auth = { time: 5, amr: ['pwd'] }
     const identity = () => {
@@ -66,7 +66,7 @@ describe('LazySession', () => {
     expect(Object.keys(made('id', () => ({})))).not.toContain('subject')
   })
 
-  test('[API-1] a lazy session has the properties `written` and `opensUntil`, but leaves them out of its JSON', () => {
+  test('a lazy session has the properties `written` and `opensUntil`, but leaves them out of its JSON', () => {
     const more: Partial<SessionSource> = { written: () => `${'a'.repeat(32)}.1z`, opensUntil: () => 7 }
     const session = made('id', () => ({}), more)
     expect([session.written, session.opensUntil]).toEqual([`${'a'.repeat(32)}.1z`, 7])
@@ -74,7 +74,7 @@ describe('LazySession', () => {
     expect([made('id', () => ({})).written, made('id', () => ({})).opensUntil]).toEqual([undefined, undefined])
   })
 
-  test('[API-1] a lazy session computes a missing handle on first access, and lists it among its fields', () => {
+  test('a lazy session computes a missing handle on first access, and lists it among its fields', () => {
     const session = () => made('id', () => ({ user: 'ada' }), { handle: undefined })
     expect(session().handle).toBe(sessionKey('id'))
     expect(JSON.stringify(session())).toBe(JSON.stringify(made('id', () => ({ user: 'ada' }))))

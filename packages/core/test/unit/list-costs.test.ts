@@ -10,7 +10,7 @@ import { visibleAt } from '../../src/crdt/document/visible.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 
-describe('[LIST-10] the size of edited arrays', () => {
+describe('the size of edited arrays', () => {
   const { below } = seeded(1)
   let id = 10
   const line = () => ({ id: id++, quantity: 1 })
@@ -48,7 +48,7 @@ test.each<[string, Change]>([
   ['added', ({ cart }) => cart.push({ id: -1 })],
   ['removed', ({ cart }) => cart.pop()],
   ['changed', ({ cart }) => cart[99].quantity++],
-])('[LIST-11] the other elements of an array keep their object identity when one element is %s', (_, change) => {
+])('the other elements of an array keep their object identity when one element is %s', (_, change) => {
   const [region, peer] = listRegions({ cart: lines(99) })
   region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
   peer.take(region)
@@ -63,7 +63,7 @@ test.each<[string, Change]>([
   }
 })
 
-test('[LIST-11] an edit of an array decodes only the elements that it changes', () => {
+test('an edit of an array decodes only the elements that it changes', () => {
   const [region, peer] = listRegions({ cart: lines(99) })
   region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
   peer.take(region)
@@ -81,7 +81,7 @@ test('[LIST-11] an edit of an array decodes only the elements that it changes', 
   expect(decodedBy(region, count)).toBe(1)
 })
 
-test('[DATA-1] [LIST-11] a date in one array element is copied for each caller, while the other elements stay shared', () => {
+test('a date in one array element is copied for each caller, while the other elements stay shared', () => {
   const [region] = listRegions({ cart: lines(3), visits: 0 })
   region.write(({ cart }) => cart.push({ id: 3, added: new Date(7) }))
   const [first] = region.data.cart
@@ -96,13 +96,13 @@ test('[DATA-1] [LIST-11] a date in one array element is copied for each caller, 
   expect(region.data.cart[3].added).toEqual(new Date(7))
 })
 
-test('[LIST-5] an array that is never edited is written as one value', () => {
+test('an array that is never edited is written as one value', () => {
   const [region] = listRegions({ roles: ['admin'] })
   region.write((draft) => Object.assign(draft, { cart: lines(100) }))
   expect(region.record.document.registers.get('cart')?.map(({ value }) => isArrayScalar(value))).toEqual([true])
 })
 
-test('[LIST-5] [REC-2] every version converts an array with the same change, whatever the order of its keys', () => {
+test('[REC-2] every version converts an array with the same change, whatever the order of its keys', () => {
   const item = { sku: 'tea', 10: -0, 9: new Date(5), '-1': null, $size: { w: 1.5, h: 2 }, tags: [{ b: 1, a: 2 }] }
   const [region] = listRegions({ cart: [item, 'cup'] })
   region.write(({ cart }) => cart.push('pot'))

@@ -87,9 +87,9 @@ const ROWS: Row[] = [
     [],
   ],
   ['[LIST-1] a value that was read can be added again', { cart: [1] }, push(1, 1), push(1), { cart: [1, 1, 1] }, []],
-  ['[LIST-6] in merge, equal values count twice', { cart: [] }, push(1), push(1), { cart: [1, 1] }, [], MERGED],
+  ['in merge, equal values count twice', { cart: [] }, push(1), push(1), { cart: [1, 1] }, [], MERGED],
   [
-    '[LIST-7] two requests that check before they add different values both add',
+    'two requests that check before they add different values both add',
     { cart: [] },
     ({ cart }) => cart.length === 0 && cart.push(1),
     ({ cart }) => cart.length === 0 && cart.push(2),
@@ -97,7 +97,7 @@ const ROWS: Row[] = [
     [],
   ],
   [
-    '[LIST-7] a later request overwrites one of two fields',
+    'a later request overwrites one of two fields',
     { cart: [], total: 0 },
     both(push(4), set({ total: 4 })),
     set({ total: 1 }),
@@ -113,7 +113,7 @@ const ROWS: Row[] = [
     ['overwritten /cart'],
   ],
   [
-    '[LIST-2] a slow push does not bring back a role',
+    'a slow push does not bring back a role',
     { cart: ['admin', 'user'] },
     (draft) => draft.cart.shift(),
     push('editor'),
@@ -121,7 +121,7 @@ const ROWS: Row[] = [
     [],
   ],
   [
-    '[LIST-2] an edit is dropped with its removed element',
+    'an edit is dropped with its removed element',
     { cart: [TEA, POT] },
     (draft) => draft.cart.shift(),
     more,
@@ -129,7 +129,7 @@ const ROWS: Row[] = [
     ['dropped /cart/*'],
   ],
   [
-    '[LIST-6] arrays in elements merge, too',
+    'arrays in elements merge, too',
     { cart: [{ tags: ['a', 'b'] }, POT] },
     (draft) => draft.cart.reverse()[1].tags.shift(),
     (draft) => draft.cart[0].tags.push('c'),
@@ -138,7 +138,7 @@ const ROWS: Row[] = [
     MERGED,
   ],
   [
-    '[LIST-6] merge can name the arrays in elements alone',
+    'merge can name the arrays in elements alone',
     { cart: [{ tags: [] }, { tags: [] }] },
     ({ cart }) => cart.map(({ tags }: Draft) => tags.push(1)),
     ({ cart }) => cart[0].tags.push(2),
@@ -147,7 +147,7 @@ const ROWS: Row[] = [
     { merge: ['/cart/*/tags'] },
   ],
   [
-    '[LIST-3] an item is one value',
+    'an item is one value',
     { cart: [{ tags: [], total: 0 }] },
     ({ cart: [line] }) => line.tags.push(1) && Object.assign(line, { total: 1, gift: true }),
     ({ cart: [line] }) => line.tags.push(2) && Object.assign(line, { total: 2 }),
@@ -155,7 +155,7 @@ const ROWS: Row[] = [
     ['overwritten /cart/*'],
   ],
   [
-    '[LIST-3] the other fields of an item stay together while its counter adds up',
+    'the other fields of an item stay together while its counter adds up',
     { cart: [{ quantity: 1, size: 'S', price: 1 }] },
     both(more, ({ cart }) => Object.assign(cart[0], { size: 'L', price: 2 })),
     both(more, ({ cart }) => Object.assign(cart[0], { size: 'M' })),
@@ -173,7 +173,7 @@ const ROWS: Row[] = [
     COUNTED,
   ],
   [
-    '[LIST-3] counters add up in a copy of their item',
+    'counters add up in a copy of their item',
     { cart: [TEA, POT] },
     more,
     (draft) => Object.assign(draft, { cart: draft.cart.with(0, { ...TEA, quantity: 2 }) }),
@@ -197,7 +197,7 @@ const ROWS: Row[] = [
     { counters: ['/views', '/cart/*/quantity'] },
   ],
   [
-    '[LIST-6] an assigned element stays whole in merge',
+    'an assigned element stays whole in merge',
     { cart: [{ id: 1, street: 'Oak', city: 'Bonn' }] },
     set({ cart: [{ id: 1, street: 'Pine', city: 'Ulm' }] }),
     set({ cart: [{ id: 1, street: 'Elm', city: 'Bonn' }] }),
@@ -206,7 +206,7 @@ const ROWS: Row[] = [
     MERGED,
   ],
   [
-    '[LIST-13] first carts keep all items, although their other fields differ',
+    'first carts keep all items, although their other fields differ',
     {},
     set({ cart: { items: [TEA], createdAt: 1, owner: { name: 'ada' } } }),
     set({ cart: { items: [POT], createdAt: 2, owner: { name: 'bob' } } }),
@@ -224,7 +224,7 @@ const ROWS: Row[] = [
     { merge: ['/user/roles'] },
   ],
   [
-    '[LIST-6] one field of an element has the later value',
+    'one field of an element has the later value',
     { cart: [TEA] },
     more,
     (draft) => Object.assign(draft.cart[0], { quantity: 5 }),
@@ -232,17 +232,9 @@ const ROWS: Row[] = [
     ['overwritten /cart/*/quantity'],
     MERGED,
   ],
+  ['counters in elements add up', { cart: [TEA] }, more, more, { cart: [{ ...TEA, quantity: 3 }] }, [], COUNTED],
   [
-    '[LIST-3] counters in elements add up',
-    { cart: [TEA] },
-    more,
-    more,
-    { cart: [{ ...TEA, quantity: 3 }] },
-    [],
-    COUNTED,
-  ],
-  [
-    '[LIST-13] merge joins carts that are created concurrently',
+    'merge joins carts that are created concurrently',
     {},
     set({ cart: [TEA] }),
     set({ cart: [POT] }),
@@ -251,7 +243,7 @@ const ROWS: Row[] = [
     { merge: ['/cart'] },
   ],
   [
-    '[LIST-13] merge joins the arrays of objects that are created concurrently',
+    'merge joins the arrays of objects that are created concurrently',
     {},
     set({ cart: { items: [1] } }),
     set({ cart: { items: [2] } }),
@@ -260,7 +252,7 @@ const ROWS: Row[] = [
     { merge: ['/*/items'] },
   ],
   [
-    '[LIST-6] merge treats assignments as edits, even beside a changed scalar',
+    'merge treats assignments as edits, even beside a changed scalar',
     { cart: [TEA], user: {} },
     set({ cart: [], user: { a: 1 } }),
     set({ cart: [TEA, POT], user: { b: 1 }, at: 1 }),
@@ -296,7 +288,7 @@ const ROWS: Row[] = [
     { atomic: [''] },
   ],
   [
-    '[DOC-7] the same value twice is no conflict',
+    'the same value twice is no conflict',
     { a: { b: 0 } },
     set({ a: { b: 1 }, c: 1 }),
     set({ a: { b: 1 }, c: 1 }),
@@ -325,7 +317,7 @@ describe('edits of a replaced array', () => {
     ['finds its item by value', stamped(push(1)), remove, [POT, 1], [TEA, POT, 1]],
     ['wins whole if its item has changed', stamped(more), remove, [POT], [{ ...TEA, quantity: 2 }, POT]],
   ])(
-    '[LIST-2] [CONFLICT-1] an edit of a replaced array is reported as lost across regions, but within one region it %s',
+    'an edit of a replaced array is reported as lost across regions, but within one region it %s',
     (_, first, second, inOne, inTwo) => {
       const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
       expect(one!.data.cart).toEqual(inOne)
@@ -344,26 +336,20 @@ describe('a removal of an item in `merge` that another write changes', () => {
 
   test.each<[string, before: unknown[], Change, after: unknown[], Declared]>([
     [
-      '[LIST-12] keeps a string that has taken its place',
+      'keeps a string that has taken its place',
       ['reader', 'trial'],
       set({ cart: ['reader', 'paid'] }),
       ['reader', 'paid'],
       MERGED,
     ],
-    ['[LIST-2] removes an edited object', [TEA, POT], ({ cart }) => cart[1].quantity++, [TEA], MERGED],
-    [
-      '[LIST-2] removes an incremented counter',
-      [1, 5],
-      ({ cart }) => cart[1]++,
-      [1],
-      { ...MERGED, counters: ['/cart/*'] },
-    ],
+    ['removes an edited object', [TEA, POT], ({ cart }) => cart[1].quantity++, [TEA], MERGED],
+    ['removes an incremented counter', [1, 5], ({ cart }) => cart[1]++, [1], { ...MERGED, counters: ['/cart/*'] }],
   ])('%s', (_, before, change, after, declared) => {
     expect(carts(before, change, declared)).toEqual(Array(4).fill(after))
   })
 })
 
-test('[CONFLICT-1] creating an object from stale data reports a conflict if it overwrites an existing object', () => {
+test('creating an object from stale data reports a conflict if it overwrites an existing object', () => {
   const [region] = listRegions({})
   const base = region.data
   for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))
@@ -371,7 +357,7 @@ test('[CONFLICT-1] creating an object from stale data reports a conflict if it o
   expect([region.data, region.conflicts]).toEqual([{ cart: { oil: 1 } }, [{ pointer: '/cart', kind: 'overwritten' }]])
 })
 
-test('[CONFLICT-1] removing an array element is reported as a lost edit when a concurrent reorder undoes the removal', () => {
+test('removing an array element is reported as a lost edit when a concurrent reorder undoes the removal', () => {
   const [eu, us] = listRegions({ cart: [1, 2] })
   eu.write(push(3))
   meet([eu, us])
@@ -383,12 +369,12 @@ test('[CONFLICT-1] removing an array element is reported as a lost edit when a c
   expect([us.data.cart, eu.conflicts]).toEqual([[3, 2, 1], [{ pointer: '/*', kind: 'dropped' }]])
 })
 
-test('[LIST-8] an array of more than 2,048 elements is stored as one value, not as a mergeable list', () => {
+test('an array of more than 2,048 elements is stored as one value, not as a mergeable list', () => {
   const cart = Array.from({ length: 2_048 }, () => 0)
   for (const { data } of outcomes({ cart }, push(1), push(2))) expect(data.cart).toEqual([...cart, 2])
 })
 
-test('[LIST-9] an item that is added again and again is kept each time, here and at a peer', () => {
+test('an item that is added again and again is kept each time, here and at a peer', () => {
   const [eu, us] = listRegions({ cart: [] })
   for (let count = 0; count < 9; count++) eu.write(push('tea'))
   us.take(eu)

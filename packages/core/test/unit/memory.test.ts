@@ -26,12 +26,12 @@ describe('the option memory', () => {
     '65536kB',
     '67108864',
     64 * MB,
-  ])('[MEMORY-1] a size is read as people write it: %j', (memory) =>
+  ])('a size is read as people write it: %j', (memory) =>
     expect(read({ memory: memory as number }).memory).toBe(64 * MB),
   )
 
   it.each([64, '64', '7MB', '', 'MB', '1,5GB', '25%', '-64MB', '64 megabytes', Infinity, Number.NaN, true, null])(
-    '[MEMORY-1] a size that is unclear or cannot work is refused with the allowed values: %j',
+    'a size that is unclear or cannot work is refused with the allowed values: %j',
     (memory) => expect(() => read({ memory: memory as number })).toThrow(/memory is .*; give a size of 8 MB or more/),
   )
 
@@ -39,12 +39,12 @@ describe('the option memory', () => {
     [32, 8],
     [256, 32],
     [1_024, 128],
-  ])('[MEMORY-1] the default fits the container: %i MB', (container, budget) => {
+  ])('the default fits the container: %i MB', (container, budget) => {
     inContainerOf(container * MB)
     expect(read({}).memory).toBe(budget * MB)
   })
 
-  it('[MEMORY-1] the limits follow the budget, and a limit that is given overrides it', () => {
+  it('the limits follow the budget, and a limit that is given overrides it', () => {
     expect(read({ memory: '256MB' }).limits).toEqual(DEFAULT_LIMITS)
     const { limits } = read({ memory: '32MB', limits: { maxCacheEntries: 7, maxCacheBytes: undefined } })
     expect(limits).toMatchObject({
@@ -54,21 +54,21 @@ describe('the option memory', () => {
     })
   })
 
-  it.each([8, 32, 256, 4_096])('[MEMORY-1] the full caches and buffers of a replica fit into %i MB', (megabytes) => {
+  it.each([8, 32, 256, 4_096])('the full caches and buffers of a replica fit into %i MB', (megabytes) => {
     const { memory, limits } = read({ memory: megabytes * MB })
     const cache = cacheWeight({ entries: limits.maxCacheEntries, bytes: limits.maxCacheBytes })
     const buffers = 2 * limits.maxWriteBufferBytes + 2 * limits.checkpointBytes + limits.maxRecentBytes
     expect(cache + buffers).toBeLessThan(memory * (megabytes === 8 ? 1.1 : 0.7))
   })
 
-  it('[MEMORY-2] a budget that the container cannot hold causes a warning with the remedy', () => {
+  it('a budget that the container cannot hold causes a warning with the remedy', () => {
     expect(memoryShortage(32 * MB, 256 * MB)).toBeUndefined()
     expect(memoryShortage(256 * MB, 256 * MB)).toMatch(/can need 608 MB .* has 256 MB .* or lower `memory`$/)
     expect(memoryShortage(8 * MB, 64 * MB)).toMatch(/Give its container more$/)
   })
 })
 
-describe("[MEMORY-1] the container's memory", () => {
+describe("the container's memory", () => {
   const limitWith = (groups: string | undefined, files: Record<string, string>) =>
     controlGroupLimit((path) => (path === '/proc/self/cgroup' ? groups : files[path.replace('/sys/fs/cgroup', '')]))
 

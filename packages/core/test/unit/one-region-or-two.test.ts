@@ -21,7 +21,7 @@ it.each([
   ['a value', 'light', 'dark'],
   ['an object', { tea: 1 }, { jam: 1 }],
   ['an array', ['tea'], ['jam']],
-])('[MATRIX-2] a later deletion removes %s that was assigned in its own region only', (_, before, assigned) => {
+])('a later deletion removes %s that was assigned in its own region only', (_, before, assigned) => {
   const assign: Change = (session) => Object.assign(session, { field: assigned })
   const remove: Change = (session) => delete session.field
   expect(overlap(1, { field: before }, assign, remove)).toEqual({})
@@ -30,7 +30,7 @@ it.each([
   expect(overlap(2, { field: before }, remove, assign)).toEqual({ field: assigned })
 })
 
-it('[MATRIX-2] appended items are in the order of their saves in one region, and in either order in two', () => {
+it('appended items are in the order of their saves in one region, and in either order in two', () => {
   const append = (item: string) => (session: Draft) => session.cart.push(item)
   const ordersIn = (regionCount: 1 | 2) => [
     overlap(regionCount, { cart: [] }, append('tea'), append('jam')).cart.join(),

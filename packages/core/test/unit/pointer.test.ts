@@ -20,7 +20,7 @@ describe('JSON pointers', () => {
     ['/prototype/a'],
     ['/__proto__x'],
     ['/\0'],
-  ])('[DATA-1] checkPointer accepts a well-formed pointer: %j', (pointer) => {
+  ])('checkPointer accepts a well-formed pointer: %j', (pointer) => {
     expect(pointerFault(pointer)).toBeUndefined()
     expect(checkPointer(pointer)).toBe(pointer)
   })
@@ -38,13 +38,13 @@ describe('JSON pointers', () => {
     ['/\ud800'],
     ['/a/\udc00'],
     ['#/a'],
-  ])('[DATA-1] checkPointer refuses a malformed or reserved pointer: %j', (pointer) => {
+  ])('checkPointer refuses a malformed or reserved pointer: %j', (pointer) => {
     expect(pointerFault(pointer)).toEqual(expect.any(String))
     expect(() => checkPointer(pointer)).toThrow(expect.objectContaining({ code: 'INVALID_DATA', path: pointer }))
   })
 
   test.each([[undefined], [null], [1], [['/a']], [{}]])(
-    '[DATA-1] checkPointer refuses a value that is not a string: %j',
+    'checkPointer refuses a value that is not a string: %j',
     (pointer) => {
       expect(() => checkPointer(pointer as unknown as string)).toThrow(
         expect.objectContaining({ code: 'INVALID_DATA' }),
@@ -60,7 +60,7 @@ describe('JSON pointers', () => {
     [{ '': 1 }, '/'],
     [{ '': { '': 1 } }, '//'],
     [{ a: { 'b/c': { '~': 1 } } }, '/a/b~1c/~0'],
-  ])('[DATA-1] a JSON pointer escapes "/" and "~" in keys: the field of %j is %j', (data, pointer) => {
+  ])('a JSON pointer escapes "/" and "~" in keys: the field of %j is %j', (data, pointer) => {
     const counters = new Set([pointer])
     expect(editsFor(data, { maxDepth: 8, counters }).at(-1)).toMatchObject({ kind: 'increment', path: pointer, by: 1 })
   })

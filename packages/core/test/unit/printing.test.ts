@@ -23,7 +23,7 @@ const unmet = () =>
 describe('errors', () => {
   // Uncaught errors are printed without their own inspect functions.
   test.each([{}, { customInspect: false }])(
-    '[ERR-1] a printed error shows its code once, and only the fields that are set (inspect options %j)',
+    'a printed error shows its code once, and only the fields that are set (inspect options %j)',
     (options) => {
       const text = printed(unmet(), { ...options, depth: 5 })
       expect(text).toMatch(/^SojournError: QUORUM_UNMET: 1 of the 2 regions needed answered in time \("eu"\)/)
@@ -37,7 +37,7 @@ describe('errors', () => {
     },
   )
 
-  test('[ERR-1] an error exposes its code to for-in loops and JSON, and omits fields that are not set', () => {
+  test('an error exposes its code to for-in loops and JSON, and omits fields that are not set', () => {
     const error = unmet()
     expect(Object.keys(error)).toEqual(['need', 'got', 'regions', 'mayHaveApplied'])
     const met: string[] = []
@@ -65,7 +65,7 @@ describe('sessions', () => {
   const session = (data: object) =>
     new LazySession({ ...facts, ...nobody, data: () => data, written: () => undefined, opensUntil: () => undefined })
 
-  test('[ERR-1] a printed session shows its data like a plain object', () => {
+  test('a printed session shows its data like a plain object', () => {
     const data = { user: 'ada', cart: { items: [{ sku: 1, more: { deep: true } }] } }
     const { id, handle, ...times } = facts
     const plain = { id, handle, data, ...times }
@@ -76,7 +76,7 @@ describe('sessions', () => {
     expect(inspect(session(data))).not.toContain('Getter')
   })
 
-  test('[ERR-1] a session has no own properties besides its documented fields', () => {
+  test('a session has no own properties besides its documented fields', () => {
     expect(Reflect.ownKeys(session({}))).toEqual(['id', 'handle', 'data', 'createdAt', 'expiresAt', 'lastUsedAt'])
   })
 })
@@ -97,12 +97,12 @@ describe('nearestName', () => {
     ['', undefined],
     ['ship', undefined],
     ['x'.repeat(1_000_000), undefined],
-  ])('[OPT-2] nearestName suggests a known name only for a close misspelling: %.20s gives %s', (given, meant) => {
+  ])('nearestName suggests a known name only for a close misspelling: %.20s gives %s', (given, meant) => {
     expect(nearestName(given, names)).toBe(meant)
   })
 })
 
-test('[ERR-1] an error prints its cause even if the cause comes from another realm', () => {
+test('an error prints its cause even if the cause comes from another realm', () => {
   const cause: unknown = runInNewContext('new TypeError("from elsewhere")')
   expect(printed(new SojournError('STORE_FAILED', 'no', { cause }))).toContain('from elsewhere')
 })

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('[EDGE-4] a text has the same hash without node:crypto as on Node.js', async () => {
+it('a text has the same hash without node:crypto as on Node.js', async () => {
   vi.resetModules()
   onTestFinished(() => void vi.resetModules())
   const builtins = vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined)

@@ -34,7 +34,7 @@ it.each([
   ['erasureInterval', (erasureInterval: Duration) => ({ erasureInterval })],
   ['events.retainFor', (retainFor: Duration) => ({ events: { retainFor } })],
   ['events.takeoverAfter', (takeoverAfter: Duration) => ({ events: { takeoverAfter } })],
-])('[OPT-1] a region does not start if %s looks like seconds, unless it has a unit', async (option, optionsWith) => {
+])('a region does not start if %s looks like seconds, unless it has a unit', async (option, optionsWith) => {
   const open = (duration: Duration) => openRegion({ region: 'eu', location: ':memory:', ...optionsWith(duration) })
   await expect(open(86_400)).rejects.toMatchObject({ option, message: expect.stringContaining("write '1d'") })
   await (await open('86400ms')).close()
@@ -48,13 +48,13 @@ it.each([
   [604_800, "(10.08m); for 604800 seconds write '7d'"],
   [2_592_000, "(43.2m); for 2592000 seconds write '30d'"],
   [31_536_000, "(8.76h); for 31536000 seconds write '365d'"],
-])('[OPT-1] a timeout of %i looks like seconds, unless Sojourn has computed it', (ms, advice) => {
+])('a timeout of %i looks like seconds, unless Sojourn has computed it', (ms, advice) => {
   expect(shortTimeoutWarning({ idleTimeout: ms })).toBe(`idleTimeout: ${ms} is ${ms} milliseconds ${advice}`)
   expect(shortTimeoutWarning({ idleTimeout: exactDuration(ms) })).toBeUndefined()
   expect(durationMs(exactDuration(ms))).toBe(ms)
 })
 
-it('[OPT-1] usual numbers of milliseconds cause no warning', () => {
+it('usual numbers of milliseconds cause no warning', () => {
   const multiples = (seconds: number, count: number) =>
     Array.from({ length: count }, (_, n) => 1_000 * seconds * (n + 1))
   const usual = [1_500, 2_500, ...multiples(1, 300), ...multiples(60, 1_440), ...multiples(86_400, 400)]

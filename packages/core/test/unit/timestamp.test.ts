@@ -18,14 +18,14 @@ const MOST = 2 ** 31
 const LATEST = 8.64e15 / 2
 
 describe('HLC timestamps', () => {
-  it("[HOST-10] nextTimestamp takes the clock's time if that is later than the previous timestamp, and otherwise counts up", () => {
+  it("nextTimestamp takes the clock's time if that is later than the previous timestamp, and otherwise counts up", () => {
     const timestamp = { time: 1_000, count: 7, actor: OTHER }
     expect(nextTimestamp(timestamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
     for (const now of [1_000, 999, 0, -1])
       expect(nextTimestamp(timestamp, now, ACTOR)).toEqual({ time: 1_000, count: 8, actor: ACTOR })
   })
 
-  it('[HOST-10] nextTimestamp moves on by a millisecond when the count is exhausted', () => {
+  it('nextTimestamp moves on by a millisecond when the count is exhausted', () => {
     expect(nextTimestamp({ time: 1_000, count: MOST - 1, actor: OTHER }, 0, ACTOR).count).toBe(MOST)
     const last = { time: 1_000, count: MOST, actor: OTHER }
     const next = nextTimestamp(last, 0, ACTOR)
@@ -41,26 +41,23 @@ const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
 describe('time limits in records', () => {
   it.each(['createdAt', 'deadline', 'retainUntil'] as const)(
-    '[HOST-10] a record is refused if the %s of its lifetime exceeds the latest representable time',
+    'a record is refused if the %s of its lifetime exceeds the latest representable time',
     (name) => {
       expect(read({ limit: { ...live.limit, [name]: LATEST } })).toMatchObject({ limit: { [name]: LATEST } })
       expect(() => read({ limit: { ...live.limit, [name]: LATEST + 1 } })).toThrow(refused)
     },
   )
 
-  it.each(['time', 'count'] as const)(
-    '[HOST-10] a record is refused if the %s of a timestamp exceeds its maximum',
-    (name) => {
-      const most = name === 'time' ? LATEST : MOST
-      const at = (value: number) => ({ idle: { ...live.idle, timestamp: { ...live.idle.timestamp, [name]: value } } })
-      expect(read(at(most))).toMatchObject({ idle: { timestamp: { [name]: most } } })
-      expect(() => read(at(most + 1))).toThrow(refused)
-    },
-  )
+  it.each(['time', 'count'] as const)('a record is refused if the %s of a timestamp exceeds its maximum', (name) => {
+    const most = name === 'time' ? LATEST : MOST
+    const at = (value: number) => ({ idle: { ...live.idle, timestamp: { ...live.idle.timestamp, [name]: value } } })
+    expect(read(at(most))).toMatchObject({ idle: { timestamp: { [name]: most } } })
+    expect(() => read(at(most + 1))).toThrow(refused)
+  })
 })
 
 describe('operation numbers', () => {
-  it('[HOST-10] a document refuses a change and stays unchanged when its operation numbers are exhausted', () => {
+  it('a document refuses a change and stays unchanged when its operation numbers are exhausted', () => {
     const document = createdFold({ a: 1 }, ACTOR)
     const at = (maxOp: number) => ({ ...document, seen: new Map([[ACTOR, { seq: 1, maxOp }]]) })
     const edits = diff({ a: 1 }, { a: 2 }, { maxDepth: 4 })

@@ -3,7 +3,7 @@ import { type Ancestor, heldThrough, raiseEntry, resumeFrom } from '@sojourn/cor
 import { describe, expect, test } from 'vitest'
 
 describe('version vectors', () => {
-  test('[SYNC-1] a version vector only ever raises its entries, and lists the least recently raised one first', () => {
+  test('a version vector only ever raises its entries, and lists the least recently raised one first', () => {
     const vector = new Map<string, number>()
     const moves: readonly (readonly [feed: string, through: number, moved: boolean, order: string])[] = [
       ['a', 0, false, ''],
@@ -44,10 +44,7 @@ describe('version vectors', () => {
     [{ x: 14, y: 99 }, 25, 'an ancestor counts only up to where the store left it'],
     [{ x: 10, y: 25, z: 26 }, 26, 'the present feed goes on from there'],
     [{ y: 25, z: 3 }, 25, 'an ancestor can be held further than the present feed'],
-  ])(
-    '[SYNC-1] a peer resumes at the last position that it shares with this store: %j resumes at %d (%s)',
-    (held, from) => {
-      expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
-    },
-  )
+  ])('a peer resumes at the last position that it shares with this store: %j resumes at %d (%s)', (held, from) => {
+    expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
+  })
 })

@@ -11,7 +11,7 @@ it.each([
   ['another protocol', Buffer.from('HTTP/1.1 400 Bad Request\r\n'), /Check the port/],
   ['a negative length', Buffer.from('ffffffff', 'hex'), /Check the port/],
   ['a text beyond the end', Buffer.from('0c0000000001000000000009ffffff7f', 'hex'), /malformed/],
-])('[STORE-1] openRegion fails with a clear error when the Ignite server replies with %s', async (_, answer, says) => {
+])('openRegion fails with a clear error when the Ignite server replies with %s', async (_, answer, says) => {
   await using certificates = await CertificateDirectory.open()
   const { certFile, keyFile, caFile } = await certificates.issue('grid')
   const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) }, (socket) =>

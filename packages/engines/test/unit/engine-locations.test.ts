@@ -6,7 +6,7 @@ import { parseLocation as ignite } from '../../src/ignite/location.js'
 import { parseLocation as mongodb } from '../../src/mongodb/location.js'
 import { parseLocation as redis } from '../../src/redis/location.js'
 
-describe('[STORE-1] URLs of Redis, MongoDB and Ignite', () => {
+describe('URLs of Redis, MongoDB and Ignite', () => {
   it.each([
     [
       'redis://cache?family=6',

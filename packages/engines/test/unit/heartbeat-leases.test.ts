@@ -93,7 +93,7 @@ it('[PROC-4] no process opens a shard while another process still relies on its 
   expect(totals.openings).toBeGreaterThan(100)
 })
 
-it('[PROC-4] [LIVE-6] a process regains an expired lease only if no other process has used the shard since', async () => {
+it('[PROC-4] a process regains an expired lease only if no other process has used the shard since', async () => {
   const totals = await compete(() => true)
   expect(totals).toMatchObject({ overlaps: 0, stale: 0 })
   expect(totals.regained).toBeGreaterThan(10)

@@ -5,7 +5,7 @@ import { isTransient, toStoreError } from '../../src/postgres/failure.js'
 
 const failure = (code: string) => toStoreError(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
 
-describe('[STORE-1] PostgreSQL errors', () => {
+describe('PostgreSQL errors', () => {
   it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])(
     'a PostgreSQL error counts as transient if a server restart can cause it: %s',
     (code) => expect(isTransient(failure(code))).toBe(true),

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 // Internal module: the engine's URL parser.
 import { describeServers, parseLocation } from '../../src/postgres/location.js'
 
-describe('[STORE-1] PostgreSQL URLs', () => {
+describe('PostgreSQL URLs', () => {
   it('the PostgreSQL engine reads hosts, credentials, database, schema and TLS settings from its URL', () => {
     expect(parseLocation('postgresql://app:p%40ss%2Fw%3Aord@db.example.net:5433/shop%20eu')).toMatchObject({
       hosts: [{ host: 'db.example.net', port: 5433 }],
@@ -24,7 +24,7 @@ describe('[STORE-1] PostgreSQL URLs', () => {
     })
   })
 
-  it('[STORE-21] the PostgreSQL engine accepts the URL parameters that psql and apps commonly use', () => {
+  it('the PostgreSQL engine accepts the URL parameters that psql and apps commonly use', () => {
     const others = 'target_session_attrs=read-write&keepalives_idle=30&connection_limit=1&gssencmode=disable'
     const used = 'user=app&password=pw&dbname=shop&options=endpoint%3Da&connect_timeout=7&pgbouncer=true&connections=1'
     expect(parseLocation(`postgres://db?${others}&${used}&sslrootcert=system`)).toMatchObject({
@@ -53,7 +53,7 @@ describe('[STORE-1] PostgreSQL URLs', () => {
     ['PGCONNECT_TIMEOUT=3', '', { connectTimeoutMs: 3_000 }],
     ['PGCONNECT_TIMEOUT=-1', '', { connectTimeoutMs: undefined }],
   ])(
-    '[STORE-21] the PostgreSQL engine combines environment variables with URL parameters: %s with ?%s',
+    'the PostgreSQL engine combines environment variables with URL parameters: %s with ?%s',
     (setting, query, expected) => {
       expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
     },
@@ -67,7 +67,7 @@ describe('[STORE-1] PostgreSQL URLs', () => {
     'PGREQUIREAUTH=md5,!none',
     'PGREQUIREAUTH=!md5,none',
     'PGCONNECT_TIMEOUT=3s',
-  ])('[STORE-21] the PostgreSQL engine rejects %s with an error that names the variable', (setting) => {
+  ])('the PostgreSQL engine rejects %s with an error that names the variable', (setting) => {
     expect(() => withVariable(setting, 'postgres:///shop?host=/run/postgresql')).toThrow(setting.split('=')[0])
   })
 

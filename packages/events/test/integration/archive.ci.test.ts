@@ -13,7 +13,7 @@ import { entriesOf } from '../../src/archive/store.js'
 describe('the archive in a directory', () => {
   archiveCases(async () => `file:${await scratchDirectory()}`)
 
-  it('[ARCHIVE-2] erasing a user removes even their half-written lines, and keeps lines that are appended meanwhile', async () => {
+  it('erasing a user removes even their half-written lines, and keeps lines that are appended meanwhile', async () => {
     const directory = await scratchDirectory()
     const to = `file:${directory}`
     const sink = await opened(archiveSink({ to }))
@@ -28,7 +28,7 @@ describe('the archive in a directory', () => {
     expect(await archive.find({ limit: 1_000 })).toHaveLength(201)
   })
 
-  it('[ARCHIVE-2] erasing a user also removes an entry that is still being written', async () => {
+  it('erasing a user also removes an entry that is still being written', async () => {
     const directory = await scratchDirectory()
     const store = new DirectoryStore(directory)
     await store.create()

@@ -20,7 +20,7 @@ const fileFixture = async () => {
     interrupt: () => rename(directory, `${directory}.gone`).then(() => () => rename(`${directory}.gone`, directory)),
   }
 }
-describeSink('[SINK-1] a file', fileFixture, { describe, test })
+describeSink('a file', fileFixture, { describe, test })
 
 const stdoutFixture = async () => {
   const lines: string[] = []
@@ -36,9 +36,9 @@ const stdoutFixture = async () => {
     interrupt: async () => process.stdout.destroy() && connect,
   }
 }
-describeSink('[SINK-1] standard output', stdoutFixture, { describe, test })
+describeSink('standard output', stdoutFixture, { describe, test })
 
-describe('[SINK-1] contract tests for sinks', () => {
+describe('contract tests for sinks', () => {
   type Fault = (sink: EventSink, events: readonly CloudEvent[]) => ReturnType<EventSink['send']>
   it.each<[string, Fault]>([
     ['loses an event', (sink, events) => sink.send(events.slice(0, 400))],
@@ -58,7 +58,7 @@ describe('[SINK-1] contract tests for sinks', () => {
   })
 })
 
-describe('[SINK-1] file sink', () => {
+describe('file sink', () => {
   it('a file sink keeps maxFiles rotated files, and leaves unrelated files alone', async () => {
     const directory = await scratchDirectory()
     await writeFile(join(directory, 'events.1.ndjson'), '"mine"\n')
@@ -86,7 +86,7 @@ describe('[SINK-1] file sink', () => {
 })
 
 // None of these sinks is opened.
-describe('[SINK-4] URLs of sinks', () => {
+describe('URLs of sinks', () => {
   it('a sink URL is parsed into hosts, credentials, a path and options', () => {
     expect(parseBrokerUrl('kafka://a%40b:p@ss:%2F@one.test, [::1]:7/topic/', 9)).toMatchObject({
       hosts: [

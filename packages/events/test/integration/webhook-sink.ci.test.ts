@@ -23,12 +23,12 @@ const newFixture = async () => {
     interrupt: () => answerWith(503).then(() => () => answerWith(204)),
   }
 }
-describeSink('[SINK-1] the webhook', newFixture, { describe, test })
+describeSink('the webhook', newFixture, { describe, test })
 
 // The first and the third belong to one session.
 const [first, other, third] = [sampleEvent(0), sampleEvent(1), sampleEvent(50)]
 
-describe('[SINK-2] webhook sink', () => {
+describe('webhook sink', () => {
   it('the Standard Webhooks library verifies a webhook request with either secret during a rotation', async () => {
     const { url, requests } = await openReceiver()
     const next = `whsec_${'B'.repeat(32)}`
@@ -121,7 +121,7 @@ describe('[SINK-2] webhook sink', () => {
   })
 })
 
-describe('[SINK-3] private addresses', () => {
+describe('private addresses', () => {
   const PUBLIC = { address: '172.32.0.1', family: 4 }
   const LOOPBACK = { address: '127.0.0.1', family: 4 }
 

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { worldSeeds } from '#support/simulation/clean-world.js'
 
 it.each(worldSeeds(20))(
-  '[SIM-10] [EVENT-1] [EVENT-2] [EVENT-3] [EVENT-4] [EVENT-5] every transition reaches a sink in order, none is invented, an end comes last, and a peer delivers for a silent region, from seed $first',
+  '[EVENT-1] [EVENT-3] every transition reaches a sink in order, none is invented, an end comes last, and a peer delivers for a silent region, from seed $first',
   async ({ seeds }) => {
     for (const seed of seeds)
       expect((await runEvents(seed)).violations.slice(0, 3), `npm run sim -- --events --seed ${seed}`).toEqual([])

@@ -146,7 +146,7 @@ describe('a synchronous session API', () => {
 })
 
 describe('tracking a session object', () => {
-  it('[EXPR-1] two stores that save the same session object each track its changes separately', async () => {
+  it('two stores that save the same session object each track its changes separately', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
     const [one, other] = [new SojournStore({ sessions: eu }), new SojournStore({ sessions: us })]
     await one.set('a', { cookie: new session.Cookie(), user: 'ada' })
@@ -161,7 +161,7 @@ describe('tracking a session object', () => {
     expect((await us.get('a'))?.data).toMatchObject({ user: 'ada', views: 2 })
   })
 
-  it('[EXPR-1] SojournStore saves only the changes of a session object, even if the object is frozen', async () => {
+  it('SojournStore saves only the changes of a session object, even if the object is frozen', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const held = Object.freeze({ cookie: new session.Cookie(), user: 'ada' })
@@ -236,20 +236,17 @@ describe('sending a response', () => {
   it.each([
     ['reads its session', ((_req, res) => void res.send(BODY)) as express.RequestHandler],
     ['changes its session', change],
-  ])(
-    '[EXPR-12] a request that %s is answered in one socket write if the save stays in this process',
-    async (_what, route) => {
-      const { eu } = await regionsOf(['eu'])
-      const { ask, heard, pieces } = await appOf(eu, route)
-      for (let times = 0; times < 3; times++) {
-        ask()
-        await heard(BODY)
-        expect(pieces()).toBe(1)
-      }
-    },
-  )
+  ])('a request that %s is answered in one socket write if the save stays in this process', async (_what, route) => {
+    const { eu } = await regionsOf(['eu'])
+    const { ask, heard, pieces } = await appOf(eu, route)
+    for (let times = 0; times < 3; times++) {
+      ask()
+      await heard(BODY)
+      expect(pieces()).toBe(1)
+    }
+  })
 
-  it('[EXPR-12] during a slow save, no part of the response is sent', async () => {
+  it('during a slow save, no part of the response is sent', async () => {
     const { eu } = await regionsOf(['eu'])
     const save = pause()
     const { ask, heard, pieces } = await appOf(

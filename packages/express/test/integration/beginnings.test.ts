@@ -9,7 +9,7 @@ import { steppedClock } from '#support/regions/region.js'
 
 afterEach(closeOpened)
 
-describe('[EXPR-26] renewal at the start of a request', () => {
+describe('renewal at the start of a request', () => {
   const maxAge = 10 * MINUTE_MS
 
   const begin = async () => {
@@ -63,7 +63,7 @@ describe('[EXPR-26] renewal at the start of a request', () => {
   })
 })
 
-it('[EXPR-4] with `subject` and `saveUninitialized`, an anonymous visitor keeps the same id until the login', async () => {
+it('with `subject` and `saveUninitialized`, an anonymous visitor keeps the same id until the login', async () => {
   const { eu } = await regionsOf(['eu'])
   const options = { subject: ({ user }: { user?: string }) => user, session: { saveUninitialized: true } }
   const { url } = await serve(eu, { '/': show, '/login': login }, options)

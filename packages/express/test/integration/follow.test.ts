@@ -10,7 +10,7 @@ import { until } from '#support/until.js'
 
 afterEach(closeOpened)
 
-describe.each([false, true])('[EXPR-20] store.follow (with store.lock: %s)', (isLocked) => {
+describe.each([false, true])('store.follow (with store.lock: %s)', (isLocked) => {
   const shops = async (hasSubject = false) => {
     const regions = await regionsOf(['eu', 'us'])
     const start = async (name: 'eu' | 'us') => {

@@ -19,7 +19,7 @@ const start = async (routes: Record<string, RequestHandler> = {}) => {
   return { eu, id, ask: (path: string) => browser.json('GET', url + path) }
 }
 
-describe('[EXPR-5] stored dates and bytes', () => {
+describe('stored dates and bytes', () => {
   it('are returned as JSON', async () => {
     const { eu, id } = await start()
     const store = new SojournStore({ sessions: eu })

@@ -28,7 +28,7 @@ const start = async (next: (req: Request) => unknown = () => {}, routes: Record<
   return { eu, ask, store: new SojournStore({ sessions: eu }) }
 }
 
-describe('[EXPR-43] the id that is read after the user is set', () => {
+describe('the id that is read after the user is set', () => {
   it.each([
     ['the end of the request', () => {}],
     ['the app', (req: Request) => call(req, 'save')],
@@ -67,7 +67,7 @@ describe('[EXPR-43] the id that is read after the user is set', () => {
   })
 })
 
-describe('[EXPR-43] a cookie of 60 days, without `subject`', () => {
+describe('a cookie of 60 days, without `subject`', () => {
   const maxAge = 60 * 86_400_000
 
   it('changes the id as soon as the app sets it', async () => {
@@ -94,7 +94,7 @@ describe('[EXPR-43] a cookie of 60 days, without `subject`', () => {
   })
 })
 
-it('[EXPR-43] the logout of a request that has overlapped a login does not fail', async () => {
+it('the logout of a request that has overlapped a login does not fail', async () => {
   const slow = pause()
   const { ask } = await start(undefined, {
     '/out': async (req, res) => {

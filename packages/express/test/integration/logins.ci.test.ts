@@ -65,7 +65,7 @@ const devicesOf = async (sessions: SessionApi, user: string) => {
 }
 
 describe('logins with Passport', () => {
-  it('[SUBJ-1] a login is listed with its user and browser in every region, until the logout', async () => {
+  it('a login is listed with its user and browser in every region, until the logout', async () => {
     const { eu, us } = await regionsOf(['eu', 'us'])
     const { url, errors } = await passportApp(eu)
     const browser = new Browser()
@@ -85,7 +85,7 @@ describe('logins with Passport', () => {
     ['', undefined],
     ['[FBCR/Télékom;FBDV/iPhone]', '[FBCR/Télékom;FBDV/iPhone]'],
     ['é'.repeat(200), 'é'.repeat(128)],
-  ])('[SUBJ-1] a login records any User-Agent as its device, cut to 256 bytes: %.8s', async (agent, device) => {
+  ])('a login records any User-Agent as its device, cut to 256 bytes: %.8s', async (agent, device) => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await passportApp(eu)
     // As browsers send it: in UTF-8, where `fetch` takes each byte as a character.
@@ -95,7 +95,7 @@ describe('logins with Passport', () => {
     expect(listed?.device).toBe(device)
   })
 
-  it('[SUBJ-1] endSubject logs the user out on all devices, and a slow request does not restore the session', async () => {
+  it('endSubject logs the user out on all devices, and a slow request does not restore the session', async () => {
     const { eu } = await regionsOf(['eu'])
     const slow = pause()
     const { url, errors } = await passportApp(eu, slow)
@@ -117,23 +117,20 @@ describe('logins with Passport', () => {
 /** koa-session before 6.1 does not pass the request. */
 const NAMING = [...FRAMEWORKS, ...OLDER_FRAMEWORKS].filter(([name]) => !/^koa-session (?:5|6\.0)/.test(name))
 
-it.each(NAMING)(
-  "[SUBJ-1] a login records the browser's User-Agent as its device under %s",
-  async (_name, framework) => {
-    const { eu } = await regionsOf(['eu'])
-    const logIn: Route = ({ fields }) => {
-      fields.user = 'ada'
-    }
-    const url = await framework(eu, { '/login': logIn }, { subject })
-    expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
-    expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
-  },
-)
+it.each(NAMING)("a login records the browser's User-Agent as its device under %s", async (_name, framework) => {
+  const { eu } = await regionsOf(['eu'])
+  const logIn: Route = ({ fields }) => {
+    fields.user = 'ada'
+  }
+  const url = await framework(eu, { '/login': logIn }, { subject })
+  expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
+  expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
+})
 
-describe('[EXPR-13] the option `subject` of SojournStore', () => {
+describe('the option `subject` of SojournStore', () => {
   const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-  it("[EXPR-27] SojournStore refuses to save a login under the anonymous visitor's id", async () => {
+  it("SojournStore refuses to save a login under the anonymous visitor's id", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject })
     await store.set('a', dataOf({ cart: {} }))
@@ -158,7 +155,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     }
 
   it.each(ANSWERS)(
-    '[EXPR-27] SojournStore gives a login a new id even without regenerate(), if the app answers %s',
+    'SojournStore gives a login a new id even without regenerate(), if the app answers %s',
     async (_name, answer) => {
       const { eu } = await regionsOf(['eu'])
       const routes = { '/guest': set({ views: 1 }), '/login': set({ user: 'ada' }, answer), '/': set({}) }
@@ -174,7 +171,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
   )
 
   it.each(ANSWERS)(
-    '[EXPR-28] removing the user from a session ends the login and keeps the other data, if the app answers %s',
+    'removing the user from a session ends the login and keeps the other data, if the app answers %s',
     async (_name, answer) => {
       const { eu } = await regionsOf(['eu'])
       const routes = { '/login': set({ user: 'ada', views: 1 }), '/logout': set({ user: null }, answer), '/': set({}) }
@@ -190,7 +187,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     },
   )
 
-  it('[EXPR-28] removing the user ends the login, even if the app destroys the session after sending the headers', async () => {
+  it('removing the user ends the login, even if the app destroys the session after sending the headers', async () => {
     const { eu } = await regionsOf(['eu'])
     const destroy: RequestHandler = (req, res) => {
       res.writeHead(200)
@@ -204,7 +201,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await devicesOf(eu, 'ada')).toEqual([])
   })
 
-  it('[EXPR-28] removing the user ends the login, even if the remaining data is too large to store', async () => {
+  it('removing the user ends the login, even if the remaining data is too large to store', async () => {
     const { eu } = await regionsOf(['eu'])
     const routes = {
       '/login': set({ user: 'ada' }),
@@ -237,7 +234,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
   )
 
   it.each(ANSWERS)(
-    '[EXPR-29] a step-up that another one has overtaken sends no cookie, if the app answers %s',
+    'a step-up that another one has overtaken sends no cookie, if the app answers %s',
     async (_name, answer) => {
       const { eu } = await regionsOf(['eu'])
       const slow = pause()
@@ -263,30 +260,27 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
   it.each([
     ['reads', {}],
     ['writes', { views: 2 }],
-  ])(
-    '[EXPR-29] a request that %s while a login changes the id does not send the old cookie back',
-    async (_name, fields) => {
-      const { eu } = await regionsOf(['eu'])
-      const slow = pause()
-      const routes: Record<string, RequestHandler> = {
-        '/guest': set({ views: 1 }),
-        '/login': set({ user: 'ada' }),
-        '/slow': (req, res, next) => void slow.wait().then(() => set(fields)(req, res, next)),
-        '/': set({}),
-      }
-      const { url } = await serve(eu, routes, { subject, session: { rolling: true, cookie: { maxAge: 60_000 } } })
-      const browser = new Browser()
-      await browser.json('GET', `${url}/guest`)
-      const overtaken = browser.json('GET', `${url}/slow`)
-      await slow.arrived
-      await browser.json('GET', `${url}/login`)
-      slow.go()
-      await overtaken
-      expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
-    },
-  )
+  ])('a request that %s while a login changes the id does not send the old cookie back', async (_name, fields) => {
+    const { eu } = await regionsOf(['eu'])
+    const slow = pause()
+    const routes: Record<string, RequestHandler> = {
+      '/guest': set({ views: 1 }),
+      '/login': set({ user: 'ada' }),
+      '/slow': (req, res, next) => void slow.wait().then(() => set(fields)(req, res, next)),
+      '/': set({}),
+    }
+    const { url } = await serve(eu, routes, { subject, session: { rolling: true, cookie: { maxAge: 60_000 } } })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/guest`)
+    const overtaken = browser.json('GET', `${url}/slow`)
+    await slow.arrived
+    await browser.json('GET', `${url}/login`)
+    slow.go()
+    await overtaken
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+  })
 
-  it('[EXPR-27] the cookie of a login reaches the browser, although the handler throws after its response', async () => {
+  it('the cookie of a login reaches the browser, although the handler throws after its response', async () => {
     const { eu } = await regionsOf(['eu'])
     const answerAndAbort: RequestHandler = (req, res) => {
       res.json({})
@@ -300,7 +294,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
   })
 
-  it('[EXPR-27] a socket cannot change its id, because no cookie can follow its handshake', async () => {
+  it('a socket cannot change its id, because no cookie can follow its handshake', async () => {
     const { eu } = await regionsOf(['eu'])
     const saveAsSocket: RequestHandler = (req, res) =>
       void Object.assign(req, { upgrade: true }).session.save((error) => res.json(error?.code))
@@ -312,7 +306,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
     expect(await browser.json('GET', url)).toEqual({ views: 1, cookie: expect.anything() })
   })
 
-  it('[EXPR-27] a logout follows a step-up whose new session is still being stored', async () => {
+  it('a logout follows a step-up whose new session is still being stored', async () => {
     const { eu } = await regionsOf(['eu'])
     const destroyed = deferred()
     const answerAndDestroy: RequestHandler = (req, res) => {
@@ -330,7 +324,7 @@ describe('[EXPR-13] the option `subject` of SojournStore', () => {
   it.each([
     ['false', false, 200, 0],
     ['an object', {}, 500, 1],
-  ])('[EXPR-28] a user that becomes %s is a logout, or fails the response', async (_name, user, status, devices) => {
+  ])('a user that becomes %s is a logout, or fails the response', async (_name, user, status, devices) => {
     const { eu } = await regionsOf(['eu'])
     const { url } = await serve(eu, { '/login': set({ user: 'ada' }), '/logout': set({ user }) }, { subject })
     const browser = new Browser()

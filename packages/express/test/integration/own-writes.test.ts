@@ -50,7 +50,7 @@ it("[QUO-8] the middleware follows a write by default, and does not send the ses
   expect(await views).toBe(3)
 })
 
-it('[EXPR-53] without store.follow, a response begins only when the linked regions have its save', async () => {
+it('without store.follow, a response begins only when the linked regions have its save', async () => {
   const { regions, eu, us, browser } = await openShops(withStore)
   let hasBegun = false
   const answer = browser.request('GET', `${eu}/view`).then(() => {

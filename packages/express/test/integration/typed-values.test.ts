@@ -12,7 +12,7 @@ const owner = new ObjectId()
 const item = { id: new ObjectId(), price: new Decimal128('1.50') }
 const FIELDS = { owner, ownerText: `${owner}`, cart: [{ id: owner }, item], pattern: /a/i, since: new Date(0) }
 
-it('[EXPR-40] no write of syncWith changes a type in the previous store, and a warning names the fields', async () => {
+it('no write of syncWith changes a type in the previous store, and a warning names the fields', async () => {
   using warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const entries = new Map<string, Uint8Array>()
   const set: SyncedStore['set'] = (id, data, done) => done(null, entries.set(id, BSON.serialize(data)))

@@ -20,7 +20,7 @@ afterEach(async () => {
   await closeOpened()
 })
 
-describe('[EXPR-30] secure cookies', () => {
+describe('secure cookies', () => {
   const cookie = { secure: true }
 
   it('SojournStore warns once if express-session withholds a secure cookie over plain HTTP', async () => {
@@ -41,7 +41,7 @@ describe('[EXPR-30] secure cookies', () => {
   })
 })
 
-it('[EXPR-30] a save that has not read its live session replaces it', async () => {
+it('a save that has not read its live session replaces it', async () => {
   const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
   const store = new SojournStore({ sessions: eu })
   await store.set('a', { cookie: new session.Cookie(), user: 'ada' })
@@ -49,7 +49,7 @@ it('[EXPR-30] a save that has not read its live session replaces it', async () =
   expect(Object.keys((await store.get('a'))!)).toEqual(['cookie', 'views'])
 })
 
-describe('[EXPR-14] the option onSaveError', () => {
+describe('the option onSaveError', () => {
   it('onSaveError receives the handle and the error of a save that fails after the response has begun', async () => {
     const { eu } = await regionsOf(['eu'], CHOSEN_TIMEOUT)
     const onSaveError = vi.fn<(failure: SaveFailure) => void>()

@@ -8,7 +8,7 @@ import { openRegions } from '#support/simulation/virtual-regions.js'
 it.each([
   ['its idle timeout', null, { idleTimeout: '2s' }],
   ['a maximum lifetime that is shorter than its cookie', 3_600_000, { idleTimeout: '2s', maxLifetime: '3s' }],
-] as const)('[EXPR-31] a session is not adopted again after %s', async (_, originalMaxAge, session) => {
+] as const)('a session is not adopted again after %s', async (_, originalMaxAge, session) => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu'], { ports: { clock }, session, purgeGrace: '1s' })
   const adoptFrom = { get: async () => ({ cookie: { originalMaxAge }, user: 'ada' }) }
@@ -20,7 +20,7 @@ it.each([
   expect(await store.get('adopted')).toBeNull()
 })
 
-it('[RUN-6] a query builder that the previous store returns is not run again', async () => {
+it('a query builder that the previous store returns is not run again', async () => {
   await using regions = await openRegions(['eu'])
   const then = vi.fn()
   const get = (_id: string, done: (error: null, found: object) => void) => {

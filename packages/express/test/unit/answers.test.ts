@@ -3,14 +3,14 @@ import { systemClock } from '@sojourn/core'
 import { expect, it } from 'vitest'
 import { ResultDelivery } from '../../src/store/answers.js'
 
-it('[EXPR-7] a caller that is answered at once gets the error of its callback, which does not end the process', () => {
+it('a caller that is answered at once gets the error of its callback, which does not end the process', () => {
   const callback = () => {
     throw new RangeError('an invalid status')
   }
   expect(() => new ResultDelivery(systemClock, () => 1).deliver(callback, () => 'renewed')).toThrow(RangeError)
 })
 
-it('[LIVE-5] a call of SojournStore waits as much longer as a slow database makes the region wait', async () => {
+it('a call of SojournStore waits as much longer as a slow database makes the region wait', async () => {
   const delays: number[] = []
   const after: typeof systemClock.after = (ms, callback) => {
     delays.push(ms)

@@ -12,7 +12,7 @@ const refusal = (...options: unknown[]): unknown => {
   }
 }
 
-it('[EXPR-10] SojournStore rejects an invalid option with an error that names it and says how to fix it', async () => {
+it('SojournStore rejects an invalid option with an error that names it and says how to fix it', async () => {
   await using sessions = await openReplica({ region: 'eu', location: ':memory:' })
   const cases: readonly (readonly [options: unknown[], option: string, message: RegExp])[] = [
     [[], 'sessions', /needs the option sessions: new SojournStore\(\{ sessions: \(\) => openRegion/],

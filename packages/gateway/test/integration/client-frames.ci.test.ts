@@ -172,21 +172,18 @@ describe('invalid frames on a client connection', () => {
     ['a frame that is too large', new Uint8Array(100_001), 'FRAME_TOO_LARGE'],
   ]
 
-  it.each(BEFORE)(
-    '[NET-7] the server disconnects an unauthenticated client that sends %s',
-    async (_what, bytes, code) => {
-      const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
-      const caller = await new Caller(direct(served)).open()
-      caller.socket.send(bytes)
-      await caller.isRefused(code)
-      expect(caller.heard).toEqual([])
-      await until(() => served.listener.status().connections === 0, 'the connection to be gone')
-      expect(served.listener.status().totals).toMatchObject({ accepted: 0, refused: { [code]: 1 } })
-    },
-  )
+  it.each(BEFORE)('the server disconnects an unauthenticated client that sends %s', async (_what, bytes, code) => {
+    const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
+    const caller = await new Caller(direct(served)).open()
+    caller.socket.send(bytes)
+    await caller.isRefused(code)
+    expect(caller.heard).toEqual([])
+    await until(() => served.listener.status().connections === 0, 'the connection to be gone')
+    expect(served.listener.status().totals).toMatchObject({ accepted: 0, refused: { [code]: 1 } })
+  })
 
   it.each(AFTER)(
-    '[NET-7] the server disconnects only the offending client if an authenticated one sends %s',
+    'the server disconnects only the offending client if an authenticated one sends %s',
     async (_what, bytes, code) => {
       const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
       await served.replica.create({ n: 0 }, { id: 'a' })
@@ -202,7 +199,7 @@ describe('invalid frames on a client connection', () => {
     },
   )
 
-  it('[NET-7] invalid session data is refused, and the connection stays open', async () => {
+  it('invalid session data is refused, and the connection stays open', async () => {
     const served = await opened.serve()
     await served.replica.create({ n: 0 }, { id: 'a' })
     const { head } = served.replica.status()
@@ -221,7 +218,7 @@ describe('invalid frames on a client connection', () => {
     expect(Object.keys(Object.prototype)).toEqual([])
   })
 
-  it('[NET-7] invalid options and ids are refused by the replica, and the connection stays open', async () => {
+  it('invalid options and ids are refused by the replica, and the connection stays open', async () => {
     const served = await opened.serve()
     const caller = await joined(direct(served))
     const odd: FromClient[] = [
@@ -252,7 +249,7 @@ describe('invalid frames on a client connection', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[NET-7] random bytes and mutated frames never cause an internal error in the server', async () => {
+  it('random bytes and mutated frames never cause an internal error in the server', async () => {
     const failures: unknown[] = []
     const served = await opened.serve({ failed: (error) => failures.push(error) })
     const random = seeded(11)
@@ -281,7 +278,7 @@ describe('invalid frames on a client connection', () => {
     await (await opened.connect({ url: served.url })).create({})
   })
 
-  it('[NET-7] a client disconnects from a server that sends invalid frames, and the call fails with a code', async () => {
+  it('a client disconnects from a server that sends invalid frames, and the call fails with a code', async () => {
     const said: Uint8Array[] = [
       Uint8Array.of(255),
       serverFrame(
@@ -325,7 +322,7 @@ describe('invalid frames on a client connection', () => {
     }
   })
 
-  it('[NET-15] a client does not cache a reply that arrives after the invalidation of its session', async () => {
+  it('a client does not cache a reply that arrives after the invalidation of its session', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })
@@ -360,7 +357,7 @@ describe('invalid frames on a client connection', () => {
     expect([await shown(), await shown(), await shown()]).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }])
   })
 
-  it('[NET-7] a call that breaks the connection on every retry fails long before its timeout', async () => {
+  it('a call that breaks the connection on every retry fails long before its timeout', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await once(server, 'listening')
     opened.add({ close: async () => server.close() })
@@ -386,7 +383,7 @@ describe('invalid frames on a client connection', () => {
     for (const socket of server.clients) socket.terminate()
   })
 
-  it('[NET-7] a client reports why a frame from the server is invalid', async () => {
+  it('a client reports why a frame from the server is invalid', async () => {
     for (const [bytes, why] of [
       ['hello', 'FRAME_INVALID: a text frame'],
       [new Uint8Array(100_001), 'FRAME_TOO_LARGE: Max payload size exceeded'],

@@ -26,7 +26,7 @@ const all = async (sessions: AsyncIterable<unknown>): Promise<void> => {
 describe('client tokens', () => {
   const bookOf = (bearers: Record<string, Bearer>): TokenBook => ({ check: (presented) => bearers[presented] })
 
-  it('[NET-6] a client without a known token is refused', async () => {
+  it('a client without a known token is refused', async () => {
     const served = await opened.serve({ tokens: bookOf({ good: { name: 'app', scope: 'write' } }) })
     for (const token of ['bad', '', undefined])
       expect(
@@ -38,7 +38,7 @@ describe('client tokens', () => {
 
   const TOKEN = 'a-token-of-the-shop'
 
-  it.each(['ws', 'http'])('[TOKEN-1] a token may end with the line break of its file, over %s', async (scheme) => {
+  it.each(['ws', 'http'])('a token may end with the line break of its file, over %s', async (scheme) => {
     const served = await opened.serve({ tokens: new Tokens(parseTokens(`shop:write:${TOKEN}`)) })
     const countWith = async (token: string) =>
       opened.add(await connect({ url: served.url.replace('ws', scheme), token })).count()
@@ -47,13 +47,13 @@ describe('client tokens', () => {
       expect(await codeOf(countWith(token))).toMatchObject({ code: 'TOKEN_REFUSED' })
   })
 
-  it('[TOKEN-1] a token matches a hash that includes its line break', async () => {
+  it('a token matches a hash that includes its line break', async () => {
     const token = `${TOKEN}\n`
     const served = await opened.serve({ tokens: new Tokens(parseTokens(`shop:write:sha256:${hash('sha256', token)}`)) })
     expect(await (await opened.connect({ url: served.url, token })).count()).toBe(0)
   })
 
-  it('[TOKEN-1] two entries without a line break between them are refused, and a token with colons works', () => {
+  it('two entries without a line break between them are refused, and a token with colons works', () => {
     parseTokens(`shop:write:${TOKEN}:with:colons`, 'joinedFile')
     const parseJoined = () => parseTokens(`app:read:${TOKEN}\nshop:write:${TOKEN}ops:admin:${TOKEN}\n`, 'joinedFile')
     expect(parseJoined).toThrow(/joinedFile: entry 2 .* without a line break/)
@@ -88,7 +88,7 @@ describe('client tokens', () => {
   ]
 
   it.each(['read', 'write', 'admin'] as const)(
-    '[NET-6] a token with the scope %s allows only the calls of that scope',
+    'a token with the scope %s allows only the calls of that scope',
     async (scope) => {
       const tokens = bookOf({ good: { name: 'app', scope } })
       const { url, replica } = await opened.serve({ tokens, region: { subjectKey: 'a key for subjects' } })
@@ -107,7 +107,7 @@ describe('client tokens', () => {
     },
   )
 
-  it("[NET-6] a scan of one subject's sessions cannot be continued as a scan of all sessions", async () => {
+  it("a scan of one subject's sessions cannot be continued as a scan of all sessions", async () => {
     const tokens = bookOf({ good: { name: 'app', scope: 'write' }, admin: { name: 'ops', scope: 'admin' } })
     const served = await opened.serve({ tokens, region: { subjectKey: 'a key for subjects' } })
     for (let n = 0; n < 300; n++) await served.replica.create({ n }, { subject: 'ada' })
@@ -124,7 +124,7 @@ describe('client tokens', () => {
     for (const each of [caller, admin]) each.socket.terminate()
   })
 
-  it('[NET-6] a token can be revoked or given another scope while clients are connected', async () => {
+  it('a token can be revoked or given another scope while clients are connected', async () => {
     const bearers: Record<string, Bearer> = {
       one: { name: 'one', scope: 'write' },
       other: { name: 'other', scope: 'write' },
@@ -141,7 +141,7 @@ describe('client tokens', () => {
     expect(['TOKEN_REFUSED', 'UNAVAILABLE']).toContain(error.code)
   })
 
-  it("[NET-6] a client cannot get another client's cached replies by using its name with a different token", async () => {
+  it("a client cannot get another client's cached replies by using its name with a different token", async () => {
     const gate = new Gate()
     const bearers = bookOf({ one: { name: 'one', scope: 'write' }, other: { name: 'other', scope: 'write' } })
     const served = await opened.serve({ tokens: bearers, around: gate.around })

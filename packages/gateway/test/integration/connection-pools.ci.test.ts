@@ -10,7 +10,7 @@ import { until } from '#support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-it.each(ROUTES)('[EDGE-7] a pool can open 500 connections before its first request to %s', async (route) => {
+it.each(ROUTES)('a pool can open 500 connections before its first request to %s', async (route) => {
   const { path, body } = requestOf(route, 'create', { data: {} })
   const { port, listener, replica } = await serveHttp(opened)
   const sockets = Array.from({ length: 500 }, () => connect(port, '127.0.0.1'))
@@ -24,7 +24,7 @@ it.each(ROUTES)('[EDGE-7] a pool can open 500 connections before its first reque
   expect(await replica.count()).toBe(500)
 })
 
-it('[HOST-5] the client port keeps 512 connections of one address that have no token', async () => {
+it('the client port keeps 512 connections of one address that have no token', async () => {
   const { port, listener } = await serveHttp(opened)
   const idle = await openIdle({ port, count: 513 })
   await until(() => listener.status().unauthenticated.evicted === 1, 'the oldest to be closed')

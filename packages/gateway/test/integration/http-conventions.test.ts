@@ -11,7 +11,7 @@ afterEach(() => opened.close())
 
 const errorWith = (code: string, text: string) => ({ code, message: expect.stringContaining(text) })
 
-describe.each(ROUTES)('[EDGE-6] the body of POST %s', (route) => {
+describe.each(ROUTES)('the body of POST %s', (route) => {
   it('an integer that would come back with other digits is refused, wherever it is', async () => {
     const { call, replica } = await serveHttp(opened)
     for (const fields of [
@@ -88,7 +88,7 @@ describe.each(ROUTES)('[EDGE-6] the body of POST %s', (route) => {
   })
 })
 
-it('[EDGE-6] in a batch, an integer that would be rounded fails only its own call', async () => {
+it('in a batch, an integer that would be rounded fails only its own call', async () => {
   const { send, replica } = await serveHttp(opened)
   const { id } = await replica.create({})
   const calls = [
@@ -104,7 +104,7 @@ it('[EDGE-6] in a batch, an integer that would be rounded fails only its own cal
   expect([await replica.get(id), await replica.count()]).toEqual([undefined, 1])
 })
 
-it('[EDGE-7] the calls of a batch count as whole bytes, so that their budget returns to zero', async () => {
+it('the calls of a batch count as whole bytes, so that their budget returns to zero', async () => {
   const gate = new Gate()
   const { send, listener } = await serveHttp(opened, { around: gate.around })
   gate.shut()
@@ -118,7 +118,7 @@ it('[EDGE-7] the calls of a batch count as whole bytes, so that their budget ret
   expect([during % 1, listener.status().kept.requests]).toEqual([0, 0])
 })
 
-describe.each(ROUTES)('[EDGE-7] the connections of POST %s', (route) => {
+describe.each(ROUTES)('the connections of POST %s', (route) => {
   const { path, body } = requestOf(route, 'create', { data: {} })
 
   it('an offer of HTTP/2 is ignored, with and without a length of the body', async () => {

@@ -11,7 +11,7 @@ afterEach(() => opened.close())
 const SIGNATURE = 'a+b/'.padEnd(43, 'c')
 const keys = ['a key for the cookies of this test, 0123456789']
 
-describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
+describe.each(ROUTES)('POST %s', (route) => {
   const refusal = (text: string) => ({
     status: route === '/calls' ? 200 : 400,
     error: { code: 'INVALID_OPTION', option: 'id', message: expect.stringContaining(text) },
@@ -88,7 +88,7 @@ describe.each(ROUTES)('[EDGE-8] POST %s', (route) => {
   })
 })
 
-it('[EDGE-1] the fetch client finds no session for a cookie, like a client with a socket', async () => {
+it('the fetch client finds no session for a cookie, like a client with a socket', async () => {
   const { port, replica } = await serveHttp(opened)
   const client = opened.add(await connect({ url: `http://127.0.0.1:${port}`, token: ADMIN_TOKEN, timeout: '2m' }))
   const { id, written } = await replica.create({})

@@ -45,7 +45,7 @@ const serve = async () => {
 const LOGIN = { subject: 'ada', device: 'Firefox', auth: { acr: 'gold', amr: ['pwd'], sid: 'a-sid' } }
 const DATA = { cart: { tea: 1 }, tags: ['new'], at: { $date: 5 } }
 
-describe('[EDGE-10] GET /openapi.json', () => {
+describe('GET /openapi.json', () => {
   it('it needs a token of any scope, and has a path for each public call', async () => {
     const { send, description } = await serve()
     expect(await send({ ...GET, headers: { authorization: '' } })).toMatchObject({ status: 401 })

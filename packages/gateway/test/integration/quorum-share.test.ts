@@ -33,7 +33,7 @@ const flood = (client: Client, count: number) =>
   Array.from({ length: count }, (_, n) => client.create({ n }, { write: 'all', timeout: '60s' }).catch(() => {}))
 
 describe('quorum timeouts', () => {
-  it('[QUO-7] a call with a timeout above limits.maxTimeoutMs is rejected, and writes nothing', async () => {
+  it('a call with a timeout above limits.maxTimeoutMs is rejected, and writes nothing', async () => {
     const { regions, url } = await withoutOne()
     const client = await opened.connect({ url, token: 'one' })
     for (const sessions of [regions.eu, client]) {
@@ -59,7 +59,7 @@ describe('quorum timeouts', () => {
 })
 
 describe('quorum calls while a region is down', () => {
-  it('[QUO-7] pending quorum writes are limited per connection and token, so other clients can still write', async () => {
+  it('pending quorum writes are limited per connection and token, so other clients can still write', async () => {
     const served = await withoutOne()
     const hog = await opened.connect({ url: served.url, token: 'hog', timeout: '60s' })
     void flood(hog, 200)
@@ -79,7 +79,7 @@ describe('quorum calls while a region is down', () => {
     expect(served.listener.status().kept.quorums).toBe(MAX_QUORUMS / 2)
   })
 
-  it("[QUO-7] a client's quorum writes stop waiting for an unreachable region when the client closes", async () => {
+  it("a client's quorum writes stop waiting for an unreachable region when the client closes", async () => {
     const served = await withoutOne()
     const client = await opened.connect({ url: served.url, token: 'one' })
     void flood(client, OWN)
@@ -91,7 +91,7 @@ describe('quorum calls while a region is down', () => {
     expect(await served.replica.count()).toBe(OWN)
   })
 
-  it('[QUO-7] after a lost connection, quorum reads stop waiting at once, and writes when the client cannot resume', async () => {
+  it('after a lost connection, quorum reads stop waiting at once, and writes when the client cannot resume', async () => {
     const regions = opened.add(await openRegions(THREE))
     const { clock, advance } = heldClock()
     const served = await opened.serve({ on: regions.eu, tokens, clock, limits: { maxAwayMs: AWAY_MS } })

@@ -9,7 +9,7 @@ const PROBE = { region: 'us', positions: [] }
 /** Keeps a client where it is, whichever of its two servers says so. */
 const UNDECIDED = { isImpaired: false, isLagging: true, positions: undefined }
 
-it('[NET-25] shards that hang get a bounded number of probes, for a bounded time', async () => {
+it('shards that hang get a bounded number of probes, for a bounded time', async () => {
   const clock = manualClock()
   const probeShards = vi.fn(() => new Promise<never>(() => {}))
   const prober = new Prober({ probeShards }, clock, () => {})
@@ -21,12 +21,12 @@ it('[NET-25] shards that hang get a bounded number of probes, for a bounded time
   }
 })
 
-it('[NET-25] a shard without an owner delays a return', async () => {
+it('a shard without an owner delays a return', async () => {
   const probeShards = () => Promise.reject(new SojournError('UNAVAILABLE', 'no report'))
   expect(await new Prober({ probeShards }, manualClock(), () => {}).answer(PROBE)).toEqual(UNDECIDED)
 })
 
-it('[NET-24] a shard that misses a probe moves no client from a full server, unless it stays away', async () => {
+it('a shard that misses a probe moves no client from a full server, unless it stays away', async () => {
   const clock = manualClock()
   const probeShards = vi.fn().mockRejectedValue(new SojournError('UNAVAILABLE', 'no report'))
   const position = markOnlyFull(`${'a'.repeat(32)}.0`)

@@ -30,7 +30,7 @@ const reasonOf = async (call: Promise<unknown>): Promise<unknown> => {
   }
 }
 
-describe('[LOGOUT-1] verifying a logout token', () => {
+describe('verifying a logout token', () => {
   it('logoutTokens accepts a valid token with any supported key, and returns the user and session to log out', async () => {
     const { logouts, claims, sign } = open({ audience: ['other', CLIENT_ID] })
     expect(await logouts.verify(await sign({ jti: 'a', sid: 's1' }))).toEqual({
@@ -179,7 +179,7 @@ describe('[LOGOUT-1] verifying a logout token', () => {
   })
 })
 
-describe('[LOGOUT-2] replay protection for logout tokens', () => {
+describe('replay protection for logout tokens', () => {
   it('a logout token is accepted only once, even if it arrives twice concurrently', async () => {
     const { logouts, clock, sign } = open()
     const token = await sign()
@@ -217,7 +217,7 @@ describe('[LOGOUT-2] replay protection for logout tokens', () => {
   })
 })
 
-describe('[LOGOUT-2] carrying out a logout token', () => {
+describe('carrying out a logout token', () => {
   const receipt = { ended: 1, regions: { eu: 'held' } }
 
   it('a token is carried out again after a failure, and not after a success, even without exp', async () => {
@@ -230,7 +230,7 @@ describe('[LOGOUT-2] carrying out a logout token', () => {
     expect(endSubject.mock.calls).toEqual(Array(2).fill(['ada', { sid: 's1', write: 'majority' }]))
   })
 
-  it("[LOGOUT-3] a logout waits until the provider's time, so that it covers all earlier ID tokens", async () => {
+  it("a logout waits until the provider's time, so that it covers all earlier ID tokens", async () => {
     const { logouts, clock, sign } = open()
     clock.after = (ms, callback) => {
       clock.advance(ms)

@@ -50,7 +50,7 @@ const refusalOf = async (call: Promise<unknown>): Promise<unknown> => {
 const invalid = (reason: string) => ({ code: 'TOKEN_INVALID', reason })
 const seconds = (ms: number) => Math.floor(ms / 1_000)
 
-describe('[JWT-1] issuing a token', () => {
+describe('issuing a token', () => {
   it('an access token carries the user, the session and the login methods in the claims of RFC 9068', async () => {
     const { sessions, clock, tokens, login } = await open()
     const id = await login()
@@ -137,7 +137,7 @@ describe('[JWT-1] issuing a token', () => {
   })
 })
 
-describe('[JWT-2] verifying a token', () => {
+describe('verifying a token', () => {
   it('verify() returns the frozen claims of a valid token', async () => {
     const { sessions, tokens, login } = await open()
     const id = await login()
@@ -303,7 +303,7 @@ describe('[JWT-2] verifying a token', () => {
   })
 })
 
-describe('[JWT-3] keys and algorithms', () => {
+describe('keys and algorithms', () => {
   it('sessionTokens signs and verifies with EdDSA, ES256, RS256 and PS256', async () => {
     for (const alg of ['EdDSA', 'ES256', 'RS256', 'PS256'] as const) {
       const { tokens, login } = await open({ keys: { active: 'k', keys: [newKey('k', alg)] } })
@@ -407,7 +407,7 @@ describe('[JWT-3] keys and algorithms', () => {
   })
 })
 
-describe('[JWT-4] key rotation', () => {
+describe('key rotation', () => {
   it('after replaceKeys(), tokens of retired keys stay valid, and those of removed keys fail even if cached', async () => {
     const next = newKey('2026-12', 'ES256')
     const { tokens, login } = await open()
@@ -444,7 +444,7 @@ describe('[JWT-4] key rotation', () => {
   })
 })
 
-describe('[JWT-5] the cache of verified tokens', () => {
+describe('the cache of verified tokens', () => {
   it('the cache of verified tokens stays within limits.maxRememberedTokens', async () => {
     const { tokens, tokensWith, login } = await open()
     const id = await login()
@@ -495,7 +495,7 @@ describe('[JWT-5] the cache of verified tokens', () => {
   })
 })
 
-describe('[JWT-6] refreshing a token', () => {
+describe('refreshing a token', () => {
   it('refresh() rotates the session id, and accepts the old id only during the grace period', async () => {
     const { sessions, clock, tokens, login } = await open()
     const reused: unknown[] = []
@@ -533,7 +533,7 @@ describe('[JWT-6] refreshing a token', () => {
   })
 })
 
-it('[OPT-2] sessionTokens rejects unknown and invalid options', async () => {
+it('sessionTokens rejects unknown and invalid options', async () => {
   const { tokensWith } = await open()
   for (const [options, option] of [
     [{ issuer: '' }, 'issuer'],

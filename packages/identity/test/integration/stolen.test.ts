@@ -93,7 +93,7 @@ describe('[CRED-1] a stolen cookie', () => {
   })
 })
 
-describe('[STOLEN-3] a stolen token', () => {
+describe('a stolen token', () => {
   const { privateKey } = generateKeyPairSync('ed25519')
   const keys = { active: 'now', keys: [{ kid: 'now', privateKey }] }
   const issuer = 'https://shop.example'

@@ -10,7 +10,7 @@ const cookies = [sessionCookie(), sessionCookie({ keys: [key] })]
 const ids = fc.string({ unit: 'binary', minLength: 1, maxLength: 400 }).filter((id) => id.length <= 400)
 const afters = fc.option(fc.stringMatching(/^[\w.-]{1,128}$/), { nil: undefined })
 
-describe('[COOKIE-6] reading a cookie', () => {
+describe('reading a cookie', () => {
   it('read() returns any id and `after` position that serialize() wrote', () => {
     fc.assert(
       fc.property(fc.constantFrom(...cookies), ids, afters, (cookie, id, after) => {

@@ -18,7 +18,7 @@ const refusalOf = (call: () => unknown): unknown => {
 }
 const refused = (reason: string) => ({ code: 'CSRF_REFUSED', reason, status: 403, statusCode: 403 })
 
-describe('[CSRF-1] checkCsrf', () => {
+describe('checkCsrf', () => {
   it("checkCsrf accepts a session's token that was signed with any key of the list", () => {
     checkCsrf(csrfToken(session, { keys }), session, { keys })
     checkCsrf(csrfToken(session, { keys: [OLD] }), session, { keys })
@@ -80,7 +80,7 @@ describe('[CSRF-1] checkCsrf', () => {
   })
 })
 
-describe('[CSRF-2] csrfToken', () => {
+describe('csrfToken', () => {
   it('csrfToken returns a different token each time, so that a compressed page does not leak it', () => {
     const tokens = Array.from({ length: 200 }, () => csrfToken(session, { keys }))
     expect(new Set(tokens).size).toBe(200)
@@ -104,7 +104,7 @@ describe('[CSRF-2] csrfToken', () => {
   })
 })
 
-describe('[CSRF-3] checkOrigin', () => {
+describe('checkOrigin', () => {
   const origins = ['https://shop.example', 'http://localhost:3000']
   const check = (
     headers: WrittenRequest['headers'],

@@ -26,7 +26,7 @@ const refusalOf = (options: unknown): unknown => {
   }
 }
 
-describe('[COOKIE-1] the session cookie', () => {
+describe('the session cookie', () => {
   it('the session cookie has the __Host- prefix, HttpOnly, Secure and SameSite=Lax by default', () => {
     expect(setBy(sessionCookie())).toBe(
       `__Host-sid=${ID}; Path=/; Max-Age=1800; Expires=Fri, 27 Nov 2026 12:30:01 GMT; HttpOnly; Secure; SameSite=Lax`,
@@ -53,7 +53,7 @@ describe('[COOKIE-1] the session cookie', () => {
   })
 })
 
-describe('[COOKIE-2] sessionCookie', () => {
+describe('sessionCookie', () => {
   const cases: readonly (readonly [options: unknown, option: string, message: RegExp])[] = [
     [{ httpOnly: false }, 'httpOnly', /give true, or leave it out: scripts must never read/],
     [{ secure: false, sameSite: 'none' }, 'sameSite', /with Secure only/],
@@ -123,7 +123,7 @@ describe('[COOKIE-2] sessionCookie', () => {
   })
 })
 
-describe('[COOKIE-3] http://localhost', () => {
+describe('http://localhost', () => {
   it('on http://localhost, the cookie has no prefix or Secure attribute, and its use on another host warns', async () => {
     // Another test file in this process may already have triggered the warning.
     vi.resetModules()
@@ -152,7 +152,7 @@ describe('[COOKIE-3] http://localhost', () => {
   })
 })
 
-describe('[COOKIE-4] the lifetime of a cookie', () => {
+describe('the lifetime of a cookie', () => {
   it("a cookie's lifetime is that of its session, rounded up to whole seconds", () => {
     const cookie = sessionCookie({ keys: [NEW] })
     const lifeOf = (setCookie: string) => {
@@ -182,7 +182,7 @@ describe('[COOKIE-4] the lifetime of a cookie', () => {
   })
 })
 
-describe('[COOKIE-5] cookie signatures', () => {
+describe('cookie signatures', () => {
   const before = sessionCookie({ keys: [OLD] })
   const rotated = sessionCookie({ keys: [NEW, OLD] })
 
@@ -231,7 +231,7 @@ describe('[COOKIE-5] cookie signatures', () => {
   })
 })
 
-describe('[COOKIE-6] reading a Cookie header', () => {
+describe('reading a Cookie header', () => {
   const cookie = sessionCookie()
   const value = `__Host-sid=${ID}`
 

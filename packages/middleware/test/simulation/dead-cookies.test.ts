@@ -23,23 +23,20 @@ it.each<[string, string, string, (sessions: SessionApi, session: Session) => Pro
   ['a logout or regenerate', SPARE, MAIN, (sessions, { id }) => sessions.end(id)],
   ['a login', SPARE, SPARE, (sessions, { id }) => sessions.elevate(id, { subject: 'ada' })],
   ['a rotation', SPARE, SPARE, (sessions, { id }) => sessions.rotate(id, { grace: 0 })],
-])(
-  "[WEB-58] just after %s, a visitor's session goes into %s, and after a minute into %s",
-  async (_, name, laterName, end) => {
-    const clock = steppedClock()
-    await using regions = await openRegions(['eu', 'us'], { ports: { clock } })
-    const session = await regions.eu.create({}, { subject: 'ada', write: 'all' })
-    clock.advance(90_000)
-    await end(regions.eu, session)
-    await regions.settled()
-    expect(await cookieAfterWrite(regions.eu, `${MAIN}=${session.id}`)).toBe(name)
-    clock.advance(61_000)
-    for (const region of [regions.eu, regions.us])
-      expect(await cookieAfterWrite(region, `${MAIN}=${session.id}`)).toBe(laterName)
-  },
-)
+])("just after %s, a visitor's session goes into %s, and after a minute into %s", async (_, name, laterName, end) => {
+  const clock = steppedClock()
+  await using regions = await openRegions(['eu', 'us'], { ports: { clock } })
+  const session = await regions.eu.create({}, { subject: 'ada', write: 'all' })
+  clock.advance(90_000)
+  await end(regions.eu, session)
+  await regions.settled()
+  expect(await cookieAfterWrite(regions.eu, `${MAIN}=${session.id}`)).toBe(name)
+  clock.advance(61_000)
+  for (const region of [regions.eu, regions.us])
+    expect(await cookieAfterWrite(region, `${MAIN}=${session.id}`)).toBe(laterName)
+})
 
-it('[WEB-58] an expired or unknown cookie is replaced only if every region has answered', async () => {
+it('an expired or unknown cookie is replaced only if every region has answered', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { ports: { clock } })
   const { id } = await regions.eu.create({}, { idleTimeout: '1m', write: 'all' })
@@ -52,7 +49,7 @@ it('[WEB-58] an expired or unknown cookie is replaced only if every region has a
   expect(await names()).toEqual([MAIN, MAIN])
 })
 
-it("[WEB-9] a dead cookie stays if a login has just replaced the id in the request's spare cookie", async () => {
+it("a dead cookie stays if a login has just replaced the id in the request's spare cookie", async () => {
   await using regions = await openRegions(['eu'])
   const { id } = await regions.eu.create({})
   await regions.eu.elevate(id, { subject: 'ada' })

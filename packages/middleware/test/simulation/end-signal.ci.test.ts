@@ -21,7 +21,7 @@ const twoRegions = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1
 }
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  "[SIGNAL-1] an end signal aborts within a second of its session's end, even if a shard moves (seed %i)",
+  "an end signal aborts within a second of its session's end, even if a shard moves (seed %i)",
   async (seed) => {
     const random = seeded(seed)
     const world = new VirtualProcesses(`signals ${seed}`, { shards: 2 ** random.below(3), subjectKey })
@@ -62,7 +62,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it("[SIGNAL-1] an end signal aborts within a second after another region's logout or shorter timeout arrives", async () => {
+it("an end signal aborts within a second after another region's logout or shorter timeout arrives", async () => {
   const { regions, clock, socket } = await twoRegions()
   const made = await Promise.all([0, 1, 2].map(() => regions.eu.create({})))
   await regions.settled()
@@ -79,7 +79,7 @@ it("[SIGNAL-1] an end signal aborts within a second after another region's logou
   expect(await ended()).toEqual([true, true, false])
 })
 
-it("[SIGNAL-2] end signals share one poll, and still abort if the shard's list of recent ends overflows", async () => {
+it("end signals share one poll, and still abort if the shard's list of recent ends overflows", async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const made = await Promise.all(Array.from({ length: 300 }, () => us.create({})))
@@ -101,7 +101,7 @@ it("[SIGNAL-2] end signals share one poll, and still abort if the shard's list o
   expect(sockets.flatMap(({ signal }, at) => (signal.aborted ? at : []))).toEqual([0, 299])
 })
 
-it('[SIGNAL-3] an end signal is kept as long as its request or socket, or without either until its session ends', async () => {
+it('an end signal is kept as long as its request or socket, or without either until its session ends', async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const closed: string[] = []
@@ -136,7 +136,7 @@ it('[SIGNAL-3] an end signal is kept as long as its request or socket, or withou
   expect(recentEnds).not.toHaveBeenCalled()
 })
 
-it("[CRED-4] with reuse: 'end', a session ends if two holders of one id each keep rotating it", async () => {
+it("with reuse: 'end', a session ends if two holders of one id each keep rotating it", async () => {
   const { regions, clock } = await twoRegions({ reuse: 'end' })
   const { id, handle } = await regions.eu.create({})
   await regions.settled()
@@ -151,7 +151,7 @@ it("[CRED-4] with reuse: 'end', a session ends if two holders of one id each kee
 })
 
 it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
-  '[CRED-4] a client that rotates its id in two regions at once is never reported for id reuse (seed %i)',
+  'a client that rotates its id in two regions at once is never reported for id reuse (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { regions, clock } = await twoRegions()

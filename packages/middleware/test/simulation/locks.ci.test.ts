@@ -34,7 +34,7 @@ const append = (visit: AnyData, text: string) => {
 const APART_MS = 5
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[TURN-1] [TURN-3] [TURN-4] [TURN-9] locked requests run one at a time in arrival order, even if processes die (seed %i)',
+  '[TURN-1] locked requests run one at a time in arrival order, even if processes die (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const { world, all, open, log } = await begin(`turns ${seed}`, { shards: 1 + random.below(2) })
@@ -85,7 +85,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it('[TURN-4] a holder keeps its lock through a takeover that serves no lock call for 1.8 seconds', async () => {
+it('a holder keeps its lock through a takeover that serves no lock call for 1.8 seconds', async () => {
   const { world, all, id, open, log } = await begin('slow takeover')
   const [a, b, c] = all
   const holder = await open(b)
@@ -107,7 +107,7 @@ it('[TURN-4] a holder keeps its lock through a takeover that serves no lock call
   expect(await log(c)).toBe('12')
 })
 
-it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OVERLOADED if the queue is full', async () => {
+it('a request gets LOCK_TIMEOUT if it waits too long for a lock, and OVERLOADED if the queue is full', async () => {
   const { world, all, open, now } = await begin('bounds', { limits: { maxTurnsPerSession: 2, maxTurns: 4 } }, '1s')
   const [a, b] = all
   const locks = () => a.region.status().shards[0]!.replica!.turns
@@ -127,7 +127,7 @@ it('[TURN-2] a request gets LOCK_TIMEOUT if it waits too long for a lock, and OV
   expect(locks()).toMatchObject({ held: 1, waiting: 0 })
 })
 
-it('[TURN-5] [TURN-9] an aborted request keeps its lock briefly, and can save later only if the session is unchanged', async () => {
+it('an aborted request keeps its lock briefly, and can save later only if the session is unchanged', async () => {
   const { world, all, open, log, now } = await begin('aborts')
   const [a, b] = all
   const aborted = async (process: VirtualProcess) => {
@@ -155,7 +155,7 @@ it('[TURN-5] [TURN-9] an aborted request keeps its lock briefly, and can save la
   expect(await log(a)).toBe('12346')
 })
 
-it("[TURN-5] a lock holder that was cut off by a network partition does not overwrite the next holder's write", async () => {
+it("a lock holder that was cut off by a network partition does not overwrite the next holder's write", async () => {
   const { world, all, open, log } = await begin('cut off')
   const [a, b] = all
   const holder = await open(b)
@@ -168,7 +168,7 @@ it("[TURN-5] a lock holder that was cut off by a network partition does not over
 })
 
 it.each([1_200, 5_000])(
-  '[TURN-5] a lock holder that stalls for %i ms can still save if no other request took the lock',
+  'a lock holder that stalls for %i ms can still save if no other request took the lock',
   async (ms) => {
     const { world, all, id, open, log } = await begin('stalls')
     const [a, b] = all
@@ -183,7 +183,7 @@ it.each([1_200, 5_000])(
   },
 )
 
-it('[TURN-5] a stalled lock holder that reclaims its lock from a new shard owner does not overwrite a newer write', async () => {
+it('a stalled lock holder that reclaims its lock from a new shard owner does not overwrite a newer write', async () => {
   const { world, all, open } = await begin('late claim')
   const [a, b, c] = all
   const holder = await open(b)
@@ -197,7 +197,7 @@ it('[TURN-5] a stalled lock holder that reclaims its lock from a new shard owner
   await expect(append(holder, '2')).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-it('[TURN-2] only one waiter per process long-polls for a lock, and the others renew their tickets in one batch', async () => {
+it('only one waiter per process long-polls for a lock, and the others renew their tickets in one batch', async () => {
   const { world, all, open, now } = await begin('polls')
   const [, b] = all
   const holder = await open(b)
@@ -219,7 +219,7 @@ it('[TURN-2] only one waiter per process long-polls for a lock, and the others r
   await Promise.all([holder.close(), ...waiters])
 })
 
-it('[TURN-9] a handler that never responds loses its lock after a minute', async () => {
+it('a handler that never responds loses its lock after a minute', async () => {
   const { all, open, now } = await begin('hangs')
   await open(all[0])
   const start = now()

@@ -28,7 +28,7 @@ describe.each<[string, AnyData, AnyData]>([
   ['a login', { views: 1 }, { views: 2, user: 'ada' }],
   ['a change of the user', { user: 'bob' }, { user: 'ada' }],
   ['the removal of the user', { user: 'bob', theme: 'dark' }, { user: undefined, theme: 'dark' }],
-])('[WEB-55] %s', (_, before, after) => {
+])('%s', (_, before, after) => {
   const stored = async (sessions: SessionApi) => before && (await sessions.create(before, { subject: before.user })).id
 
   it('is stored whole if its quorum is unmet, and the response says so', async () => {
@@ -56,7 +56,7 @@ describe.each<[string, AnyData, AnyData]>([
   })
 })
 
-it("[WEB-55] a level applies only to its call, and can be lower than the region's", async () => {
+it("a level applies only to its call, and can be lower than the region's", async () => {
   await using regions = await openRegions(['eu', 'us'], { consistency: { write: 'all' } })
   await regions.cutAll()
   let handle: string | undefined
@@ -68,7 +68,7 @@ it("[WEB-55] a level applies only to its call, and can be lower than the region'
   expect([handle, response.status]).toEqual([expect.any(String), 503])
 })
 
-it('[WEB-55] a logout holds if its quorum is unmet, and fails for as long as the partition lasts', async () => {
+it('a logout holds if its quorum is unmet, and fails for as long as the partition lasts', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { id } = await regions.eu.create({ user: 'ada' }, { subject: 'ada', write: 'all' })
   await regions.cutAll()
@@ -80,7 +80,7 @@ it('[WEB-55] a logout holds if its quorum is unmet, and fails for as long as the
   expect((await request(regions.eu, id, (session) => session.destroy({ write: 'all' }))).response.status).toBe(503)
 })
 
-it('[WEB-55] a quorum read sees a write that has not arrived yet', async () => {
+it('a quorum read sees a write that has not arrived yet', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { id } = await regions.eu.create({ paid: false }, { write: 'all' })
   const seen: boolean[] = []
@@ -91,7 +91,7 @@ it('[WEB-55] a quorum read sees a write that has not arrived yet', async () => {
   expect(seen).toEqual([false, true])
 })
 
-it('[WEB-55] a quorum read after a logout fails with a status that does not blame the server', async () => {
+it('a quorum read after a logout fails with a status that does not blame the server', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { id } = await regions.eu.create({}, { write: 'all' })
   const reading = request(regions.eu, id, async (session) => {
@@ -101,7 +101,7 @@ it('[WEB-55] a quorum read after a logout fails with a status that does not blam
   await expect(reading).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND', status: 404 })
 })
 
-it('[WEB-55] a save with a level fails if a logout has dropped its data, but not for a visitor without data', async () => {
+it('a save with a level fails if a logout has dropped its data, but not for a visitor without data', async () => {
   await using regions = await openRegions(['eu'])
   const { id } = await regions.eu.create({})
   const paying = request(regions.eu, id, async (session) => {
@@ -120,7 +120,7 @@ it.each<[string, unknown, RegExp]>([
   ['save', 'all', /give an object/],
   ['reload', { write: 'all' }, /write/],
   ['destroy', { read: 'all' }, /read/],
-])('[WEB-56] %s refuses %j, and a logout still holds', async (method, options, message) => {
+])('%s refuses %j, and a logout still holds', async (method, options, message) => {
   await using regions = await openRegions(['eu'])
   const { id } = await regions.eu.create({})
   await expect(request(regions.eu, id, (session) => session[method](options))).rejects.toThrow(message)
@@ -128,7 +128,7 @@ it.each<[string, unknown, RegExp]>([
 })
 
 it.each(['save', 'reload', 'destroy', 'regenerate'])(
-  '[WEB-56] %s({ user }) fails its request even if nobody awaits it, and does not show the data',
+  '%s({ user }) fails its request even if nobody awaits it, and does not show the data',
   async (method) => {
     await using regions = await openRegions(['eu'])
     const { id } = await regions.eu.create({})
@@ -141,14 +141,14 @@ it.each(['save', 'reload', 'destroy', 'regenerate'])(
   },
 )
 
-it('[WEB-56] destroy ignores an id as its argument', async () => {
+it('destroy ignores an id as its argument', async () => {
   await using regions = await openRegions(['eu'])
   const { id } = await regions.eu.create({})
   await request(regions.eu, id, (session) => session.destroy(id as never))
   expect(await regions.eu.count()).toBe(0)
 })
 
-it("[WEB-55] React Router's storage takes a quorum", async () => {
+it("React Router's storage takes a quorum", async () => {
   await using regions = await openRegions(['eu', 'us'])
   await regions.cutAll()
   const { getSession, commitSession, destroySession } = createSojournSessionStorage({ sessions: regions.eu })
@@ -174,17 +174,14 @@ describe('in a partition, with a default write quorum', () => {
     ['only reads', () => {}, 200],
     ['chooses the timeout that its session has', (session) => session.remember('1h'), 200],
     ['chooses another timeout', (session) => session.remember('2h'), 503],
-  ])(
-    '[QUO-14] a request that %s renews the session, and only a new timeout needs the quorum',
-    async (_, handler, status) => {
-      await using regions = await partitioned()
-      const { eu, found } = regions
-      expect((await request(eu, found.id, handler)).response.status).toBe(status)
-      expect((await eu.get(found.id))!.expiresAt).toBeGreaterThan(found.expiresAt)
-    },
-  )
+  ])('a request that %s renews the session, and only a new timeout needs the quorum', async (_, handler, status) => {
+    await using regions = await partitioned()
+    const { eu, found } = regions
+    expect((await request(eu, found.id, handler)).response.status).toBe(status)
+    expect((await eu.get(found.id))!.expiresAt).toBeGreaterThan(found.expiresAt)
+  })
 
-  it('[QUO-14] SojournStore renews a session without a quorum', async () => {
+  it('SojournStore renews a session without a quorum', async () => {
     await using regions = await partitioned()
     const { eu, found } = regions
     const store = new SojournStore({ sessions: eu })
@@ -192,7 +189,7 @@ describe('in a partition, with a default write quorum', () => {
     expect((await eu.get(found.id))!.lastUsedAt).toBeGreaterThan(found.lastUsedAt)
   })
 
-  it('[WEB-55] the removal of the user keeps the remaining data', async () => {
+  it('the removal of the user keeps the remaining data', async () => {
     await using regions = await partitioned()
     const { eu, found } = regions
     const { response, id } = await request(eu, found.id, (session) =>
@@ -201,7 +198,7 @@ describe('in a partition, with a default write quorum', () => {
     expect([response.status, (await eu.get(id))?.data, await eu.count()]).toEqual([503, { theme: 'dark' }, 1])
   })
 
-  it('[WEB-55] a logout follows its session through a concurrent step-up', async () => {
+  it('a logout follows its session through a concurrent step-up', async () => {
     await using regions = await partitioned()
     const { eu, found } = regions
     const { response } = await request(eu, found.id, async (session) => {
@@ -212,7 +209,7 @@ describe('in a partition, with a default write quorum', () => {
   })
 })
 
-it('[WEB-55] a login works through a frozen wrapper of the store', async () => {
+it('a login works through a frozen wrapper of the store', async () => {
   await using regions = await openRegions(['eu'])
   const { eu } = regions
   const methods = Object.keys(CALLS).map((name) => [name, Reflect.get(eu, name)?.bind(eu)])

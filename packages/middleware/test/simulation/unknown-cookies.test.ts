@@ -7,7 +7,7 @@ import { openRegions } from '#support/simulation/virtual-regions.js'
 const randomPart = () => randomBytes(16).toString('base64url')
 const madeUp = (name: string) => `${name}=${randomPart()}.${randomPart()}`
 
-it('[ROOM-3] a request leaves one tombstone at most, and beyond the limit users still log in and out', async () => {
+it('a request leaves one tombstone at most, and beyond the limit users still log in and out', async () => {
   await using regions = await openRegions(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 2 } })
   const { eu } = regions
   const known = await eu.create({})

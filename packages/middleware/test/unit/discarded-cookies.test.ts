@@ -6,7 +6,7 @@ import { refuseDiscardedCookie } from '../../src/cookies/discarded-cookies.js'
 const SECURE = sessionCookie()
 const WITH_DOMAIN = sessionCookie({ name: 'sid', domain: 'shop.test' })
 
-it('[COOKIE-9] a cookie is refused if, and only if, the request shows that its browser will discard it', () => {
+it('a cookie is refused if, and only if, the request shows that its browser will discard it', () => {
   const intranet = { host: 'nas.test:8080', origin: 'http://nas.test:8080' }
   for (const [cookie, headers] of [
     [sessionCookie({ url: 'http://localhost' }), intranet],

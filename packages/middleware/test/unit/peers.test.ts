@@ -3,7 +3,7 @@
 import { checkPeer } from '@sojourn/middleware'
 import { expect, it } from 'vitest'
 
-it('[PACK-4] an adapter fails the start only if every installed copy of its framework is too old', () => {
+it('an adapter fails the start only if every installed copy of its framework is too old', () => {
   for (const version of ['15.4.0-canary.47', '17.0.0', 'workspace']) checkPeer('next', [version])
   for (const version of [undefined, '4.5.0', '4.13.1', '5.0.0']) checkPeer('hono', [version])
   checkPeer('hono', ['4.4.9', '4.5.0'])

@@ -7,8 +7,8 @@ import { listenLocally, listenOn } from '@sojourn/net'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
 it.each([
-  ['[PROC-28] under Passenger, a listener avoids the replaced `listen` of HTTP servers', true],
-  ["[RUN-1] without Passenger, a listener uses its server's own `listen`, as Bun requires", false],
+  ['under Passenger, a listener avoids the replaced `listen` of HTTP servers', true],
+  ["without Passenger, a listener uses its server's own `listen`, as Bun requires", false],
 ])('%s', async (_, isPassenger) => {
   if (isPassenger) vi.stubGlobal('PhusionPassenger', {})
   onTestFinished(() => void vi.unstubAllGlobals())
@@ -19,7 +19,7 @@ it.each([
   expect(listen).toHaveBeenCalledTimes(isPassenger ? 0 : 1)
 })
 
-it('[PROC-28] the error for a folder that cannot hold a socket names the remedy', async () => {
+it('the error for a folder that cannot hold a socket names the remedy', async () => {
   using _listen = vi.spyOn(Server.prototype, 'listen').mockImplementation(() => {
     throw new Error('listen EPERM')
   })

@@ -15,7 +15,7 @@ describe.each([
   ['an indented authority', 'caFile', indent],
   ['a truncated authority', 'caFile', (pem: string) => pem.slice(0, 200)],
   ['a key in place of the authority', 'caFile', otherKey],
-] as const)('[TLS-2] %s', (_, file, spoil) => {
+] as const)('%s', (_, file, spoil) => {
   it('is refused at a reload, which keeps the previous files', async () => {
     await using directory = await CertificateDirectory.open()
     const paths = await directory.issue('eu')
@@ -40,7 +40,7 @@ describe.each([
   })
 })
 
-it('[TLS-2] a flaw from the start blocks no renewal, and excuses no other flaw', async () => {
+it('a flaw from the start blocks no renewal, and excuses no other flaw', async () => {
   await using directory = await CertificateDirectory.open()
   const paths = await directory.issue('eu')
   edit(paths.caFile, indent)
@@ -51,7 +51,7 @@ it('[TLS-2] a flaw from the start blocks no renewal, and excuses no other flaw',
   expect(() => files.reload()).toThrow('tls.keyFile: ')
 })
 
-it('[TLS-2] a bundle of authorities may have comments, and a disabled certificate', async () => {
+it('a bundle of authorities may have comments, and a disabled certificate', async () => {
   await using directory = await CertificateDirectory.open()
   const paths = await directory.issue('eu')
   const files = load(paths)
@@ -63,7 +63,7 @@ it.each([
   ['truncated', (first: string, second: string) => first + second.slice(0, 200)],
   ['indented', (first: string, second: string) => first + indent(second)],
   ['joined without a line break', (first: string, second: string) => first + first.trim() + second],
-])('[TLS-2] a bundle whose end is %s is refused only if that loses an authority', async (_, join) => {
+])('a bundle whose end is %s is refused only if that loses an authority', async (_, join) => {
   await using directory = await CertificateDirectory.open()
   const paths = await directory.issue('eu')
   const files = load(paths)

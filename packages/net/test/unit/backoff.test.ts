@@ -7,7 +7,7 @@ const always = (byte: number) => ({ bytes: (count: number) => new Uint8Array(cou
 
 const pauses = (backoff: Backoff, count: number): number[] => Array.from({ length: count }, () => backoff.next())
 
-describe('[NET-14] reconnection backoff', () => {
+describe('reconnection backoff', () => {
   const bounds = { minMs: 50, maxMs: 300 }
 
   it('the backoff doubles its delay up to the maximum, and starts over after a reset', () => {

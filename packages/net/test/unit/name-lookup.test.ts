@@ -18,7 +18,7 @@ beforeEach(() => {
   return () => clock.mockRestore()
 })
 
-describe('[DNS-1] shared lookups', () => {
+describe('shared lookups', () => {
   it.each([ADDRESSES, 'ENOTFOUND'].map((outcome) => ({ outcome })))(
     'all callers get the outcome of one lookup, and it is not cached: $outcome',
     async ({ outcome }) => {
@@ -66,7 +66,7 @@ describe('[DNS-1] shared lookups', () => {
   })
 })
 
-describe('[DNS-2] slow lookups', () => {
+describe('slow lookups', () => {
   const NAME = 'slow.localhost'
   const MOVED = [{ address: '127.0.0.2', family: 4 }]
 
@@ -125,7 +125,7 @@ describe('[DNS-2] slow lookups', () => {
   })
 })
 
-describe('[DNS-3] a name with IPv4 and IPv6 addresses', () => {
+describe('a name with IPv4 and IPv6 addresses', () => {
   const V4 = { address: '127.0.0.1', family: 4 }
   const V6 = { address: '::1', family: 6 }
 

@@ -71,7 +71,7 @@ const twoRegions = async (flags: Flags = {}) => {
   return { ...regions, a: await redisOf(regions.eu), b: await redisOf(regions.us) }
 }
 
-it('[KEYS-2] a string is replaced whole, so a connection pool reads exactly the value that it last wrote', async () => {
+it('a string is replaced whole, so a connection pool reads exactly the value that it last wrote', async () => {
   const { a, b } = await oneServer()
   await Promise.all([save(a, '{}'), load(a)])
   await save(b, BOB)
@@ -80,7 +80,7 @@ it('[KEYS-2] a string is replaced whole, so a connection pool reads exactly the 
   expect(await load(b)).toBe('{}')
 })
 
-it('[KEYS-2] when two regions set a Memcached key concurrently, the winning value keeps its own flags', async () => {
+it('when two regions set a Memcached key concurrently, the winning value keeps its own flags', async () => {
   const { eu, us, apart } = await serveRegions()
   const [a, b] = [await memcachedOf(eu), await memcachedOf(us)]
   const keys = ['0', '1'].flatMap((flags) => [`${flags}-eu`, `${flags}-us`])
@@ -106,7 +106,7 @@ it('[CATCH-11] a read that misses a key asks the other region, without an option
   expect(await read).toBe(ADA)
 })
 
-it('[KEYS-2] sequential Memcached writes with different flags are not counted as conflicts', async () => {
+it('sequential Memcached writes with different flags are not counted as conflicts', async () => {
   const { eu } = await serveRegions()
   const client = await memcachedOf(eu)
   for (const item of ['1 old', '1 new', '2 new', '0 raw', '2 zip'])
@@ -115,7 +115,7 @@ it('[KEYS-2] sequential Memcached writes with different flags are not counted as
   expect(eu.status().replica.conflicts).toEqual({})
 })
 
-describe('[KEYS-2] merging of hashes and JSON objects', () => {
+describe('merging of hashes and JSON objects', () => {
   it('a key in keyspace.merge keeps the edits of concurrent requests, and the exact text of unchanged fields', async () => {
     const { a, b } = await oneServer(MERGE)
     const common = '{"price": 10.0, "id": 12345678901234567891, "url": "\\/", "9": 1, "1": [ 1e3 ]'
@@ -187,7 +187,7 @@ describe('[KEYS-2] merging of hashes and JSON objects', () => {
   })
 })
 
-describe('[KEYS-3] deleted keys', () => {
+describe('deleted keys', () => {
   it('a write to a keyspace.unpooled key is dropped if the key was deleted since the read, even if it was set again', async () => {
     const { a, b, server } = await oneServer({ 'keyspace.unpooled': 'k' })
     await Promise.all([save(a, 'old'), load(a)])
@@ -333,7 +333,7 @@ describe('[KEYS-3] deleted keys', () => {
   })
 })
 
-it('[KEYS-1] a key expires unless it is renewed, and can then be set again', async () => {
+it('a key expires unless it is renewed, and can then be set again', async () => {
   const { a, b, clock } = await oneServer({ ...MERGE, 'keyspace.readWindow': '1d' })
   await save(a, ADA)
   clock.advance(3_000_000)
@@ -346,7 +346,7 @@ it('[KEYS-1] a key expires unless it is renewed, and can then be set again', asy
   expect(await load(b)).toBe(ADA_WITH_TEA)
 })
 
-describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
+describe('ordering, locks and quorums over the Redis protocol', () => {
   it("WAIT returns the number of regions that have the connection's writes and deletions", async () => {
     const { a, b, apart } = await twoRegions()
     expect(await Promise.all([save(a, ADA), a.call('WAIT', 5, 0)])).toEqual(['+OK', ':1'])
@@ -416,7 +416,7 @@ describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
   })
 })
 
-describe('[KEYS-6] emulated Lua scripts', () => {
+describe('emulated Lua scripts', () => {
   it.each(REDISLOCK)(
     "the scripts of redislock %s let only a lock's owner refresh or release it",
     async (_, obtain, refresh, left, release, yes, no) => {
@@ -454,7 +454,7 @@ describe('[KEYS-6] emulated Lua scripts', () => {
   })
 })
 
-it('[KEYS-5] key names never reach a disk, log or metric, and SCAN lists aliases that can be read and deleted', async () => {
+it('key names never reach a disk, log or metric, and SCAN lists aliases that can be read and deleted', async () => {
   const data = await temporary()
   const server = await serveProtocols({ 'keyspace.prefixes': 'public:' }, {}, data)
   const a = await redisOf(server, TOKENS.admin)
@@ -475,7 +475,7 @@ it('[KEYS-5] key names never reach a disk, log or metric, and SCAN lists aliases
   expect([await a.call('FLUSHDB'), await a.call('DBSIZE')]).toEqual(['+OK', ':0'])
 })
 
-it('[KEYS-5] connect-redis can count, list and clear its sessions over the Redis protocol', async () => {
+it('connect-redis can count, list and clear its sessions over the Redis protocol', async () => {
   const { server, a } = await oneServer()
   await a.call('MSET', 'sess:1', BOB, 'other', ADA)
   const client = await createClient({ url: server.url('redis', 'redis'), password: TOKENS.admin }).connect()
@@ -486,7 +486,7 @@ it('[KEYS-5] connect-redis can count, list and clear its sessions over the Redis
   expect([await store.length(), await a.call('GET', 'other')]).toEqual([0, ADA])
 })
 
-it('[EXP-7] a key lasts for a time to live above 30 days, also if it gets that later', async () => {
+it('a key lasts for a time to live above 30 days, also if it gets that later', async () => {
   const { server, a, clock } = await oneServer()
   const daySeconds = 86_400
   const seconds = 90 * daySeconds

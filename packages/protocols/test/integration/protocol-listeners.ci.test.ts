@@ -34,7 +34,7 @@ import { Parser } from '../../src/redis/parser.js'
 const statusOf = (server: Server, name = 'redis') => server.status().protocols!.listeners[name]!
 const CLIENTS = { redis: redisOf, memcached: memcachedOf }
 
-describe('[KEYS-7] access control', () => {
+describe('access control', () => {
   it('the Redis and Memcached listeners are off by default, and need tokens unless anyone is allowed', async () => {
     const plain = await startServer('eu', ':memory:')
     await plain.stop()
@@ -153,7 +153,7 @@ describe('[KEYS-7] access control', () => {
   )
 })
 
-describe('[KEYS-8] limits', () => {
+describe('limits', () => {
   it('an invalid or oversized command closes the connection with an explanation, before its data arrives', async () => {
     const server = await serveProtocols()
     for (const [name, bytes, cause] of [
@@ -292,7 +292,7 @@ describe('[KEYS-8] limits', () => {
   })
 })
 
-it('[KEYS-4] a write that waits for a quorum does not block other keys, and is answered before the server stops', async () => {
+it('a write that waits for a quorum does not block other keys, and is answered before the server stops', async () => {
   const longTimeouts = { 'consistency.timeout': '1m', 'links.timeout': '5m', shutdownTimeout: '5m' }
   const { eu, links } = await serveRegions({ 'consistency.write': 'all', ...longTimeouts })
   const [client, idle] = [await redisOf(eu), await redisOf(eu)]
@@ -305,7 +305,7 @@ it('[KEYS-4] a write that waits for a quorum does not block other keys, and is a
   expect(await replies).toEqual(['+OK', '+OK'])
 })
 
-it('[KEYS-6] the console and `sojourn activity` show commands, with their failures and durations', async () => {
+it('the console and `sojourn activity` show commands, with their failures and durations', async () => {
   const server = await serveProtocols()
   const [redis, memcached] = [await redisOf(server), await memcachedOf(server)]
   await redis.call('SET', 'k', 'text')
@@ -321,7 +321,7 @@ it('[KEYS-6] the console and `sojourn activity` show commands, with their failur
   expect(Object.values(calls['redis set']!.seconds).reduce((sum, count) => sum + count)).toBe(2)
 })
 
-it('[KEYS-6] INFO reports keys and memory in the form that redis_exporter reads', async () => {
+it('INFO reports keys and memory in the form that redis_exporter reads', async () => {
   const client = await redisOf(await serveProtocols())
   expect(await client.call('INFO', 'keyspace')).toBe('# Keyspace\r\n')
   await client.call('MSET', 'a', 1, 'b', 2)
@@ -330,7 +330,7 @@ it('[KEYS-6] INFO reports keys and memory in the form that redis_exporter reads'
   )
 })
 
-it('[KEYS-6] commands are counted in the metrics, and the manual lists every command', async () => {
+it('commands are counted in the metrics, and the manual lists every command', async () => {
   const server = await serveProtocols()
   const client = await redisOf(server)
   expect(await client.call('SADD', 'k', 1)).toBe("-ERR unknown command 'SADD', with args beginning with: 'k' '1' ")

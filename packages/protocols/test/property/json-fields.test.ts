@@ -35,7 +35,7 @@ const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
   ),
 }))
 
-it('[KEYS-2] writing fields into a JSON text yields exactly those fields, and unchanged fields leave the text as is', () => {
+it('writing fields into a JSON text yields exactly those fields, and unchanged fields leave the text as is', () => {
   const property = fc.property(object, object, (written, other) => {
     expect(applyFields(written, parseFields(written)!, TEXT_LEAVES)).toBe(written)
     const shown = applyFields(written, parseFields(other)!, TEXT_LEAVES)

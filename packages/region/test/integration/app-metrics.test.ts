@@ -19,7 +19,7 @@ const measured = async (options: Partial<RegionOptions> = {}, registry: Registry
 
 const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
 
-describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a registry of @prometheus-io/client', () => {
+describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('a registry of @prometheus-io/client', () => {
   it('@prometheus-io/client reports the same series as prom-client, also for OpenMetrics and several workers', async () => {
     const client = await import('@prometheus-io/client')
     const { sessions, registry: former } = await measured()
@@ -46,7 +46,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
   })
 })
 
-describe('[ADM-9] the metrics of an app', () => {
+describe('the metrics of an app', () => {
   it("an app's metrics count its calls, sessions and writes, without making reads asynchronous", async () => {
     const { sessions, registry } = await measured()
     const { id } = await sessions.create({})
@@ -81,7 +81,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(names.filter(isStated)).toEqual([])
   })
 
-  it('[BODY-3] the metrics show the live and the dead bytes of large sessions', async () => {
+  it('the metrics show the live and the dead bytes of large sessions', async () => {
     const { sessions, registry } = await measured({ location: join(await temporary(), 'eu') })
     const { id } = await sessions.create({ token: 'x'.repeat(4_000) })
     const { store } = sessions.replicas.get(0)!.runtime

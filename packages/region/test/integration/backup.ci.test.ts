@@ -20,7 +20,7 @@ const openServer = async (location: string) => {
   return { region, whole }
 }
 
-it('[BACKUP-2] a backup is complete even if a shard changes its owner while it is copied', async () => {
+it('a backup is complete even if a shard changes its owner while it is copied', async () => {
   const directory = await temporary()
   const first = await openServer(join(directory, 'data'))
   // Enough sessions that each shard is copied in several parts.

@@ -7,7 +7,7 @@ import { Registry } from 'prom-client'
 import { registerMetrics } from 'sojourn/metrics'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('[FLEET-3] an app cannot add a listener that it would never call, but can add those of its metrics', async () => {
+it('an app cannot add a listener that it would never call, but can add those of its metrics', async () => {
   const location = await mkdtemp(join(tmpdir(), 'sojourn-caller-'))
   onTestFinished(() => rm(location, { recursive: true }))
   await using owner = await openRegion({ region: 'eu', location })

@@ -41,7 +41,7 @@ it("opening a server's data directory as a replica fails with the path of its st
   expect(await isKnown(data, id)).toBe(true)
 })
 
-it("[PROC-3] a server can open an app's shards, and an app that opens the server's directory is told where they are", async () => {
+it("a server can open an app's shards, and an app that opens the server's directory is told where they are", async () => {
   const data = await temporary()
   const location = join(data, 'store')
   const region = await openRegion({ region: 'eu', location, shards: 2 })

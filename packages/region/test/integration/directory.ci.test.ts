@@ -58,7 +58,7 @@ describe('[PROC-1] two processes in one directory', () => {
   })
 })
 
-describe('[PROC-3] a directory of a replica', () => {
+describe('a directory of a replica', () => {
   it("a replica's directory keeps all sessions when a region opens it, and when a replica opens it again", async () => {
     const location = await place()
     const options = { region: 'eu', location, subjectKey: SUBJECT_KEY }
@@ -90,7 +90,7 @@ describe('[PROC-3] a directory of a replica', () => {
   })
 })
 
-describe('[PROC-3] a directory of several shards', () => {
+describe('a directory of several shards', () => {
   it('a replica cannot open a directory of several shards, even without its file `region`', async () => {
     const location = await place()
     await (await enter(location, { shards: 4 })).close()
@@ -103,7 +103,7 @@ describe('[PROC-3] a directory of several shards', () => {
   })
 })
 
-it('[MEMORY-7] a directory of several shards caches rows in half of limits.maxRowCacheBytes', async () => {
+it('a directory of several shards caches rows in half of limits.maxRowCacheBytes', async () => {
   const maxRowCacheBytes = 600_000
   const region = await enter(await place(), {
     shards: 2,
@@ -120,7 +120,7 @@ it('[MEMORY-7] a directory of several shards caches rows in half of limits.maxRo
   expect(await cachedAfter(70)).toBeLessThanOrEqual(maxRowCacheBytes / 2)
 })
 
-it('[MEMORY-7] a shard writes the changed rows of its cache before its handover, and takes calls meanwhile', async () => {
+it('a shard writes the changed rows of its cache before its handover, and takes calls meanwhile', async () => {
   const location = await place()
   const leaving = await enter(location, { limits: { maxCacheBytes: 1, maxUncheckpointedBytes: 200_000 } })
   const next = await enter(location)
@@ -179,7 +179,7 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
   })
 })
 
-describe('[PROC-23] processes whose socket files are deleted', () => {
+describe('processes whose socket files are deleted', () => {
   it.each(['', 'x'.repeat(200)])(
     'processes recreate their deleted socket files, so that a new process can find them (case %#)',
     async (more) => {
@@ -197,7 +197,7 @@ describe('[PROC-23] processes whose socket files are deleted', () => {
   )
 })
 
-describe('[RUN-4] a region whose processes cannot be listed', () => {
+describe('a region whose processes cannot be listed', () => {
   it('opening a region fails at once if its processes cannot be listed, and the error names the file', async () => {
     const location = await place()
     await mkdir(join(location, 'processes', 'owner-of-0'), { recursive: true })
@@ -206,8 +206,8 @@ describe('[RUN-4] a region whose processes cannot be listed', () => {
   })
 })
 
-describe('[FAULT-2] a directory that is deleted while it is open', () => {
-  it('[REGION-24] a process whose directory is deleted reports a fault, fails its calls, and does not use a new one of the same name', async () => {
+describe('a directory that is deleted while it is open', () => {
+  it('a process whose directory is deleted reports a fault, fails its calls, and does not use a new one of the same name', async () => {
     const location = await place()
     const old = await enter(location)
     const faults: string[] = []
@@ -227,7 +227,7 @@ describe('[FAULT-2] a directory that is deleted while it is open', () => {
     expect(await readdir(join(location, 'rows'))).toEqual([])
   })
 
-  it('[REGION-24] a process goes on serving if its files were touched, or only the link to them was deleted', async () => {
+  it('a process goes on serving if its files were touched, or only the link to them was deleted', async () => {
     const target = await place()
     const location = `${target}-link`
     await mkdir(target, { recursive: true })
@@ -242,7 +242,7 @@ describe('[FAULT-2] a directory that is deleted while it is open', () => {
   })
 })
 
-describe('[REGION-1] the directory of a region', () => {
+describe('the directory of a region', () => {
   it('a region cannot open the directory of another region, whether or not that one is running', async () => {
     const location = await place()
     const region = await enter(location)
@@ -261,7 +261,7 @@ describe('[REGION-1] the directory of a region', () => {
 const small = mountSmall(100 * 2 ** 20)
 if (small === undefined) console.warn('skipped: full and read-only disks; this process may not mount a file system')
 
-describe.skipIf(small === undefined)('[FAULT-4] a full or read-only disk', () => {
+describe.skipIf(small === undefined)('a full or read-only disk', () => {
   it('on a full disk, every process fails writes but keeps reading, and writes again once there is space', async () => {
     const location = join(small!.directory, 'full')
     const [first, second] = [await enter(location), await enter(location)]
@@ -279,7 +279,7 @@ describe.skipIf(small === undefined)('[FAULT-4] a full or read-only disk', () =>
     expect((await first.get(id))?.data.n).toBe(2)
   })
 
-  it('[LOCK-2] a shard can be opened later if a full disk prevented recording its owner', async () => {
+  it('a shard can be opened later if a full disk prevented recording its owner', async () => {
     const location = join(small!.directory, 'takeover')
     const filling: StorageEngine = {
       open: (...place) => levelEngine.open(...place).finally(() => small!.fill(0)),
@@ -289,7 +289,7 @@ describe.skipIf(small === undefined)('[FAULT-4] a full or read-only disk', () =>
     expect(await (await enter(location)).count()).toBe(0)
   })
 
-  it('[LOCK-2] a directory can be locked later if a full disk prevented locking it', async () => {
+  it('a directory can be locked later if a full disk prevented locking it', async () => {
     const location = join(small!.directory, 'lock')
     await mkdir(location)
     small!.fill(0)

@@ -19,10 +19,10 @@ const expectOpensOnlyIfExisting = async (location: string, cause: string) => {
   await openAndClose(location)
 }
 
-it("[OPEN-5] a directory in a build's output opens only if it exists", async () =>
+it("a directory in a build's output opens only if it exists", async () =>
   expectOpensOnlyIfExisting(join(await temporary(), '.next/standalone/data'), 'the next build deletes'))
 
-it('[SAFE-3] in production, a directory at a relative path opens if it exists, but is never created', async () => {
+it('in production, a directory at a relative path opens if it exists, but is never created', async () => {
   const parent = await temporary()
   await openAndClose(relative('.', join(parent, 'development')))
   vi.stubEnv('NODE_ENV', 'production')

@@ -46,7 +46,7 @@ const place = async () => {
   return { location, enter }
 }
 
-describe('[REGION-3] a new region', () => {
+describe('a new region', () => {
   it('a new region logs once that it starts empty, however many shards, processes and restarts it has', async () => {
     const { location, enter } = await place()
     const workers = await Promise.all([enter({ shards: 2 }), enter({ shards: 2 })])

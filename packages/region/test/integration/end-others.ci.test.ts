@@ -28,7 +28,7 @@ const openPair = async (level: 'local' | 'all') => {
   return { eu, us, proxy, [Symbol.asyncDispose]: () => opened.close() }
 }
 
-it('[QUO-12] at local, endOthers fetches a new session from another region, and delays no other call', async () => {
+it('at local, endOthers fetches a new session from another region, and delays no other call', async () => {
   await using pair = await openPair('local')
   const { eu, us, proxy } = pair
   proxy.stall()
@@ -59,7 +59,7 @@ it('[QUO-10] at a quorum, endOthers refuses an id that another region has just e
   await expect(ending).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })
 })
 
-it('[QUO-11] at a quorum, endOthers does not delay other calls for the whole of a long consistency.timeout', async () => {
+it('at a quorum, endOthers does not delay other calls for the whole of a long consistency.timeout', async () => {
   await using pair = await openPair('all')
   const { eu, us, proxy } = pair
   const { id } = await eu.create({}, { subject: 'ada' })
@@ -70,7 +70,7 @@ it('[QUO-11] at a quorum, endOthers does not delay other calls for the whole of 
   expect(receipt.ended).toBe(0)
 })
 
-it('[QUO-11] the quorum reads of many endOthers overlap, so their waits do not add up for other calls', async () => {
+it('the quorum reads of many endOthers overlap, so their waits do not add up for other calls', async () => {
   await using pair = await openPair('all')
   const { us, proxy } = pair
   const sessions = await Promise.all(Array.from({ length: 15 }, (_, user) => us.create({}, { subject: `${user}` })))

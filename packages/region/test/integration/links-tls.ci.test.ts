@@ -22,7 +22,7 @@ const tls = (name: string, more: Partial<RegionOptions['tls']> = {}): Partial<Re
 })
 const BOUND = { bindRegion: '{region}.sessions.test' }
 
-it('[TLS-4] a certificate that is bound to a region is accepted for all its shards', async () => {
+it('a certificate that is bound to a region is accepted for all its shards', async () => {
   const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS }, 'wss:')
   for (const region of [eu, eu, us, us]) await region.join(tls(region.name, BOUND))
   for (const region of [eu, us]) await linked(region, SHARDS)
@@ -32,14 +32,14 @@ it('[TLS-4] a certificate that is bound to a region is accepted for all its shar
     expect((await until(() => process.get(id), 'the session')).data).toEqual({ from: 'us' })
 })
 
-it('[TLS-4] every process refuses to add a peer whose name cannot match a certificate', async () => {
+it('every process refuses to add a peer whose name cannot match a certificate', async () => {
   const { eu } = await regionsOf(opened, ['eu'], { shards: 1 }, 'wss:')
   for (const _ of [1, 2]) await eu.join(tls('eu', BOUND))
   for (const process of eu.processes)
     expect(() => process.addPeer('EU', 'wss://127.0.0.1:1')).toThrow(/^INVALID_OPTION: peers.EU: tls.bindRegion/)
 })
 
-it('[TLS-4] a certificate of another region is refused for each shard, whichever process is dialed', async () => {
+it('a certificate of another region is refused for each shard, whichever process is dialed', async () => {
   const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS }, 'wss:')
   for (const _ of [1, 2]) await eu.join({ ...tls('eu', BOUND), peers: { us: null } })
   await until(() => eu.processes.every((process) => runs(process).length === 1), 'a shard in each process')

@@ -153,7 +153,7 @@ describe('processes that listen on the same port', () => {
     expect((await until(() => at.get(id), 'the session')).data).toEqual({ from: 'eu' })
   })
 
-  it('[RANK-7] a process on standby leaves the port to the one that runs the shards, if that wants it', async () => {
+  it('a process on standby leaves the port to the one that runs the shards, if that wants it', async () => {
     const { eu } = await regionsOf(opened, ['eu', 'us'], { shards: 1 })
     const port = await freePort()
     const options = { listen: { port }, peers: { us: null } }
@@ -193,7 +193,7 @@ it.each([
   [426, /answers, but not with a WebSocket.*Upgrade/],
   [403, /answers, but not with a WebSocket.*must allow this region's address/],
   [502, /link is down|no link to/],
-])('[HEALTH-6] an empty region says why a proxy gives it no link: status %i', async (status, health) => {
+])('an empty region says why a proxy gives it no link: status %i', async (status, health) => {
   await using proxy = createHttpServer((_request, response) => response.writeHead(status).end()).listen(0, '127.0.0.1')
   await once(proxy, 'listening')
   const peers = { us: `ws://127.0.0.1:${(proxy.address() as AddressInfo).port}` }
@@ -205,7 +205,7 @@ it.each([
   await until(() => health.test(JSON.stringify(eu.health())), `${health}`)
 })
 
-it('[CATCH-23] a region whose initial sync was interrupted stays unhealthy after a restart without its peer', async () => {
+it('a region whose initial sync was interrupted stays unhealthy after a restart without its peer', async () => {
   const links = { heartbeat: 100, timeout: 1_000 }
   const options = { region: 'us', location: await temporary(), secret: SECRET, listen: { port: 0 }, links }
   const first = await openRegion({ ...options, peers: { eu: null } })

@@ -41,7 +41,7 @@ const DIALERS = {
   Ignite: open(igniteEngine(limits), `ignite://${address}`),
 }
 
-it.each(Object.entries(DIALERS))('[DNS-1] all connections to %s share one lookup of its name', async (_, dial) => {
+it.each(Object.entries(DIALERS))('all connections to %s share one lookup of its name', async (_, dial) => {
   await using lookups = holdLookups()
   await Promise.all([dial(), dial(), dial()].map((attempt) => expect(attempt).rejects.toThrow()))
   await until(() => lookups.names().length, 'a lookup')

@@ -43,7 +43,7 @@ const expectStaying = async (regions: readonly Region[], counts: readonly number
   expect(regions.map(({ replicas }) => replicas.size)).toEqual(counts)
 }
 
-describe('[GUEST-1] a CLI command that joins a region', () => {
+describe('a CLI command that joins a region', () => {
   it("a command runs no shard while an app is running, and its calls use the app's settings", async () => {
     const { enter, visit } = await directory()
     const sink = memorySink()
@@ -68,8 +68,8 @@ describe('[GUEST-1] a CLI command that joins a region', () => {
   })
 })
 
-describe('[GUEST-1] a process whose settings differ from those of its region', () => {
-  it('[GUEST-5] a process with different settings reports them, and runs no shard until the others have left', async () => {
+describe('a process whose settings differ from those of its region', () => {
+  it('a process with different settings reports them, and runs no shard until the others have left', async () => {
     const { enter } = await directory()
     const app = await enter(APP)
     let aheadMs = 0
@@ -95,7 +95,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     expect((await old.create({})).livesForMs).toBeLessThanOrEqual(2 * HOUR_MS)
   })
 
-  it('[GUEST-10] an idle timeout travels with the call, and does not decide where shards run', async () => {
+  it('an idle timeout travels with the call, and does not decide where shards run', async () => {
     const { enter } = await directory()
     const [long, usual] = [await enter(APP), await enter({ ...APP, session: { idleTimeout: '30m' } })]
     await untilRunning([long, usual], [2, 2])
@@ -114,7 +114,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     expect(await hoursAt(await enter({ ...APP, session: {}, processes: { runsShards: false } }))).toEqual([24])
   })
 
-  it("[GUEST-10] a job without an idle timeout takes the app's, for as long as the app runs", async () => {
+  it("a job without an idle timeout takes the app's, for as long as the app runs", async () => {
     const { enter } = await directory()
     const app = await enter(APP)
     const job = await enter({ ...APP, session: {} })
@@ -133,7 +133,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
   it.each([
     ['vw', 'is refused', /pid 7.* runs Sojourn 0\.8 or earlier, and this one \d/],
     ['', 'joins', undefined],
-  ])('[WIRE-4] beside a process with the flags "%s", a new one %s', async (flags, _, refusal) => {
+  ])('beside a process with the flags "%s", a new one %s', async (flags, _, refusal) => {
     const { location, enter } = await directory()
     await (await enter(APP)).close()
     const other = createServer((connection) => connection.destroy()).listen(join(location, 'processes', 'ab.sock'))
@@ -159,15 +159,12 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     ['subjectKey', { subjectKey: 'another key of all subjects' }],
     ['subjectKey', { subjectKey: undefined, secret: 'a secret that is the key by default' }],
     ['encryption', { encryption: { active: 'a', keys: { a: new Uint8Array(32).fill(7) } } }],
-  ])(
-    "[GUEST-6] a process is refused, and causes no handover, if its %s differs from the region's",
-    async (option, other) => {
-      const { enter } = await directory()
-      const app = await enter(APP)
-      const before = [...app.replicas.values()]
-      await expect(enter({ ...APP, ...other })).rejects.toMatchObject({ code: 'INVALID_OPTION', option })
-      await app.refresh()
-      expect([...app.replicas.values()].filter((replica) => before.includes(replica))).toHaveLength(4)
-    },
-  )
+  ])("a process is refused, and causes no handover, if its %s differs from the region's", async (option, other) => {
+    const { enter } = await directory()
+    const app = await enter(APP)
+    const before = [...app.replicas.values()]
+    await expect(enter({ ...APP, ...other })).rejects.toMatchObject({ code: 'INVALID_OPTION', option })
+    await app.refresh()
+    expect([...app.replicas.values()].filter((replica) => before.includes(replica))).toHaveLength(4)
+  })
 })

@@ -63,14 +63,14 @@ describe.each(COUNTS)('[PROC-1] a region with %i shards', (shards) => {
   })
 })
 
-describe('[SUBJ-2] the limit of sessions per subject', () => {
+describe('the limit of sessions per subject', () => {
   const handlesOf = async (region: Region): Promise<string[]> => {
     const handles: string[] = []
     for await (const { handle } of region.sessionsOf('ada')) handles.push(handle)
     return handles
   }
 
-  it('[SUBJ-4] maxPerSubject holds across all shards when it ends the oldest logins', async () => {
+  it('maxPerSubject holds across all shards when it ends the oldest logins', async () => {
     const region = await newRegion(4, { maxPerSubject: 3 })()
     const made: string[] = []
     for (let n = 0; n < 9; n++) {

@@ -42,7 +42,7 @@ const DIALERS: Record<string, (address: string) => Promise<unknown>> = {
   ignite: (address) => open(igniteEngine(limits), `ignite://${address}`),
 }
 
-it.each(Object.entries(DIALERS))('[DNS-2] %s: a timeout names DNS, and the late answer is used', async (name, dial) => {
+it.each(Object.entries(DIALERS))('%s: a timeout names DNS, and the late answer is used', async (name, dial) => {
   await using lookups = holdLookups()
   let isReached = false
   await using server = createServer((socket) => {

@@ -66,7 +66,7 @@ const openBusyRegions = async (options: Options, scheme: string, write: 'local' 
   }
 }
 
-it('[TLS-7] regions switch from ws:// one by one, and each pair stays linked', async () => {
+it('regions switch from ws:// one by one, and each pair stays linked', async () => {
   const { regions, restart, allLinked, expectAllWrites } = await openBusyRegions({}, 'ws:', 'majority')
   const switched = new Set<ManyProcesses>()
   const optionsOf = (region: ManyProcesses): Options => {
@@ -89,7 +89,7 @@ it('[TLS-7] regions switch from ws:// one by one, and each pair stays linked', a
   expect(bytes.includes(MARKER)).toBe(false)
 })
 
-it('[TLS-7] regions switch from certificates: they serve apart meanwhile, and then have all writes', async () => {
+it('regions switch from certificates: they serve apart meanwhile, and then have all writes', async () => {
   const certificates = await CertificateDirectory.open()
   onTestFinished(() => certificates[Symbol.asyncDispose]())
   const tls = await certificates.issue('any')
@@ -103,7 +103,7 @@ it('[TLS-7] regions switch from certificates: they serve apart meanwhile, and th
   await expectAllWrites()
 })
 
-it("[TLS-7] the manual's rotation of the secret fails no write, and keeps each pair linked", async () => {
+it("the manual's rotation of the secret fails no write, and keeps each pair linked", async () => {
   const { regions, restart, allLinked, expectAllWrites } = await openBusyRegions(FROM_SECRET, 'wss:', 'majority')
   for (const secrets of [
     { secret: LONG_SECRET, acceptedSecret: OTHER_SECRET },

@@ -11,9 +11,7 @@ const COMMON = {
   session: { maxPerSubject: 1, atLimit: 'refuse' },
 } as const
 
-it('[QUO-15] a session makes room while its logout waits, and counts again if it survives', async ({
-  onTestFinished,
-}) => {
+it('a session makes room while its logout waits, and counts again if it survives', async ({ onTestFinished }) => {
   await using eu = await openRegion({
     ...COMMON,
     location: await temporary(),

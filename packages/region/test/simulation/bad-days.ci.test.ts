@@ -17,30 +17,27 @@ const replicasOf = (...processes: Running[]) => processes.flatMap(({ region }) =
 const expectSame = (now: readonly unknown[], before: readonly unknown[]) =>
   expect(now.map((replica) => before.indexOf(replica))).toEqual([...before.keys()])
 
-it.each([1_200, 2_000])(
-  '[LIVE-1] [LIVE-5] no call fails and no shard reopens if the database answers in %i ms',
-  async (ms) => {
-    const { world, first, addSecond, write, database } = await start({ processes: { timeout: '5s' } })
-    const second = await addSecond()
-    const replicas = replicasOf(first, second)
-    database.answerDelayMs = ms
-    const writes = []
-    for (let step = 0; step < 40; step++, await world.after(700)) {
-      writes.push(write([first, second][step % 2]!.region))
-      expect(first.region.health()).toEqual({ isHealthy: true })
-    }
-    expect((await Promise.all(writes)).flat()).toEqual([])
-    expectSame(replicasOf(first, second), replicas)
-    expect(first.region.answersWithinMs).toBeGreaterThan(5_000 + ms)
-    // A takeover is fast again once the last delay is forgotten, and the last long lease has run out: 15 s each.
-    database.answerDelayMs = 0
-    await world.after(33_000)
-    world.kill(second.host)
-    await world.until(() => first.region.replicas.size === SHARDS, 5_000)
-  },
-)
+it.each([1_200, 2_000])('[LIVE-1] no call fails and no shard reopens if the database answers in %i ms', async (ms) => {
+  const { world, first, addSecond, write, database } = await start({ processes: { timeout: '5s' } })
+  const second = await addSecond()
+  const replicas = replicasOf(first, second)
+  database.answerDelayMs = ms
+  const writes = []
+  for (let step = 0; step < 40; step++, await world.after(700)) {
+    writes.push(write([first, second][step % 2]!.region))
+    expect(first.region.health()).toEqual({ isHealthy: true })
+  }
+  expect((await Promise.all(writes)).flat()).toEqual([])
+  expectSame(replicasOf(first, second), replicas)
+  expect(first.region.answersWithinMs).toBeGreaterThan(5_000 + ms)
+  // A takeover is fast again once the last delay is forgotten, and the last long lease has run out: 15 s each.
+  database.answerDelayMs = 0
+  await world.after(33_000)
+  world.kill(second.host)
+  await world.until(() => first.region.replicas.size === SHARDS, 5_000)
+})
 
-it('[LIVE-1] [LIVE-5] processes that stall in turns for almost a lease fail no call', async () => {
+it('[LIVE-1] processes that stall in turns for almost a lease fail no call', async () => {
   const { world, first, addSecond, write } = await start()
   const processes = [first, await addSecond()]
   const writes = []
@@ -55,7 +52,7 @@ it('[LIVE-1] [LIVE-5] processes that stall in turns for almost a lease fail no c
   expect((await Promise.all(writes)).flat()).toEqual([])
 })
 
-it('[LIVE-1] [LIVE-6] after an outage of the database, each process goes on with its shards', async () => {
+it('[LIVE-1] after an outage of the database, each process goes on with its shards', async () => {
   const { world, first, addSecond, write, setWire } = await start()
   const second = await addSecond()
   await world.after(5_000)
@@ -70,7 +67,7 @@ it('[LIVE-1] [LIVE-6] after an outage of the database, each process goes on with
   expectSame(replicasOf(first, second), replicas)
 })
 
-it('[LIVE-7] a process that wakes alone takes all shards at once', async () => {
+it('a process that wakes alone takes all shards at once', async () => {
   const { world, first, addSecond, write } = await start()
   const second = await addSecond()
   await world.after(5_000)
@@ -99,7 +96,7 @@ it('[LIVE-3] calls that are under way at an outage fail in time, and name the da
 it.each([
   ['the owner', 'eu-1'],
   ['a new process', 'eu-2'],
-])('[LIVE-2] an expired certificate of %s is reported with the error of the dial', async (_, name) => {
+])('an expired certificate of %s is reported with the error of the dial', async (_, name) => {
   const { world, open, write } = await start()
   const dial = world.network.dial.bind(world.network)
   vi.spyOn(world.network, 'dial').mockImplementation((from, url, handler, ...rest) =>
@@ -114,7 +111,7 @@ it.each([
   if (name === 'eu-1') expect((await write(region))[0]).toMatchObject({ message: text })
 })
 
-it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and takes over in the end', async () => {
+it('a new process that cannot be reached gets no shard, says why, and takes over in the end', async () => {
   const { world, open, first, write, setWire } = await start()
   setWire('block', 'eu-1', 'eu-2')
   const newcomer = await open('eu-2')
@@ -131,7 +128,7 @@ it('[LIVE-2] a new process that cannot be reached gets no shard, says why, and t
   expect(await write(newcomer.region)).toEqual([])
 })
 
-it('[LIVE-2] a new process that cannot be reached leaves a free shard to one that can', async () => {
+it('a new process that cannot be reached leaves a free shard to one that can', async () => {
   const { world, open, first, setWire } = await start({ shards: 1 })
   const standby = await open('eu-2')
   await world.after(10_000)
@@ -145,7 +142,7 @@ it('[LIVE-2] a new process that cannot be reached leaves a free shard to one tha
   ])
 })
 
-it('[LIVE-2] a start does not wait a long lease for an owner that has died', async () => {
+it('a start does not wait a long lease for an owner that has died', async () => {
   const { world, open, first } = await start({ processes: { lease: '1m' } })
   world.kill(first.host)
   const from = world.time.now
@@ -154,7 +151,7 @@ it('[LIVE-2] a start does not wait a long lease for an owner that has died', asy
   expect(next.region.health().isHealthy).toBe(false)
 })
 
-it('[LIVE-9] of two owners that lose contact, one serves all sessions, until they meet again', async () => {
+it('of two owners that lose contact, one serves all sessions, until they meet again', async () => {
   const { world, first, addSecond, write, setWire } = await start()
   const processes = [first, await addSecond()]
   for (const { region } of processes) await write(region)
@@ -167,29 +164,26 @@ it('[LIVE-9] of two owners that lose contact, one serves all sessions, until the
   await world.until(() => processes.every(({ region }) => region.replicas.size === 2 && region.health().isHealthy))
 })
 
-it.each([0, 1, 2])(
-  '[LIVE-9] owner %i of three, which nobody can call, yields, and the others stay healthy',
-  async (at) => {
-    const { world, open, first, addSecond, write } = await start()
-    const processes = [first, await addSecond(), await open('eu-3')]
-    await world.until(() => processes.every(({ region }) => region.replicas.size > 0))
-    const [hidden, others] = [processes[at]!, processes.toSpliced(at, 1)]
-    const dial = world.network.dial.bind(world.network)
-    const firewall = vi.spyOn(world.network, 'dial').mockImplementation((from, url, ...rest) => {
-      const isRefused = new URL(url).hostname === hidden.name
-      return dial(from, isRefused ? `ws://${hidden.name}:1` : url, ...rest)
-    })
-    for (const { name } of others) world.network.reset(name, hidden.name)
-    for (let second = 0; second < 40; second++, await world.after(1_000))
-      for (const { region } of others) expect(region.health()).toEqual({ isHealthy: true })
-    expect(hidden.region.health()).toMatchObject({ reason: expect.stringContaining('cannot reach this one') })
-    for (const { region } of others) expect(await write(region)).toEqual([])
-    firewall.mockRestore()
-    await world.until(() => hidden.region.replicas.size > 0 && hidden.region.health().isHealthy)
-  },
-)
+it.each([0, 1, 2])('owner %i of three, which nobody can call, yields, and the others stay healthy', async (at) => {
+  const { world, open, first, addSecond, write } = await start()
+  const processes = [first, await addSecond(), await open('eu-3')]
+  await world.until(() => processes.every(({ region }) => region.replicas.size > 0))
+  const [hidden, others] = [processes[at]!, processes.toSpliced(at, 1)]
+  const dial = world.network.dial.bind(world.network)
+  const firewall = vi.spyOn(world.network, 'dial').mockImplementation((from, url, ...rest) => {
+    const isRefused = new URL(url).hostname === hidden.name
+    return dial(from, isRefused ? `ws://${hidden.name}:1` : url, ...rest)
+  })
+  for (const { name } of others) world.network.reset(name, hidden.name)
+  for (let second = 0; second < 40; second++, await world.after(1_000))
+    for (const { region } of others) expect(region.health()).toEqual({ isHealthy: true })
+  expect(hidden.region.health()).toMatchObject({ reason: expect.stringContaining('cannot reach this one') })
+  for (const { region } of others) expect(await write(region)).toEqual([])
+  firewall.mockRestore()
+  await world.until(() => hidden.region.replicas.size > 0 && hidden.region.health().isHealthy)
+})
 
-it('[LIVE-9] of three owners of which two lose contact, one of the two yields', async () => {
+it('of three owners of which two lose contact, one of the two yields', async () => {
   const { world, open, first, addSecond, write, setWire } = await start()
   const processes = [first, await addSecond(), await open('eu-3')]
   await world.until(() => processes.every(({ region }) => region.replicas.size > 0))
@@ -200,7 +194,7 @@ it('[LIVE-9] of three owners of which two lose contact, one of the two yields', 
   for (const { region } of healthy) expect(await write(region)).toEqual([])
 })
 
-it('[LIVE-2] a script that exits after a few seconds has taken no shard', async () => {
+it('a script that exits after a few seconds has taken no shard', async () => {
   const { world, open, first, write } = await start()
   const script = await open('eu-2')
   expect(await write(script.region)).toEqual([])
@@ -208,7 +202,7 @@ it('[LIVE-2] a script that exits after a few seconds has taken no shard', async 
   expect(first.region.replicas.size).toBe(SHARDS)
 })
 
-it('[LIVE-2] a process that has just started takes the shards of one that closes at once', async () => {
+it('a process that has just started takes the shards of one that closes at once', async () => {
   const { world, open, first, write } = await start()
   const next = await open('eu-2')
   await world.stop(first)
@@ -217,7 +211,7 @@ it('[LIVE-2] a process that has just started takes the shards of one that closes
   expect(world.time.now - from).toBeLessThan(1_000)
 })
 
-it('[LIVE-8] a process whose database is replaced by a clone never calls the processes of the original', async () => {
+it('a process whose database is replaced by a clone never calls the processes of the original', async () => {
   const { world, open, first, ids, database } = await start()
   const staging = await open('eu-2', { location: 'db-staging' })
   ;(world.places.get('db-staging') as SimulatedDatabase).replace(database)
@@ -226,7 +220,7 @@ it('[LIVE-8] a process whose database is replaced by a clone never calls the pro
   expect(await first.region.count()).toBe(ids.length)
 })
 
-it('[PROC-26] a process whose key service hangs does not join, and one that has its key needs the service no more', async () => {
+it('a process whose key service hangs does not join, and one that has its key needs the service no more', async () => {
   const key = vi.fn(async () => KEY)
   const { world, open, first, addSecond, write } = await start({ encryption: { active: 'one', key } })
   const hang = () => new Promise<never>(() => {})
@@ -238,7 +232,7 @@ it('[PROC-26] a process whose key service hangs does not join, and one that has 
   expect(await write(first.region)).toEqual([])
 })
 
-it('[PROC-7] a refused rekey leaves the keys with which later shards open', async () => {
+it('a refused rekey leaves the keys with which later shards open', async () => {
   const key = async (id: string) => (id === 'one' ? KEY : Promise.reject(new Error('no such key')))
   const { world, first, addSecond, write } = await start({ encryption: { active: 'one', key } })
   const second = await addSecond()
@@ -247,7 +241,7 @@ it('[PROC-7] a refused rekey leaves the keys with which later shards open', asyn
   expect(await write(first.region)).toEqual([])
 })
 
-it('[STORE-13] an idle process sends its database about one statement a second', async () => {
+it('an idle process sends its database about one statement a second', async () => {
   const { world } = await start({ shards: 16 })
   // Background work of the shards begins a minute after their start.
   await world.after(55_000)

@@ -43,14 +43,14 @@ const start = async (address: string | null, usOptions: Options = {}) => {
   return { world, eu, us, openEu, openUs, delivered }
 }
 
-describe('[REGION-4] a store that has run beside the real one', () => {
+describe('a store that has run beside the real one', () => {
   it.each([
     [EU, 'db-dump', 4_000],
     [EU, 'db-empty', 4_000],
     [null, 'db-dump', 75_000],
     [null, 'db-empty', 75_000],
     [DEAD, 'db-dump', 75_000],
-  ])('[REGION-7] stays refused after all have restarted (address %s, %s)', async (address, location, overlapMs) => {
+  ])('stays refused after all have restarted (address %s, %s)', async (address, location, overlapMs) => {
     const { world, eu, us, openEu, openUs, delivered } = await start(address)
     const others = [await openEu('eu-2', 'db-eu'), await openUs('us-2')]
     await world.after(10_000)
@@ -70,7 +70,7 @@ describe('[REGION-4] a store that has run beside the real one', () => {
     expect([...refusalsOf(nextEu), ...takenAt(nextUs)]).toEqual([])
   })
 
-  it('[REGION-7] stays refused after the peer has replaced its key and moved, and after 40 restarts of its own', async () => {
+  it('stays refused after the peer has replaced its key and moved, and after 40 restarts of its own', async () => {
     const keys = { old: Buffer.alloc(32, 1), next: Buffer.alloc(32, 2) }
     const { world, eu, us, openEu, delivered } = await start(EU, { encryption: { keys, active: 'old' } })
     let staging = await openEu('staging-1', 'db-dump')
@@ -87,7 +87,7 @@ describe('[REGION-4] a store that has run beside the real one', () => {
     expect(await delivered(staging, moved)).toBe(0)
   })
 
-  it('[REGION-7] is accepted for good once it answers at the address, and the linked one has closed', async () => {
+  it('is accepted for good once it answers at the address, and the linked one has closed', async () => {
     const { world, eu, us, openEu, delivered } = await start(EU)
     const takeover = await openEu('staging-1', 'db-dump')
     expect(await delivered(takeover, us)).toBe(0)
@@ -100,7 +100,7 @@ describe('[REGION-4] a store that has run beside the real one', () => {
     expect(await delivered(await world.restart(takeover, takeover.options), us)).toBe(1)
   })
 
-  it('[REGION-7] is accepted once the operator has removed the region and added it again', async () => {
+  it('is accepted once the operator has removed the region and added it again', async () => {
     const { world, eu, us, openEu, delivered } = await start(null)
     const takeover = await openEu('staging-1', 'db-dump')
     await world.after(80_000)
@@ -113,7 +113,7 @@ describe('[REGION-4] a store that has run beside the real one', () => {
   })
 })
 
-describe('[REGION-2] two stores with one name', () => {
+describe('two stores with one name', () => {
   it('the one at the address takes the link from a dump that linked first, and sees no refusal', async () => {
     const { world, eu, us, openEu, delivered } = await start(EU)
     await world.stop(eu)
@@ -164,7 +164,7 @@ describe('[REGION-2] two stores with one name', () => {
   )
 })
 
-describe('[REGION-5] an empty store that does not answer at the address', () => {
+describe('an empty store that does not answer at the address', () => {
   it('links if the old machine has stopped, and loses the link if that one returns', async () => {
     const { world, eu, us, openEu, delivered } = await start(EU)
     await world.stop(eu)
@@ -199,7 +199,7 @@ describe('[REGION-5] an empty store that does not answer at the address', () => 
   })
 })
 
-describe('[REGION-6] a real region is not refused', () => {
+describe('a real region is not refused', () => {
   it.each([EU, null, DEAD])('in deploys, crashes, a restore, a move and a split (address %s)', async (address) => {
     const { world, openEu, delivered, ...regions } = await start(address)
     let { eu, us } = regions

@@ -22,7 +22,7 @@ const countWithoutOldKey = async (world: MovingWorld, location: string) => {
   return region.count()
 }
 
-describe('[PROC-7] [PROC-25] rekey', () => {
+describe('rekey', () => {
   it.each([0, 4, 8, 12, 16, 20, 24, 28, 32])(
     'rekey covers all shards if it is called at step %i of a split',
     async (at) => {
@@ -93,7 +93,7 @@ describe('[PROC-7] [PROC-25] rekey', () => {
   })
 })
 
-describe('[PROC-7] a process without shards', () => {
+describe('a process without shards', () => {
   it('a process without shards validates peers and keys, and applies its peers when it takes a shard over', async () => {
     const world = start('checks')
     const options = { location: 'dir', secret, peers: { us: null }, consistency: { write: 2 } }

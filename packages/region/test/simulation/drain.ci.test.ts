@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { SHARDS, startSharedRegion } from '#support/simulation/shared-region.js'
 
-describe.each(['directory', 'db'])('[PROC-22] a process that drains, in a %s', (location) => {
+describe.each(['directory', 'db'])('a process that drains, in a %s', (location) => {
   it('is unhealthy, gives its shards away for good, and serves on, so that its kill delays nobody', async () => {
     const { world, first, addSecond, write } = await startSharedRegion({ location })
     const second = await addSecond()
@@ -52,7 +52,7 @@ describe.each(['directory', 'db'])('[PROC-22] a process that drains, in a %s', (
   })
 })
 
-it('[PROC-22] a process that drains gives no shard to one that is blocked', async () => {
+it('a process that drains gives no shard to one that is blocked', async () => {
   const { world, open, first, write } = await startSharedRegion({ location: 'directory', shards: 1 })
   const blocked = await open('eu-2')
   blocked.host.pause()

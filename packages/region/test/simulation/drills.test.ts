@@ -33,7 +33,7 @@ const fill = (region: Region) =>
   )
 const unmet = (names: string) => ({ code: 'QUORUM_UNMET', message: expect.stringContaining(`: ${names} did not`) })
 
-describe('[DRILL-1] [DRILL-2] partitions and replication', () => {
+describe('partitions and replication', () => {
   it.each(['dir', 'db'])('regions of two processes diverge in a partition, and agree after it (%s)', async (kind) => {
     const { world, openPair } = start()
     const [[{ region: eu }], [{ region: us }, { region: us2 }]] = await Promise.all([
@@ -144,12 +144,12 @@ describe('[DRILL-1] [DRILL-2] partitions and replication', () => {
   })
 })
 
-it('[DRILL-3] a test library prints a region without calling its `inspect`', async () => {
+it('a test library prints a region without calling its `inspect`', async () => {
   const { region } = await start(['eu']).open('eu-1')
   expect(chai.util.inspect(region)).toBe("Region { region: 'eu' }")
 })
 
-it('[DRILL-3] every process reads the session that an event or a list names', async () => {
+it('every process reads the session that an event or a list names', async () => {
   const { world, openPair } = start(['eu'])
   const processes = (await openPair('eu')).map(({ region }) => region)
   const eu = processes[0]!
@@ -170,7 +170,7 @@ it('[DRILL-3] every process reads the session that an event or a list names', as
   for (const process of processes) expect(await process.inspect(session.handle)).toBeUndefined()
 })
 
-it('[DRILL-4] the totals cover all shards, and are missing while another process runs one', async () => {
+it('the totals cover all shards, and are missing while another process runs one', async () => {
   const { world, open } = start(['eu'])
   const { region, options } = await open('eu-1', {
     session: { idleTimeout: '2s', maxLifetime: '3s' },

@@ -15,7 +15,7 @@ const openPair = async (limits = {}) => {
   return { world, owner, caller }
 }
 
-it('[PROC-21] a write does not wait for a blocked process that has read the session', async () => {
+it('a write does not wait for a blocked process that has read the session', async () => {
   const { world, owner, caller } = await openPair()
   const { id } = await owner.region.create({ n: 0 })
   await caller.region.get(id)
@@ -30,7 +30,7 @@ it('[PROC-21] a write does not wait for a blocked process that has read the sess
   expect((await reading)?.data).toEqual({ n: 1 })
 })
 
-describe('[FLEET-5] the cached rows of a database', () => {
+describe('the cached rows of a database', () => {
   const SESSIONS = 50
   const token = 'x'.repeat(4_400)
   const readAfterCheckpoints = async (maxRowCacheBytes?: number) => {
@@ -63,32 +63,29 @@ it.each([
   ['handlers of 20 ms', [20, 13], 0, 0.006],
   ['handlers of 170 ms', [170, 113], 1, 0.051],
   ['a rare stall', [1_500, 40_000], 0, 0.025],
-])(
-  '[FLEET-6] an owner with %s measures how long calls wait, and warns if it is busy',
-  async (_, times, count, mean) => {
-    const [handlerMs, gapMs] = times as [number, number]
-    const { world, owner, caller } = await openPair()
-    const metric = AppProcess.of(owner.region).meter.instruments.all.find(({ name }) => name.includes('owner_delay'))!
-    const { id } = await caller.region.create({})
-    const endsAt = world.time.now + 70_000
-    const render = async () => {
-      for (; world.time.now < endsAt; await world.after(gapMs)) {
-        owner.host.pause()
-        await world.after(handlerMs)
-        owner.host.resume()
-      }
+])('an owner with %s measures how long calls wait, and warns if it is busy', async (_, times, count, mean) => {
+  const [handlerMs, gapMs] = times as [number, number]
+  const { world, owner, caller } = await openPair()
+  const metric = AppProcess.of(owner.region).meter.instruments.all.find(({ name }) => name.includes('owner_delay'))!
+  const { id } = await caller.region.create({})
+  const endsAt = world.time.now + 70_000
+  const render = async () => {
+    for (; world.time.now < endsAt; await world.after(gapMs)) {
+      owner.host.pause()
+      await world.after(handlerMs)
+      owner.host.resume()
     }
-    const read = async () => {
-      for (; world.time.now < endsAt; await world.after(300)) await caller.region.get(id)
-    }
-    await Promise.all([render(), read()])
-    const [sum, samples] = (await metric.samples()).slice(-2).map(({ value }) => value)
-    expect(sum! / samples! / mean).toBeCloseTo(1, 0)
-    expect(owner.notices.filter((text) => text.includes('processes.runsShards to false'))).toHaveLength(count)
-  },
-)
+  }
+  const read = async () => {
+    for (; world.time.now < endsAt; await world.after(300)) await caller.region.get(id)
+  }
+  await Promise.all([render(), read()])
+  const [sum, samples] = (await metric.samples()).slice(-2).map(({ value }) => value)
+  expect(sum! / samples! / mean).toBeCloseTo(1, 0)
+  expect(owner.notices.filter((text) => text.includes('processes.runsShards to false'))).toHaveLength(count)
+})
 
-it('[FLEET-8] reads wait for a shard that opens slowly, without polling the database', async () => {
+it('reads wait for a shard that opens slowly, without polling the database', async () => {
   const { world, owner, caller } = await openPair()
   const { id } = await caller.region.create({ n: 1 })
   const { region: nextOwner } = await world.open('eu-3', owner.options)
@@ -105,7 +102,7 @@ it('[FLEET-8] reads wait for a shard that opens slowly, without polling the data
   for (const { mock } of renewals) expect(mock.calls.length).toBeLessThan(6)
 })
 
-it('[RANK-5] a process connects to the owners before its first call, and pings rarely while it is idle', async () => {
+it('a process connects to the owners before its first call, and pings rarely while it is idle', async () => {
   const { world, caller } = await openPair()
   await world.after(1_000)
   const send = vi.spyOn(Channel.prototype, 'send')

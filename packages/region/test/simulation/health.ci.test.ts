@@ -19,7 +19,7 @@ const HEALTHY = { isHealthy: true }
 const isHealthy = ({ region }: Running) => region.health().isHealthy
 const unhealthy = (reason: string) => ({ isHealthy: false, reason: expect.stringContaining(reason) })
 
-it('[HEALTH-1] a process is healthy from its opening until it closes, except while its database is away', async () => {
+it('a process is healthy from its opening until it closes, except while its database is away', async () => {
   const { world, open } = start()
   const [good, cut] = [await open('eu-1'), await open('eu-2')]
   expect([good.region.health(), cut.region.health()]).toEqual([HEALTHY, HEALTHY])
@@ -35,7 +35,7 @@ it('[HEALTH-1] a process is healthy from its opening until it closes, except whi
   await closing
 })
 
-it('[HEALTH-4] a process stays healthy while another one hands over, or is killed', async () => {
+it('a process stays healthy while another one hands over, or is killed', async () => {
   const { world, open } = start()
   const earlier = await open('eu-0')
   await earlier.region.create({})
@@ -55,7 +55,7 @@ it('[HEALTH-4] a process stays healthy while another one hands over, or is kille
 it.each([
   ['has another secret', ['sa'], `${SECRET}, mistyped`, 'LINK_SECRET'],
   ['does not know it', [], SECRET, 'LINK_REGION'],
-])('[HEALTH-6] a new region has not caught up while its peer %s, and says why', async (_, known, secret, code) => {
+])('a new region has not caught up while its peer %s, and says why', async (_, known, secret, code) => {
   const { world, open } = start()
   const alone = await open('eu-1')
   const { id } = await alone.region.create({})
@@ -74,7 +74,7 @@ it.each([
   expect((await added[0]!.region.get(id))?.id).toBe(id)
 })
 
-it('[HEALTH-6] another peer stands in for one that refuses, but only if it has sessions', async () => {
+it('another peer stands in for one that refuses, but only if it has sessions', async () => {
   const { world, open } = start()
   await open('eu-1')
   const [us, sa] = [await open('us-1', ['eu', 'sa']), await open('sa-1', ['eu', 'us'])]
@@ -98,7 +98,7 @@ it('[HEALTH-2] a region with sessions of its own adds a first peer that refuses 
   expect([await restarted.region.isCaughtUp(), restarted.faults]).toEqual([true, []])
 })
 
-it('[CATCH-13] an empty region keeps waiting through a deploy, even if its refusing peer has stopped', async () => {
+it('an empty region keeps waiting through a deploy, even if its refusing peer has stopped', async () => {
   const { world, open } = start()
   const eu = await open('eu-1')
   const first = await open('us-1', ['eu'])
@@ -110,7 +110,7 @@ it('[CATCH-13] an empty region keeps waiting through a deploy, even if its refus
   expect(second.region.health()).toEqual(unhealthy('"eu"'))
 })
 
-it('[CATCH-23] a new region is not filled by a restored one, until that has the logouts of all peers', async () => {
+it('a new region is not filled by a restored one, until that has the logouts of all peers', async () => {
   const { world, open } = start()
   const [eu, us] = [await open('eu-1', ['us', 'sa']), await open('us-1', ['eu'])]
   const { id } = await eu.region.create({})
@@ -177,7 +177,7 @@ it('[HEALTH-7] a long stop during the wait for a peer does not count as waiting'
   await world.until(() => isHealthy(returned), 12_000)
 })
 
-it('[HEALTH-1] a storage that refuses writes makes a process unhealthy only while it also refuses logouts', async () => {
+it('a storage that refuses writes makes a process unhealthy only while it also refuses logouts', async () => {
   const { world, open } = start()
   let refuses: 'nothing' | 'data' | 'everything' = 'nothing'
   const refusing = (storage: SharedStorage) => {

@@ -20,7 +20,7 @@ const start = async () => {
 
 const linksOf = ({ region }: Running) => region.status().shards[0]?.replica?.links
 
-it("[REPORT-4] an absent peer's acknowledgements count after a restart and a crash, but not for a new peer", async () => {
+it("an absent peer's acknowledgements count after a restart and a crash, but not for a new peer", async () => {
   const { world, eu, us } = await start()
   await world.stop(us)
   await eu.region.create({})
@@ -36,7 +36,7 @@ it("[REPORT-4] an absent peer's acknowledgements count after a restart and a cra
   expect(linksOf(third)).toMatchObject({ us: { unacked: 7 } })
 })
 
-it('[REPORT-2] a refused clone and the region that refuses it each warn once, and neither blames the network', async () => {
+it('a refused clone and the region that refuses it each warn once, and neither blames the network', async () => {
   const { world, eu, us } = await start()
   await world.stop(us)
   world.cloneDatabase('db-us', 'db-staging')

@@ -30,7 +30,7 @@ const noticesAbout = (words: string, { notices }: Running) => notices.filter((te
 it.each([
   ['does not know the secret', { secret: 'the secret of another cluster' }],
   ['differ in subjectKey', { subjectKey: 'another key for all subjects' }],
-])('[REPORT-2] an app warns once of a peer that refuses it, with the cause: %s', async (cause, options) => {
+])('an app warns once of a peer that refuses it, with the cause: %s', async (cause, options) => {
   const { world, open } = start()
   const eu = await open('eu', 'us')
   await open('us', 'eu', options)
@@ -38,7 +38,7 @@ it.each([
   expect(noticesAbout('the link to "us" is refused', eu)).toEqual([expect.stringContaining(cause)])
 })
 
-describe('[MEM-5] removing a region', () => {
+describe('removing a region', () => {
   const LOGOUTS = {
     end: ({ region }: Running, id: string) => region.end(id),
     endSubject: ({ region }: Running) => region.endSubject('ada'),

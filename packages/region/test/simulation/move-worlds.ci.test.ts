@@ -5,7 +5,7 @@ import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions move and split', () => {
   it.each(worldSeeds(10))(
-    '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] simulated worlds whose regions move break no rule, from seed $first on',
+    '[MOVE-3] simulated worlds whose regions move break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const result = await runPlan(PLANS.moves(seed))
@@ -17,7 +17,7 @@ describe('simulated worlds whose regions move and split', () => {
     },
   )
 
-  it('[SIM-11] the simulated moves cover every kind of move, rollbacks, and faults at the commit point', () => {
+  it('the simulated moves cover every kind of move, rollbacks, and faults at the commit point', () => {
     const FEATURES = [
       /"storage":"directory","later":\["database"/,
       /"storage":"database","later":\["directory"/,
@@ -32,7 +32,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-11] the simulated moves cover outdated clones, lagging standbys, and region-wide calls during the switch', () => {
+  it('the simulated moves cover outdated clones, lagging standbys, and region-wide calls during the switch', () => {
     const FEATURES = [
       ...['seeded', 'rehearsed', 'rival', 'failover'].map((kind) => new RegExp(`"mishap":\\{"kind":"${kind}"`)),
       ...['rekey', 'peer-change', 'listeners-throw'].map(

@@ -33,21 +33,18 @@ const replace = async (world: MovingWorld, old: Running, options: Options): Prom
 const reasonsAt = ({ region }: Running) => region.status().move?.reasons.join() ?? ''
 
 describe('a region that moves while it serves', () => {
-  it.each(NAMES)(
-    '[MOVE-1] [MOVE-2] [MOVE-4] a serving region completes each kind of move without a failed call: %s',
-    async (move) => {
-      const { load } = await moveWithFault(move, 'kill', undefined)
-      expect(load.failures).toEqual([])
-      expect(load.longestMs).toBeLessThan(1_000)
-    },
-  )
+  it.each(NAMES)('a serving region completes each kind of move without a failed call: %s', async (move) => {
+    const { load } = await moveWithFault(move, 'kill', undefined)
+    expect(load.failures).toEqual([])
+    expect(load.longestMs).toBeLessThan(1_000)
+  })
 
   // packages/region/test/simulation/move-steps.full.test.ts has every step.
   it.each(FAULTS)('[MOVE-3] a region runs in exactly one location after a fault during its move: %s', async (fault) => {
     for (let run = 0; run < runs(5); run++) await moveWithFault(NAMES[(run + fault.length) % 4]!, fault, 14 + run * 3)
   })
 
-  it('[MOVE-4] a split erases the old shards even if the storage was full right after the decision', async () => {
+  it('a split erases the old shards even if the storage was full right after the decision', async () => {
     const { world, load } = start('full')
     const a = await world.open('eu-1', { location: 'dir' })
     await load.fill(a.region, 5)
@@ -59,7 +56,7 @@ describe('a region that moves while it serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-1] a move waits for a process that still has the old options, and is cancelled if the options are reverted', async () => {
+  it('a move waits for a process that still has the old options, and is cancelled if the options are reverted', async () => {
     const { world, load } = start('back')
     const before = { location: 'dir' }
     const a = await world.open('eu-1', before)
@@ -77,7 +74,7 @@ describe('a region that moves while it serves', () => {
     await load.check(a.region)
   })
 
-  it('[MOVE-12] a region can move repeatedly, even with a stale movedFrom, and back to a location that was deleted', async () => {
+  it('a region can move repeatedly, even with a stale movedFrom, and back to a location that was deleted', async () => {
     const { world, load } = start('chain')
     let running = await world.open('eu-1', { location: 'dir' })
     await load.fill(running.region, 10)
@@ -106,7 +103,7 @@ describe('a region that moves while it serves', () => {
     await load.check(running.region)
   })
 
-  it('[MOVE-5] a move refuses wrong options, and waits for disk space', async () => {
+  it('a move refuses wrong options, and waits for disk space', async () => {
     const { world, load } = start('wrong')
     await world.stop(await world.open('us-1', { location: 'other' }))
     const a = await world.open('eu-1', { location: 'dir', shards: 2 })
@@ -135,7 +132,7 @@ describe('a region that moves while it serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-6] a move preserves logins, logouts, write positions, encryption, expiries and undelivered events', async () => {
+  it('a move preserves logins, logouts, write positions, encryption, expiries and undelivered events', async () => {
     const { world } = start('keeps')
     const sink = memorySink()
     const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
@@ -172,7 +169,7 @@ describe('a region that moves while it serves', () => {
     await expect(world.open('eu-2', { location: 'db', secret })).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
-  it('[MOVE-2] [NET-16] calls that are not awaited keep their order during a split, also those of a command', async () => {
+  it('[NET-16] calls that are not awaited keep their order during a split, also those of a command', async () => {
     const { world } = start('order')
     const a = await world.open('eu-1', { location: 'db', shards: 2 })
     const command = await world.open('eu-5', { location: 'db' }, true)
@@ -197,7 +194,7 @@ describe('a move with an unusual history', () => {
     keys: Object.fromEntries(ids.map((id) => [id, new Uint8Array(32).fill(id.length)])),
   })
 
-  it('[MOVE-6] [PROC-25] a move replaces the copy of a cancelled move whose encryption key has been removed', async () => {
+  it('a move replaces the copy of a cancelled move whose encryption key has been removed', async () => {
     const { world, load } = start('removed key')
     const moving = { location: 'db', movedFrom: 'dir', shards: 2 }
     const old = await world.open('eu-1', { location: 'dir', encryption: ringOf('former') })
@@ -217,7 +214,7 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-13] a process on a fresh clone of a database makes no call to the owners of the original', async () => {
+  it('a process on a fresh clone of a database makes no call to the owners of the original', async () => {
     const { world, load } = start('fresh copy')
     const real = await world.open('eu-1', { location: 'db', shards: 2 })
     await load.fill(real.region, 5)
@@ -227,7 +224,7 @@ describe('a move with an unusual history', () => {
     await load.check(real.region)
   })
 
-  it('[MOVE-12] a clone of the old location is not erased in its place, and the move is not done', async () => {
+  it('a clone of the old location is not erased in its place, and the move is not done', async () => {
     const { world, load } = start('later copy')
     const old = await world.open('eu-1', { location: 'db-old', shards: 1, erasureInterval: '30s' })
     await load.fill(old.region, 5)
@@ -241,7 +238,7 @@ describe('a move with an unusual history', () => {
     expect([world.recordsIn('db-old'), world.recordsIn('db-copy')]).toEqual([0, 5])
   })
 
-  it('[MOVE-13] a process ignores the news of a move that its own storage has not decided', async () => {
+  it('a process ignores the news of a move that its own storage has not decided', async () => {
     const { world, load } = start('news')
     const app = await world.open('eu-1', { location: 'db', shards: 1 })
     await load.fill(app.region, 5)
@@ -255,7 +252,7 @@ describe('a move with an unusual history', () => {
     await load.check((await world.restart(app, app.options)).region)
   })
 
-  it('[MOVE-10] a process accepts a movedFrom that does not answer only if the location was filled from it', async () => {
+  it('a process accepts a movedFrom that does not answer only if the location was filled from it', async () => {
     const { world, load } = start('silent')
     await world.stop(await world.open('eu-1', { location: 'db-real', shards: 1 }))
     const old = await world.open('eu-2', { location: 'db-rehearsal', shards: 1 })
@@ -271,7 +268,7 @@ describe('a move with an unusual history', () => {
   })
 
   it.each(['set again', 'released'])(
-    '[MOVE-12] a region reports a movedFrom that was removed before the old location is erased, until it is %s',
+    'a region reports a movedFrom that was removed before the old location is erased, until it is %s',
     async (remedy) => {
       const { world, load } = start(remedy)
       const old = await world.open('eu-1', { location: 'dir', erasureInterval: '30s' })
@@ -314,7 +311,7 @@ describe('a move to a database that may lose writes', () => {
     return { world, load, old, next: await world.open('eu-2', { ...moved, ...options }) }
   }
 
-  it('[MOVE-11] after a move to a database, the old location keeps its sessions until `erasureInterval` has passed', async () => {
+  it('after a move to a database, the old location keeps its sessions until `erasureInterval` has passed', async () => {
     const { world, old, next } = await waiting('kept', { erasureInterval: '30s' })
     await world.stop(old)
     await world.until(() => next.region.move?.keptUntil !== undefined)
@@ -328,7 +325,7 @@ describe('a move to a database that may lose writes', () => {
   })
 
   it.each(['the copy', 'the last attempt'])(
-    '[MOVE-3] [MOVE-11] [MOVE-15] a move can be undone, and its new database is refused, if that database reverts to before %s',
+    '[MOVE-3] a move can be undone, and its new database is refused, if that database reverts to before %s',
     async (moment) => {
       const { world, load, old, next } = await waiting(moment, { erasureInterval: '30s' })
       let goBack = await snapshot(world)
@@ -368,7 +365,7 @@ describe('a move to a database that may lose writes', () => {
     },
   )
 
-  it('[MOVE-3] [MOVE-4] [MOVE-15] a move stays undone if a write of its departure arrives late, and the region can move again', async () => {
+  it('[MOVE-3] a move stays undone if a write of its departure arrives late, and the region can move again', async () => {
     const { world, load, old, next } = await waiting('late departure', { erasureInterval: '30s' })
     await world.stop(old)
     await world.until(() => next.region.move?.keptUntil !== undefined)
@@ -390,7 +387,7 @@ describe('a move to a database that may lose writes', () => {
     expect((await metadata.departure())?.to).toBe(await last.region.storage.notes!.read('id'))
   })
 
-  it('[MOVE-4] a move reserves the new database again if it is emptied before the switch', async () => {
+  it('a move reserves the new database again if it is emptied before the switch', async () => {
     const { world, load } = start('emptied')
     const old = await world.open('eu-1', { location: 'dir' })
     await load.fill(old.region, 5)
@@ -408,7 +405,7 @@ describe('a move to a database that may lose writes', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-1] the status of a move shows the error of a failing step', async () => {
+  it('the status of a move shows the error of a failing step', async () => {
     const { world, load, old, next } = await waiting('stalled')
     const { metadata } = world.places.get('dir') as Directory
     await world.after(1_000)
@@ -450,7 +447,7 @@ describe('linked regions', () => {
     return { world, load, all, linked, check }
   }
 
-  it('[MOVE-7] linked regions split together, from 1 to 4 to 16 shards, without sending their sessions again', async () => {
+  it('linked regions split together, from 1 to 4 to 16 shards, without sending their sessions again', async () => {
     const { world, load, all, linked, check } = await link('linked', { read: 'majority', write: 'majority' })
     load.start(2, 100)
     for (const shards of [4, 16]) {
@@ -470,7 +467,7 @@ describe('linked regions', () => {
     expect(totals.filter(({ fullCatchUps }) => fullCatchUps > 0)).toEqual([])
   })
 
-  it('[MOVE-2] calls after a split do not wait for a region that is late, here or at the next owner of a shard', async () => {
+  it('calls after a split do not wait for a region that is late, here or at the next owner of a shard', async () => {
     const { world, load, all } = await link('late')
     for (const at of [0, 1]) all[at] = await replace(world, all[at]!, { shards: 2 })
     await world.open('eu-2', all[0]!.options)
@@ -486,7 +483,7 @@ describe('linked regions', () => {
     expect(load.failures).toEqual([])
   })
 
-  it('[MOVE-7] linked regions postpone a split while one is down, and one that crashes at the switch splits later', async () => {
+  it('linked regions postpone a split while one is down, and one that crashes at the switch splits later', async () => {
     const { world, load, all, check } = await link('crash')
     load.start(2, 100)
     const ap = { ...all[2]!.options, shards: 4 }

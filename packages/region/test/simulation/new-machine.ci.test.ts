@@ -53,7 +53,7 @@ it('[REGION-22] a second machine with its own directory fails its calls, until i
   expect(await liveAt(second)).toHaveLength(ids.length)
 })
 
-describe('[REGION-8] a new machine', () => {
+describe('a new machine', () => {
   it.each([
     ['after', 0, 1],
     ['before', 10_000, 2],
@@ -185,7 +185,7 @@ describe('[REGION-8] a new machine', () => {
 it.each([
   ['of its current run', false],
   ['that was made at its last restart', true],
-])('[REGION-8] a new machine with a copy %s waits for the old one, too', async (_, isCold) => {
+])('a new machine with a copy %s waits for the old one, too', async (_, isCold) => {
   const { world, us, ids, openEu, pointAt, liveAt, ...first } = await start(1, 'db-old')
   if (isCold) await world.stop(first.old)
   world.cloneDatabase('db-old', 'db-new')
@@ -204,7 +204,7 @@ it.each([
 it.each([
   ['has led to nobody for a moment', 20_000, 'old'],
   ['led to the new one, which had not started, at a handover', 0, 'new'],
-])('[REGION-8] the old machine keeps its link if its address %s', async (_, downMs, machine) => {
+])('the old machine keeps its link if its address %s', async (_, downMs, machine) => {
   const { world, old, openEu, pointAt } = await start()
   pointAt('new')
   await world.stop(old)
@@ -219,7 +219,7 @@ it.each([
   expect([isHealthy(restarted), next.region.health()]).toEqual([true, WAITING])
 })
 
-it('[REGION-2] the real region takes the link from an exact copy that has never answered at its address', async () => {
+it('the real region takes the link from an exact copy that has never answered at its address', async () => {
   const { world, old, us, openEu } = await start(1, 'db-old')
   await world.stop(old)
   world.cloneDatabase('db-old', 'db-staging')
@@ -231,7 +231,7 @@ it('[REGION-2] the real region takes the link from an exact copy that has never 
   expect(await us.region.get(id)).toBeDefined()
 })
 
-it('[REGION-2] the real region takes the link from a dump, also after losing its disk', async () => {
+it('the real region takes the link from a dump, also after losing its disk', async () => {
   const { world, old, us, openEu, liveAt, ids } = await start(1, 'db-old')
   world.cloneDatabase('db-old', 'db-staging')
   await world.stop(old)
@@ -247,29 +247,26 @@ it('[REGION-2] the real region takes the link from a dump, also after losing its
 it.each([
   ['is empty', 'empty'],
   ['has an older backup', 'db-backup'],
-])(
-  '[REGION-2] the real region takes the link from a dump if its address follows late, and it %s',
-  async (_, location) => {
-    const { world, old, us, openEu, pointAt } = await start(1, 'db-old')
-    for (const clone of ['db-backup', 'db-staging']) {
-      world.cloneDatabase('db-old', clone)
-      await old.region.create({}, { write: 'all' })
-    }
-    await world.stop(old)
-    await world.after(70_000)
-    const staging = await openEu('staging-1', 'db-staging')
-    await world.after(20_000)
-    const real = await openEu('new-1', location)
-    await world.after(90_000)
-    pointAt('new')
-    await world.until(() => isHealthy(real), 20_000)
-    const { id } = await us.region.create({}, { write: 'all' })
-    await world.after(3_000)
-    await expect(staging.region.get(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  },
-)
+])('the real region takes the link from a dump if its address follows late, and it %s', async (_, location) => {
+  const { world, old, us, openEu, pointAt } = await start(1, 'db-old')
+  for (const clone of ['db-backup', 'db-staging']) {
+    world.cloneDatabase('db-old', clone)
+    await old.region.create({}, { write: 'all' })
+  }
+  await world.stop(old)
+  await world.after(70_000)
+  const staging = await openEu('staging-1', 'db-staging')
+  await world.after(20_000)
+  const real = await openEu('new-1', location)
+  await world.after(90_000)
+  pointAt('new')
+  await world.until(() => isHealthy(real), 20_000)
+  const { id } = await us.region.create({}, { write: 'all' })
+  await world.after(3_000)
+  await expect(staging.region.get(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+})
 
-it('[REGION-8] a waiting machine outlasts a short silence of the old one, and replaces it after a long one', async () => {
+it('a waiting machine outlasts a short silence of the old one, and replaces it after a long one', async () => {
   const { world, old, openEu, pointAt } = await start()
   pointAt('new')
   const next = await openEu('new-1', 'new', { links: { maxReconnectDelay: 250 } })
@@ -286,7 +283,7 @@ it('[REGION-8] a waiting machine outlasts a short silence of the old one, and re
 it.each<[string, (old: Running) => void]>([
   ['has lost its power', ({ host }) => host.kill(false)],
   ['hangs', ({ host }) => host.pause()],
-])('[REGION-8] a new machine replaces one that %s without a refusal', async (_, fail) => {
+])('a new machine replaces one that %s without a refusal', async (_, fail) => {
   const { world, old, ids, openEu, pointAt, liveAt } = await start()
   await world.after(70_000)
   fail(old)
@@ -298,7 +295,7 @@ it.each<[string, (old: Running) => void]>([
   expect(next.region.replicas.get(0)!.status().totals.refused).toEqual({})
 })
 
-it('[REGION-2] a new machine keeps its link if the old one, which hung, wakes up within a minute', async () => {
+it('a new machine keeps its link if the old one, which hung, wakes up within a minute', async () => {
   const { world, old, openEu, pointAt } = await start()
   const next = await openEu('new-1', 'new')
   await world.after(7_000)

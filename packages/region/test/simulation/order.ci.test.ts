@@ -171,7 +171,7 @@ describe('[NET-16] a call to another process does not overtake an earlier one', 
   })
 })
 
-it("[SUBJ-2] with atLimit: 'refuse', only the first of two concurrent logins succeeds", async () => {
+it("with atLimit: 'refuse', only the first of two concurrent logins succeeds", async () => {
   const { region } = await open('refuse', 4, { maxPerSubject: 1, atLimit: 'refuse' }).open('only')
   const logins = await Promise.allSettled([0, 1].map(() => region.create({}, { subject: 'ada' })))
   expect(logins).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'SUBJECT_LIMIT' } }])

@@ -5,14 +5,14 @@ import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions have several processes', () => {
   it.each(worldSeeds(15))(
-    '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] simulated regions of several processes break no rule of the specification, from seed $first on',
+    '[PROC-1] [PROC-4] [KEEP-1] simulated regions of several processes break no rule of the specification, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(PLANS.processes(seed)))
     },
   )
 
   it.each(worldSeeds(10))(
-    '[PROC-3] [BACKUP-3] simulated processes either refuse to open a real directory or find all its sessions, from seed $first on',
+    '[BACKUP-3] simulated processes either refuse to open a real directory or find all its sessions, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const { violations, transcript } = await runDirectories(seed)
@@ -21,7 +21,7 @@ describe('simulated worlds whose regions have several processes', () => {
     },
   )
 
-  it('[SIM-9] the simulated worlds combine login limits, sinks, encryption, shards, non-owners and restores', () => {
+  it('the simulated worlds combine login limits, sinks, encryption, shards, non-owners and restores', () => {
     const FEATURES = [
       '"session.maxPerSubject"',
       '"refuse"',
@@ -44,7 +44,7 @@ describe('simulated worlds whose regions have several processes', () => {
     expect(two.transcript).toEqual(one.transcript)
   })
 
-  it('[SIM-9] the simulator reports a thrown error as a failure of its seed, with the transcript so far', async () => {
+  it('the simulator reports a thrown error as a failure of its seed, with the transcript so far', async () => {
     const call = { do: 'get', at: 1_000, n: 1, client: 'c0', region: 'nowhere', slot: 0 } as const
     const { violations, transcript, totals } = await runPlan({ ...processPlanOf(5), steps: [call] })
     expect(violations).toEqual([{ rule: 'crash', what: expect.stringContaining('TypeError') }])

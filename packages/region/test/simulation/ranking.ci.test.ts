@@ -27,7 +27,7 @@ const runJobs = async (world: MovingWorld, { host }: Running, jobMs: number, for
   }
 }
 
-describe('[RANK-2] a process that keeps stalling', () => {
+describe('a process that keeps stalling', () => {
   it.each([
     ['db', 2_000],
     ['db', 1_000],
@@ -88,7 +88,7 @@ describe('[RANK-2] a process that keeps stalling', () => {
   })
 })
 
-describe('[RANK-3] a process with a wrong clock', () => {
+describe('a process with a wrong clock', () => {
   const optionsFor = (peer: string) => ({
     shards: SHARDS,
     secret: SECRET,
@@ -148,7 +148,7 @@ describe('[RANK-3] a process with a wrong clock', () => {
   })
 })
 
-describe('[RANK-4] a laptop that nobody can call', () => {
+describe('a laptop that nobody can call', () => {
   const LAPTOP = { processes: { advertise: 'eu-9:1' } }
 
   it.each([
@@ -184,7 +184,7 @@ describe('[RANK-4] a laptop that nobody can call', () => {
   })
 })
 
-it('[GUEST-4] a process with `runsShards: false` is healthy as long as its own calls work', async () => {
+it('a process with `runsShards: false` is healthy as long as its own calls work', async () => {
   const { world, open, write, setWire } = await startSharedRegion()
   const { region, faults } = await open('eu-2', { processes: { runsShards: false, advertise: 'eu-2:1' } })
   await world.after(30_000)
@@ -193,7 +193,7 @@ it('[GUEST-4] a process with `runsShards: false` is healthy as long as its own c
   await world.until(() => !region.health().isHealthy, 35_000)
 })
 
-it('[CLI-1] the status names a process with `runsShards: false` that nobody can call', async () => {
+it('the status names a process with `runsShards: false` that nobody can call', async () => {
   const { world, open, first } = await startSharedRegion()
   await open('eu-2', { processes: { runsShards: false, advertise: 'eu-2:1' } })
   await world.after(3_000)
@@ -205,7 +205,7 @@ it('[CLI-1] the status names a process with `runsShards: false` that nobody can 
   expect(regionStatus(own.status, withAnswer, wholeRegion).silentCallers).toBeUndefined()
 })
 
-describe('[RANK-5] eight processes', () => {
+describe('eight processes', () => {
   const startFleet = async () => {
     const region = await startSharedRegion({ shards: 16 })
     const fleet = [region.first]
@@ -246,7 +246,7 @@ describe('[RANK-5] eight processes', () => {
   })
 })
 
-it.each([0, 1])('[RANK-4] if owner %i of two cannot be called, the other one stays healthy', async (index) => {
+it.each([0, 1])('if owner %i of two cannot be called, the other one stays healthy', async (index) => {
   const { world, first, addSecond, write } = await startSharedRegion()
   const owners = [first, await addSecond()]
   const [uncallable, other] = [owners[index]!, owners[1 - index]!]

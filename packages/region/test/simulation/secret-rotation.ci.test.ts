@@ -49,7 +49,7 @@ const createSome = async (): Promise<string[]> => {
   return ids
 }
 
-it('[GUEST-2] regions keep serving while their secret is rotated one process at a time', async () => {
+it('regions keep serving while their secret is rotated one process at a time', async () => {
   const ids = await createSome()
   const rounds = [
     { acceptedSecret: NEW, subjectKey: OLD },
@@ -68,7 +68,7 @@ it('[GUEST-2] regions keep serving while their secret is rotated one process at 
   expect(world.trace.lines.filter((line) => /cannot open|OPTIONS_DIFFER/.test(line))).toEqual([])
 })
 
-it('[GUEST-6] a process with another secret is refused and takes no shard, unless the others have crashed', async () => {
+it('a process with another secret is refused and takes no shard, unless the others have crashed', async () => {
   const ids = await createSome()
   const [staying, changed] = world.programs as [Program, Program]
   Object.assign(options, { secret: NEW, subjectKey: OLD })

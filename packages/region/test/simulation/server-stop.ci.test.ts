@@ -4,7 +4,7 @@ import { startSharedRegion } from '#support/simulation/shared-region.js'
 
 const MAX_MS = 8_000
 
-it('[FLEET-4] a server serves on until a new one is ready, and has taken its shards', async () => {
+it('a server serves on until a new one is ready, and has taken its shards', async () => {
   const { open, first } = await startSharedRegion({ shards: 16 })
   const next = await open('eu-2')
   await first.region.handOver(MAX_MS)
@@ -13,7 +13,7 @@ it('[FLEET-4] a server serves on until a new one is ready, and has taken its sha
   expect(next.region.replicas.size).toBeGreaterThanOrEqual(12)
 })
 
-it('[FLEET-4] servers that stop together do not wait for each other, or for an app without shards', async () => {
+it('servers that stop together do not wait for each other, or for an app without shards', async () => {
   const { world, open, first, addSecond } = await startSharedRegion()
   const second = await addSecond()
   await open('eu-3', { processes: { runsShards: false } })
@@ -22,7 +22,7 @@ it('[FLEET-4] servers that stop together do not wait for each other, or for an a
   expect(world.time.now - from).toBeLessThan(500)
 })
 
-it('[FLEET-4] the wait for a server that cannot be called ends', async () => {
+it('the wait for a server that cannot be called ends', async () => {
   const { world, first, addSecond, setWire } = await startSharedRegion()
   await addSecond()
   setWire('block', 'eu-1', 'eu-2')

@@ -15,7 +15,7 @@ describe.each([
   ['directory', 1],
   ['directory', SHARDS],
   ['db', SHARDS],
-])('[RANK-6] in a %s of %i shards', (location, shards) => {
+])('in a %s of %i shards', (location, shards) => {
   /** Starts two processes on standby, and then the one that should run the shards. */
   const start = async () => {
     const region = await startSharedRegion({ location, shards, ...ON_STANDBY })
@@ -79,7 +79,7 @@ describe.each([
   })
 })
 
-describe.each(['directory', 'db'])('[RANK-6] processes that are all on standby, in a %s,', (location) => {
+describe.each(['directory', 'db'])('processes that are all on standby, in a %s,', (location) => {
   it('divide the shards, and spare one that keeps stalling', async () => {
     const { world, first, addSecond, write } = await startSharedRegion({ location, ...ON_STANDBY })
     const second = await addSecond()
@@ -94,7 +94,7 @@ describe.each(['directory', 'db'])('[RANK-6] processes that are all on standby, 
   })
 })
 
-it('[RANK-6] a script with more options gets no shard while a process on standby hands them all over', async () => {
+it('a script with more options gets no shard while a process on standby hands them all over', async () => {
   const { world, open, first } = await startSharedRegion({ location: 'directory', shards: 1, ...ON_STANDBY })
   const script = await open('eu-2', { ...ORDINARY, session: { atomic: ['/other'] } })
   const owner = await open('eu-3', ORDINARY)
@@ -102,14 +102,14 @@ it('[RANK-6] a script with more options gets no shard while a process on standby
   expect(shardCounts(first, script, owner)).toEqual([0, 0, 1])
 })
 
-it('[RANK-6] in a database, a short script on standby moves no shard', async () => {
+it('in a database, a short script on standby moves no shard', async () => {
   const { world, open, first } = await startSharedRegion(ON_STANDBY)
   await world.after(7_000)
   await open('eu-2')
   for (let step = 0; step < 20; step++, await world.after(200)) expect(first.region.replicas.size).toBe(SHARDS)
 })
 
-it('[RANK-7] a process that is standing by has the health of the one that runs the shards', async () => {
+it('a process that is standing by has the health of the one that runs the shards', async () => {
   const peers = (...names: string[]) => Object.fromEntries(names.map((name) => [name, `ws://${name}:7100`]))
   const { world, open, first } = await startSharedRegion({ location: 'eu', shards: 1, peers: peers('us', 'ap') })
   const others = await Promise.all([
@@ -128,7 +128,7 @@ it('[RANK-7] a process that is standing by has the health of the one that runs t
 describe.each([
   ['without standby', ORDINARY],
   ['on standby', ON_STANDBY],
-])('[HEALTH-1] processes %s', (_, options) => {
+])('processes %s', (_, options) => {
   it.each([
     [1, undefined],
     [SHARDS, { us: null }],
@@ -154,7 +154,7 @@ describe.each([
   })
 })
 
-it('[HEALTH-1] a region without peers stays healthy while it serves any shard', async () => {
+it('a region without peers stays healthy while it serves any shard', async () => {
   const { world, first, addSecond, write } = await startSharedRegion({ location: 'directory' })
   const second = await addSecond()
   world.opening = () => {
@@ -166,7 +166,7 @@ it('[HEALTH-1] a region without peers stays healthy while it serves any shard', 
   expect(await write(second.region)).not.toEqual([])
 })
 
-it('[CLI-1] the status names a hung process without shards, and does not wait long for it', async () => {
+it('the status names a hung process without shards, and does not wait long for it', async () => {
   const { world, open, first } = await startSharedRegion({ location: 'directory' })
   const hung = await open('eu-2', ON_STANDBY)
   await world.after(2_000)

@@ -119,7 +119,7 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
 })
 
 it.each(['endSubject', 'endOthers'])(
-  '[NET-18] %s does not end a later login when it is retried at the next owner',
+  '%s does not end a later login when it is retried at the next owner',
   async (name) => {
     world = new VirtualProcesses('repeated end', { subjectKey })
     const [owner, { region }] = [await world.open('owner'), await world.open('caller')]
@@ -158,7 +158,7 @@ describe('a paused owner', () => {
   })
 
   it.each(['resumes', 'dies'])(
-    "[SUBJ-5] the login limit is restored after a paused owner resumes, even if the logins' owner is gone (case: %s)",
+    "the login limit is restored after a paused owner resumes, even if the logins' owner is gone (case: %s)",
     async (how) => {
       const { a, b } = await openTwo({ maxPerSubject: 2 })
       b.process.pause()

@@ -16,7 +16,7 @@ const blockOwner = async (processes: RegionOptions['processes'] = {}) => {
   return { ...region, other, elapsedMs: () => region.world.time.now - from }
 }
 
-describe('[LIVE-4] an owner that is blocked', () => {
+describe('an owner that is blocked', () => {
   it.each([12_000, 25_000])('calls wait for %i ms, and each write is made once, in order', async (ms) => {
     const { world, first, other, ids } = await blockOwner()
     const counts = []
@@ -58,7 +58,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect(other.region.answersWithinMs).toBe(2_000)
   })
 
-  it('[LIVE-13] calls beyond `processes.maxWaiting` are refused, and the others succeed', async () => {
+  it('calls beyond `processes.maxWaiting` are refused, and the others succeed', async () => {
     const { world, first, other, ids, write } = await blockOwner({ maxWaiting: 10 })
     await world.after(7_000)
     const errors = write(other.region)
@@ -68,7 +68,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect((await errors).map(({ code }) => code)).toEqual(Array(ids.length - 10).fill('OVERLOADED'))
   })
 
-  it('[LIVE-13] calls behind an update with a function take at most half of the places, and other sessions get the rest', async () => {
+  it('calls behind an update with a function take at most half of the places, and other sessions get the rest', async () => {
     const { world, first, other, ids } = await blockOwner({ maxWaiting: 10 })
     const update = other.region.update(ids[0]!, (data) => {
       data.n = 7
@@ -87,7 +87,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect(await Promise.all(others)).toMatchObject([{ data: { n: 8 } }, { data: { n: 8 } }])
   })
 
-  it('[LIVE-12] the read of an aborted request stops waiting, but not before the usual timeout', async () => {
+  it('the read of an aborted request stops waiting, but not before the usual timeout', async () => {
     const { world, first, other, ids, elapsedMs } = await blockOwner()
     await world.after(1_000)
     const [aborted, awaited] = [true, false].map((isAborted) =>
@@ -101,7 +101,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     expect((await awaited)?.id).toBe(ids[0])
   })
 
-  it('[HEALTH-5] after the timeout, the others are unhealthy and name its pid, and one fault gives the remedy', async () => {
+  it('after the timeout, the others are unhealthy and name its pid, and one fault gives the remedy', async () => {
     const { world, open, first } = await startSharedRegion({ location: 'directory', shards: 1 })
     // This process makes no call, so only its health check can notice.
     const idle = await open('eu-2')
@@ -117,7 +117,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
     await world.until(() => idle.region.health().isHealthy, 1_500)
   })
 
-  it('[HEALTH-5] a process that was blocked itself does not blame the owner', async () => {
+  it('a process that was blocked itself does not blame the owner', async () => {
     const { world, open, write } = await startSharedRegion({ location: 'directory', shards: 1 })
     const other = await open('eu-2')
     await write(other.region)
@@ -129,7 +129,7 @@ describe('[LIVE-4] an owner that is blocked', () => {
   })
 })
 
-describe('[LIVE-4] an owner in a database', () => {
+describe('an owner in a database', () => {
   it('calls wait for a lease that stalls have lengthened, and their process stays healthy', async () => {
     const { world, first, addSecond, write } = await startSharedRegion()
     const second = await addSecond()
@@ -164,7 +164,7 @@ describe('[LIVE-4] an owner in a database', () => {
   })
 })
 
-describe.each(['directory', 'db'])('[GUEST-4] a process with `runsShards: false`, in a %s', (location) => {
+describe.each(['directory', 'db'])('a process with `runsShards: false`, in a %s', (location) => {
   it('gets no shard, and delays nobody while it is blocked', async () => {
     const { world, open, first, write } = await startSharedRegion({ location })
     const [blocked, other] = [await open('eu-2', CALLER), await open('eu-3', CALLER)]
@@ -197,12 +197,12 @@ describe.each(['directory', 'db'])('[GUEST-4] a process with `runsShards: false`
   })
 })
 
-it('[GUEST-4] `runsShards: false` is refused for a region in memory', async () => {
+it('`runsShards: false` is refused for a region in memory', async () => {
   const opening = openRegion({ region: 'eu', location: ':memory:', ...CALLER })
   await expect(opening).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'processes.runsShards' })
 })
 
-it('[LIVE-4] the time in which a caller is blocked itself does not count toward its timeout', async () => {
+it('the time in which a caller is blocked itself does not count toward its timeout', async () => {
   const { world, first, other, ids } = await blockOwner()
   const counted = other.region.increment(ids[0]!, '/n')
   await world.after(100)

@@ -12,6 +12,6 @@ test.each([
   ['postgres://app:hid/den@db/shop', 'the postgres database'],
   ['postgres://app:hid?prefix=den&x@db/shop', 'the postgres database'],
   ['./data/eu', undefined],
-])('[MOVE-5] error messages name a database without its password: %s', (location, name) => {
+])('error messages name a database without its password: %s', (location, name) => {
   expect(databaseNameOf(location)).toBe(name)
 })

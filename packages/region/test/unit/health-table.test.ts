@@ -20,7 +20,7 @@ it.each<[string, HealthFacts]>([
   ['clock is behind by 9 s', { shards: { clock: { isTrusted: false, offBy: -9_000 } } }],
   ['another process runs as this region', { peersOfClone: ['us'] }],
   ['catching up', { catchUpReasons: ['catching up with "us"'] }],
-])('[HEALTH-1] an unhealthy process gives one reason: %s', (text, facts) => {
+])('an unhealthy process gives one reason: %s', (text, facts) => {
   expect(unhealthyReasons(facts)).toEqual([expect.stringContaining(text)])
 })
 

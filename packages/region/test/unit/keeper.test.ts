@@ -61,7 +61,7 @@ describe('[KEEPER-1] the apps that start keepers', () => {
   )
 })
 
-describe('[KEEPER-2] a keeper that starts', () => {
+describe('a keeper that starts', () => {
   /** Returns a function that shows the view of the app `b`, at a time after `a` has started the keeper `k`. */
   const watch = (isAwaited: boolean) => {
     const folder = mkdtempSync(join(tmpdir(), 'posts-'))
@@ -93,7 +93,7 @@ describe('[KEEPER-2] a keeper that starts', () => {
   })
 })
 
-describe('[KEEPER-5] the start of a keeper', () => {
+describe('the start of a keeper', () => {
   it("has the flags for the network and for Yarn, but none for the app's code", () => {
     const execArgv = ['--inspect=0', '--env-file', '.env', '--import', 'tsx', '--watch', '--use-openssl-ca']
     const nodeOptions = '--require "/my app/.pnp.cjs" -r dotenv/config --tls-cipher-list HIGH --max-old-space-size=64'
@@ -110,7 +110,7 @@ describe('[KEEPER-5] the start of a keeper', () => {
   })
 })
 
-describe('[KEEPER-6] the room for a keeper', () => {
+describe('the room for a keeper', () => {
   it('an option with code is named, also if that is in a class', () => {
     class Sink {
       send() {}
@@ -132,7 +132,7 @@ describe('[KEEPER-6] the room for a keeper', () => {
   })
 })
 
-it("[KEEPER-3] a parent's metrics include its keeper's, and no counter falls when that ends", async () => {
+it("a parent's metrics include its keeper's, and no counter falls when that ends", async () => {
   const sample = (value: number) => [{ labels: {}, value }]
   let ofKeeper: KeeperSamples | undefined
   const metrics = new KeeperMetrics(systemClock, () => ofKeeper && Promise.resolve(ofKeeper))

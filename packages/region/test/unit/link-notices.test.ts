@@ -28,7 +28,7 @@ const watchLink = () => {
   }
 }
 
-it('[LINK-5] a link that is down or lagging for a minute is printed once, and so is its recovery', async () => {
+it('a link that is down or lagging for a minute is printed once, and so is its recovery', async () => {
   const stay = watchLink()
   expect(await stay({ state: 'down' }, 50)).toEqual([])
   expect(await stay({ state: 'live' }, 600)).toEqual([])
@@ -42,7 +42,7 @@ it('[LINK-5] a link that is down or lagging for a minute is printed once, and so
 
 const RELAYED = { state: 'relayed', via: 'ap', lag: 0 } as const
 
-it('[RELAY-1] a relayed peer causes no notice until the relay ends', async () => {
+it('a relayed peer causes no notice until the relay ends', async () => {
   const stay = watchLink()
   expect(await stay(RELAYED, 600)).toEqual([])
   expect(await stay({ state: 'down' }, 70, { hasEvent: false })).toEqual([
@@ -51,7 +51,7 @@ it('[RELAY-1] a relayed peer causes no notice until the relay ends', async () =>
   expect(await stay(RELAYED, 10, { hasEvent: false })).toEqual([expect.stringContaining('is relayed through ap')])
 })
 
-it('[REPORT-2] a catch-up that stalls is printed as stalled', async () => {
+it('a catch-up that stalls is printed as stalled', async () => {
   const stay = watchLink()
   expect(await stay({ state: 'live', standing: 'behind' }, 10)).toEqual([])
   expect(await stay({ state: 'live', standing: 'alone' }, 70, { hasEvent: false })).toEqual([
@@ -62,20 +62,17 @@ it('[REPORT-2] a catch-up that stalls is printed as stalled', async () => {
 it.each([
   ['LINK_TLS', 'LINK_TLS', 'certificate has\nexpired', 'is refused: LINK_TLS: certificate has?expired'],
   ['LINK_UNREACHABLE', 'http-status', 'Unexpected server response: 403', 'A proxy must allow this region'],
-] as const)(
-  '[REPORT-2] a lasting refusal is printed once, also if the peer is relayed: %s',
-  async (code, reason, why, text) => {
-    const lastError = { code, reason, why, at: 0 }
-    for (const link of [{ state: 'down' } as const, RELAYED]) {
-      const stay = watchLink()
-      expect(await stay({ ...link, lastError }, 6)).toEqual([])
-      expect(await stay({ ...link, lastError }, 40)).toEqual([expect.stringContaining(text)])
-      expect(await stay({ state: 'live', lastError }, 10)).toEqual([expect.stringContaining('has recovered')])
-    }
-  },
-)
+] as const)('a lasting refusal is printed once, also if the peer is relayed: %s', async (code, reason, why, text) => {
+  const lastError = { code, reason, why, at: 0 }
+  for (const link of [{ state: 'down' } as const, RELAYED]) {
+    const stay = watchLink()
+    expect(await stay({ ...link, lastError }, 6)).toEqual([])
+    expect(await stay({ ...link, lastError }, 40)).toEqual([expect.stringContaining(text)])
+    expect(await stay({ state: 'live', lastError }, 10)).toEqual([expect.stringContaining('has recovered')])
+  }
+})
 
-it('[REPORT-2] a refused clone is not printed as stalled while one of its attempts is open', async () => {
+it('a refused clone is not printed as stalled while one of its attempts is open', async () => {
   const lastError = { code: 'LINK_REGION_TAKEN', reason: 'LINK_REGION_TAKEN', why: 'a clone', at: 0 } as const
   expect(await watchLink()({ state: 'live', standing: 'alone', lastError }, 70)).toEqual([
     expect.stringContaining('is refused: LINK_REGION_TAKEN: a clone'),

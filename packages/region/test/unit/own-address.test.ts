@@ -11,7 +11,7 @@ const interfaces = (...addresses: string[]) => ({
   all: addresses.map((address) => ({ address, family: 'IPv4', internal: false }) as NetworkInterfaceInfo),
 })
 
-describe('[PROC-20] the address of a process', () => {
+describe('the address of a process', () => {
   it.each([
     ['10.0.2.7', ['172.17.0.1', '10.0.2.7'], '10.0.2.7'],
     ['fdaa::3', ['172.17.0.1'], 'fdaa::3'],

@@ -15,7 +15,7 @@ const errorAfterClose = (reason: string): Promise<unknown> => {
 }
 
 it.each(['LINK_CLOSED: the server is stopping', 'read ECONNRESET'])(
-  '[BACKUP-2] a request is left to the next owner if its connection closes with "%s"',
+  'a request is left to the next owner if its connection closes with "%s"',
   async (reason) => {
     const error = await errorAfterClose(reason)
     expect(error).toMatchObject({ code: 'CONNECTION_LOST', cause: reason })
@@ -23,7 +23,7 @@ it.each(['LINK_CLOSED: the server is stopping', 'read ECONNRESET'])(
   },
 )
 
-it('[BACKUP-2] a request fails with the code of any other refusal', async () => {
+it('a request fails with the code of any other refusal', async () => {
   const error = await errorAfterClose('TOKEN_REFUSED: the process does not belong to the region')
   expect(error).toMatchObject({ code: 'TOKEN_REFUSED' })
   expect(isOwnerGone(error)).toBe(false)

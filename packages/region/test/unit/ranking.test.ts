@@ -14,7 +14,7 @@ const wantsOf = (taints: string, hasAnswered?: boolean) => {
   return processes.map(({ id }) => rank(id, processes).wants).join(' ')
 }
 
-describe('[RANK-1] the ranking, by which the processes with the mildest taint divide the shards,', () => {
+describe('the ranking, by which the processes with the mildest taint divide the shards,', () => {
   it.each([
     ['fit fit', 'share share'],
     ['fit new stalling wrong-clock draining unreachable', 'share keep fewer fewer fewer none'],
@@ -63,11 +63,11 @@ it.each([
   ['most processes agree on another time', undefined, [9_000, 9_100], true],
   ['all processes disagree', undefined, [9_000, -9_000], false],
   ['half of the processes have another time', undefined, [0, 9_000, 9_000], false],
-])('[RANK-3] judges a clock if %s', (_, aheadOfPeersMs, othersAheadMs, isWrong) => {
+])('judges a clock if %s', (_, aheadOfPeersMs, othersAheadMs, isWrong) => {
   expect(isClockWrong(aheadOfPeersMs, othersAheadMs, 5_000)).toBe(isWrong)
 })
 
-describe('[RANK-4] an owner, which must yield if more processes fail to call it than succeed,', () => {
+describe('an owner, which must yield if more processes fail to call it than succeed,', () => {
   const linked: OtherProcess = {
     ...{ id: 'z', hasShards: false, isOwner: false, mayBeReady: true, isYounger: true },
     ...{ isCallable: true, isMutual: true, reachesUs: true, missesUsLeases: 0, apartLeases: 0 },

@@ -15,7 +15,7 @@ const start = (isNeeded = true) => {
   return { state, read }
 }
 
-it('[HEALTH-8] a calm process answers at once, and so does a blocked one on which nothing depends', () => {
+it('a calm process answers at once, and so does a blocked one on which nothing depends', () => {
   const alone = start(false)
   alone.state.now += 5_000
   expect([start().read(), alone.read()]).toEqual([1, 1])
@@ -24,19 +24,16 @@ it('[HEALTH-8] a calm process answers at once, and so does a blocked one on whic
 it.each([
   [HANDLER_MS, 5],
   [1, 1],
-])(
-  '[HEALTH-8] in a blocked process, five handlers of %d ms run in %d turns of the event loop',
-  async (ms, turnCount) => {
-    const { state, read } = start()
-    state.now += 5_000
-    const countTurns = () => ++state.turn < 10 && setImmediate(countTurns)
-    countTurns()
-    const handle = async () => {
-      await read()
-      state.now += ms
-      return state.turn
-    }
-    const turns = await Promise.all(Array.from({ length: 5 }, handle))
-    expect([new Set(turns).size, turns]).toEqual([turnCount, turns.toSorted()])
-  },
-)
+])('in a blocked process, five handlers of %d ms run in %d turns of the event loop', async (ms, turnCount) => {
+  const { state, read } = start()
+  state.now += 5_000
+  const countTurns = () => ++state.turn < 10 && setImmediate(countTurns)
+  countTurns()
+  const handle = async () => {
+    await read()
+    state.now += ms
+    return state.turn
+  }
+  const turns = await Promise.all(Array.from({ length: 5 }, handle))
+  expect([new Set(turns).size, turns]).toEqual([turnCount, turns.toSorted()])
+})

@@ -43,7 +43,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   return { readiness, links, clock, storage, takenAt, hear, removed, advance: stepped.advance }
 }
 
-it('[ADM-1] a server is ready once it has caught up with each linked peer, and stays ready if it lags later', () => {
+it('a server is ready once it has caught up with each linked peer, and stays ready if it lags later', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   expect(readiness.reasons()).toEqual(['no link to "us" yet', 'no link to "ap" yet'])
   links.us = link('live')
@@ -62,7 +62,7 @@ it('[ADM-1] a server is ready once it has caught up with each linked peer, and s
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] a starting server waits without a time limit to catch up with a connected peer', () => {
+it('a starting server waits without a time limit to catch up with a connected peer', () => {
   const { readiness, links, advance } = open(['us'])
   links.us = link('live', 1)
   advance(1_000_000)
@@ -71,14 +71,14 @@ it('[ADM-1] a starting server waits without a time limit to catch up with a conn
   expect(readiness.isCaughtUp).toBe(true)
 })
 
-it('[ADM-1] a starting server waits only for the commits that a peer had when the link came up', () => {
+it('a starting server waits only for the commits that a peer had when the link came up', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 7, 100))).toEqual(['catching up with "us", 7 commits to come'])
   expect(hear(link('live', 9, 105))).toEqual(['catching up with "us", 2 commits to come'])
   expect(hear(link('live', 9, 107))).toEqual([])
 })
 
-it('[ADM-1] a starting server does not wait for commits that a peer has lost', () => {
+it('a starting server does not wait for commits that a peer has lost', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 50, 100))).toEqual(['catching up with "us", 50 commits to come'])
   // It starts again with an empty store.
@@ -86,7 +86,7 @@ it('[ADM-1] a starting server does not wait for commits that a peer has lost', (
   expect(hear(link('live', 1, 3))).toEqual([])
 })
 
-it('[ADM-1] a server is ready without peers, but not while it stops or after its region was removed', () => {
+it('a server is ready without peers, but not while it stops or after its region was removed', () => {
   const { readiness, removed } = open([])
   expect(readiness.reasons()).toEqual([])
   removed.is = true
@@ -102,7 +102,7 @@ const refused = (code: ErrorCode): LinkStatus => ({
   lastError: { code, reason: code, why: 'because', at: 0 },
 })
 
-it('[ADM-1] a server is not ready while its clock cannot be trusted, but still accepts clients', () => {
+it('a server is not ready while its clock cannot be trusted, but still accepts clients', () => {
   const { readiness, clock } = open([])
   Object.assign(clock, { isTrusted: false, offBy: 3_600_000 })
   expect(readiness.reasons()).toEqual(['its clock is ahead by 3600 s: it jumped, or most regions disagree with it'])
@@ -124,7 +124,7 @@ it('[HEALTH-2] a server stays ready while all its peers refuse it, unless severa
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[REGION-2] a server is not ready if all its peers are linked with another process of the same region name', () => {
+it('a server is not ready if all its peers are linked with another process of the same region name', () => {
   const { readiness, links, takenAt } = open(['us', 'ap'])
   links.us = link('live', 0)
   links.ap = refused('LINK_REGION_TAKEN')
@@ -174,7 +174,7 @@ it('[BACKUP-3] a restored server waits for each shard separately, so a busy shar
   expect(readiness.mayOpen).toBe(true)
 })
 
-it('[HEALTH-1] a process stays ready while its storage, or that of a peer, refuses writes', () => {
+it('a process stays ready while its storage, or that of a peer, refuses writes', () => {
   const { hear, storage } = open(['us'])
   const lastError = { code: 'STORE_FAILED', reason: 'STORE_FAILED', why: 'full', at: 0 } as const
   const states = [link('live', 0), link('lagging', 3), { ...link('down'), lastError }, link('down')]

@@ -6,7 +6,7 @@ import type { RegionSettings } from '../../src/options.js'
 import type { Probes } from '../../src/probes.js'
 import { RegionEvents } from '../../src/region-events.js'
 
-it('[HEALTH-3] each kind of fault is printed once an hour, even if metrics count it, until the app listens', () => {
+it('each kind of fault is printed once an hour, even if metrics count it, until the app listens', () => {
   const [clock, notice, onFault] = [steppedClock(), vi.fn(), vi.fn()]
   const probes: Probes = { meter: undefined, onWrite: undefined, onFault, onClose: [] }
   const events = new RegionEvents({ region: 'eu', clock } as unknown as RegionSettings, { notice }, probes, () => [])

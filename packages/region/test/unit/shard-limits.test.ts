@@ -3,7 +3,7 @@ import { DEFAULT_LIMITS } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
 import { limitsOfShard, limitsOnDirectory } from '../../src/shards/shares.js'
 
-describe('[PROC-5] the shards of a process', () => {
+describe('the shards of a process', () => {
   it('the shards of a process share its memory evenly, and each has enough for the largest session', () => {
     expect(limitsOfShard(DEFAULT_LIMITS, 1)).toEqual(DEFAULT_LIMITS)
     const { maxCacheBytes, maxUncheckpointedBytes, maxSessionBytes } = limitsOfShard(DEFAULT_LIMITS, 16)
@@ -13,7 +13,7 @@ describe('[PROC-5] the shards of a process', () => {
     expect(limitsOfShard(DEFAULT_LIMITS, 256).maxUncheckpointedBytes).toBeGreaterThan(DEFAULT_LIMITS.maxRecordBytes)
   })
 
-  it('[MEMORY-7] on a directory, several shards leave half of the row cache to the other caches', () => {
+  it('on a directory, several shards leave half of the row cache to the other caches', () => {
     expect(limitsOnDirectory(DEFAULT_LIMITS, 1)).toEqual(DEFAULT_LIMITS)
     expect(limitsOnDirectory(DEFAULT_LIMITS, 2).maxRowCacheBytes).toBe(DEFAULT_LIMITS.maxRowCacheBytes / 2)
   })

@@ -29,7 +29,7 @@ it("[NET-16] calls that a shard's previous owner may refuse are retried before l
   expect(order.canSendNow(NEW, get('a'))).toBe(true)
 })
 
-it('[NET-18] a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
+it('a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
   const order = new ShardOrder('p 0')
   const woken: string[] = []
   const named = (name: string, call: Call): CallPosition => ({ call, wake: () => woken.push(name) })

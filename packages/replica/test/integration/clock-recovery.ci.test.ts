@@ -23,7 +23,7 @@ beforeAll(async () => {
 })
 afterAll(() => rm(location, { recursive: true, force: true }))
 
-it('[CLOCK-3] after an hour of system sleep without peers, a new session gets its full idle timeout', async () => {
+it('after an hour of system sleep without peers, a new session gets its full idle timeout', async () => {
   const { off, clock } = wallClock()
   const peers = { us: null }
   await using eu = await openReplica({
@@ -43,7 +43,7 @@ it('[CLOCK-3] after an hour of system sleep without peers, a new session gets it
   expect(faults).toEqual([])
 })
 
-it('[EXP-3] a session that is used while the clock is days behind keeps its normal lifetime', async () => {
+it('a session that is used while the clock is days behind keeps its normal lifetime', async () => {
   const { off, clock } = wallClock()
   const open = () => openReplica({ region: 'eu', location, ports: { clock } })
   const ids: { [use: string]: string } = {}
@@ -65,7 +65,7 @@ it('[EXP-3] a session that is used while the clock is days behind keeps its norm
 
 const SECRET = 'the same secret in all regions of this test'
 
-it.each([2, 400])('[CLOCK-5] a logout everywhere from a clock %i days ahead ends no later login', async (days) => {
+it.each([2, 400])('a logout everywhere from a clock %i days ahead ends no later login', async (days) => {
   const { off, clock } = wallClock()
   await using eu = await openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ports: { clock } })
   off.byMs = days * DAY
@@ -77,7 +77,7 @@ it.each([2, 400])('[CLOCK-5] a logout everywhere from a clock %i days ahead ends
   expect(await eu.get(id)).toBeUndefined()
 })
 
-it.each([10 * 60_000, 3 * DAY])('[SUBJ-2] logins from a clock %i ms ahead displace no later one', async (byMs) => {
+it.each([10 * 60_000, 3 * DAY])('logins from a clock %i ms ahead displace no later one', async (byMs) => {
   const { off, clock } = wallClock()
   const options = { location: ':memory:', secret: SECRET, ports: { clock }, session: { maxPerSubject: 2 } }
   await using eu = await openReplica({ region: 'eu', ...options })
@@ -90,7 +90,7 @@ it.each([10 * 60_000, 3 * DAY])('[SUBJ-2] logins from a clock %i ms ahead displa
   expect([(await eu.get(id))?.id, await eu.get(first.id)]).toEqual([id, undefined])
 })
 
-it('[CLOCK-7] a login that cannot outrank the previous one moves to a new handle', async () => {
+it('a login that cannot outrank the previous one moves to a new handle', async () => {
   const { off, clock } = wallClock()
   await using eu = await openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ports: { clock } })
   off.byMs = 3 * DAY
@@ -109,7 +109,7 @@ const twoRegions = async (clock: Clock) => {
   return { eu, us, link: () => eu.addPeer('us', `ws://127.0.0.1:${us.address!.port}`) }
 }
 
-it("[CLOCK-5] a peer's logout everywhere ends a login from a clock that was days ahead", async () => {
+it("a peer's logout everywhere ends a login from a clock that was days ahead", async () => {
   const { off, clock } = wallClock()
   const { eu, us, link } = await twoRegions(clock)
   off.byMs = 2 * DAY
@@ -133,7 +133,7 @@ it('[CUT-1] a logout everywhere covers the logins of a peer that is refused for 
   await until(async () => (await us.get(id)) === undefined, 'the login to end')
 })
 
-it('[CLOCK-6] a logout everywhere from a clock that is days behind its peer ends what it can, and fails', async () => {
+it('a logout everywhere from a clock that is days behind its peer ends what it can, and fails', async () => {
   const { off, clock } = wallClock()
   const common = { location: ':memory:', secret: SECRET }
   await using us = await openReplica({ ...common, region: 'us', listen: { port: 0 }, peers: { eu: null } })

@@ -28,7 +28,7 @@ describe('limits of session data', () => {
     ['objects as deep as may be', create(nested(maxDepth))],
     ['an increment as deep as may be', increment('/a'.repeat(maxDepth))],
     ['an increment in a key as long as may be', increment(`/${'k'.repeat(maxKeyBytes)}`)],
-  ])('[API-1] data exactly at a limit is accepted and survives a restart: %s', async (_, act) => {
+  ])('data exactly at a limit is accepted and survives a restart: %s', async (_, act) => {
     const location = await temporary()
     const replica = await open({ location })
     await act(replica)
@@ -47,13 +47,13 @@ describe('limits of session data', () => {
     ['a deeper increment', increment('/a'.repeat(maxDepth + 1))],
     ['a far deeper increment', increment('/a'.repeat(20_000))],
     ['an increment in a longer key', increment(`/cart/${'k'.repeat(maxKeyBytes + 1)}`)],
-  ])('[DATA-1] data beyond a limit is refused with INVALID_DATA: %s', async (_, act) => {
+  ])('data beyond a limit is refused with INVALID_DATA: %s', async (_, act) => {
     const replica = await open()
     await refuses(act(replica), 'INVALID_DATA')
     expect((await replica.get(ID))?.data ?? {}).toEqual({})
   })
 
-  it('[DATA-1] a replica refuses a maxDepth above the depth that every region can read', async () => {
+  it('a replica refuses a maxDepth above the depth that every region can read', async () => {
     await open({ limits: { maxDepth: 256 } })
     await expect(open({ limits: { maxDepth: 257 } })).rejects.toMatchObject({
       code: 'INVALID_OPTION',

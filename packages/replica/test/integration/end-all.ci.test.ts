@@ -41,7 +41,7 @@ const withEndAll = (sessions: SessionApi, endAll: SessionApi['endAll']): Session
   })
 
 describe('endAll', () => {
-  it('[ALL-1] SojournStore.clear ends every session of an embedded replica', async () => {
+  it('SojournStore.clear ends every session of an embedded replica', async () => {
     await using regions = await openRegions(['eu', 'us'], { disk: true })
     const { eu } = regions
     await fill(eu)
@@ -51,7 +51,7 @@ describe('endAll', () => {
     expect(await eu.endAll()).toBe(0)
   })
 
-  it('[ALL-1] SojournStore.clear keeps waiting while the session count falls, and times out when it stops falling', async () => {
+  it('SojournStore.clear keeps waiting while the session count falls, and times out when it stops falling', async () => {
     const { replica } = await opened.serve()
     const ids = await Promise.all(Array.from({ length: 100 }, async () => (await replica.create({})).id))
     const clock = manualClock()
@@ -74,7 +74,7 @@ describe('endAll', () => {
     expect(await given).toMatchObject({ code: 'TIMEOUT' })
   })
 
-  it("[ALL-1] a client's endAll may outlast the call timeout, and the server answers other calls meanwhile", async () => {
+  it("a client's endAll may outlast the call timeout, and the server answers other calls meanwhile", async () => {
     const { url, replica } = await opened.serve({
       around: (replica) =>
         withEndAll(replica, async (options) => {
@@ -91,7 +91,7 @@ describe('endAll', () => {
     expect(replica.status()).toMatchObject({ sessions: 0, tombstones: MANY })
   })
 
-  it('[ALL-1] a client retries endAll after a lost connection, and returns the number of sessions that the server ended', async () => {
+  it('a client retries endAll after a lost connection, and returns the number of sessions that the server ended', async () => {
     const { url, proxy, replica } = await opened.serve()
     await fill(replica)
     const client = await opened.connect({ url, timeout: '10s' })
@@ -102,7 +102,7 @@ describe('endAll', () => {
     expect(await ending).toBe(MANY)
   })
 
-  it('[ALL-1] endAll fails when it stops making progress, or when ending a single session fails', async () => {
+  it('endAll fails when it stops making progress, or when ending a single session fails', async () => {
     const keys = Array.from({ length: 2_000 }, (_, n) => n.toString(16).padStart(32, '0'))
     const slices = [async () => keys]
     const with_ = (end: (key: string) => Promise<boolean>, stallMs = 60_000) =>

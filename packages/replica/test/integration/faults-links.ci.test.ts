@@ -140,7 +140,7 @@ describe('rings and meshes of regions', () => {
     for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 800 })
   })
 
-  test('[CONV-4] a mesh of regions converges if one link fails under load and returns', async () => {
+  test('a mesh of regions converges if one link fails under load and returns', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 8))
     const more = async (what: string) => {
@@ -160,7 +160,7 @@ describe('rings and meshes of regions', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] a mesh of regions converges if one link is lost permanently', async () => {
+  test('a mesh of regions converges if one link is lost permanently', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     await until(() => regions.all.every((replica) => replica.status().head > 500), 'load before')
@@ -180,7 +180,7 @@ describe('rings and meshes of regions', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] writes that were in flight when a link was lost do not block those that are sent again', async () => {
+  test('writes that were in flight when a link was lost do not block those that are sent again', async () => {
     await using regions = await openRegions(['a', 'c'], { each: { a: { peers: { b: null, c: null } } } })
     const b = await linkAs(regions.a, 'b')
     await until(() => regions.a.status().links.b!.state === 'live', 'the link')
@@ -198,7 +198,7 @@ describe('rings and meshes of regions', () => {
     b.socket.terminate()
   })
 
-  test("[CONV-4] two peers that each omit the other's writes do not wait for each other", async () => {
+  test("two peers that each omit the other's writes do not wait for each other", async () => {
     await using regions = await openRegions(['a'], { each: { a: { peers: { b: null, c: null } } } })
     const [b, c] = [await linkAs(regions.a, 'b'), await linkAs(regions.a, 'c')]
     const held = (peer: typeof b) => regions.a.status().vector[peer.feed]
@@ -238,7 +238,7 @@ describe('rings and meshes of regions', () => {
     b.socket.terminate()
   })
 
-  test('[CONV-4] a mesh of regions converges while links are cut and restored at random under load', async () => {
+  test('a mesh of regions converges while links are cut and restored at random under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     const pairs = [

@@ -35,7 +35,7 @@ afterEach(() => expect(warnings.splice(0)).toEqual([]))
 
 describe('unauthenticated callers', () => {
   const say = (what: string, codes: string | readonly string[], frames: () => (Uint8Array | string)[]) =>
-    test(`[HOST-1] a region refuses a caller whose first frame is malformed or unexpected: ${what}`, async () => {
+    test(`a region refuses a caller whose first frame is malformed or unexpected: ${what}`, async () => {
       const remote = await connect(a)
       await expectRefusal(remote, codes, () => {
         for (const frame of frames()) remote.sendBytes(frame)
@@ -67,7 +67,7 @@ describe('unauthenticated callers', () => {
   for (const message of MESSAGES.filter(({ type }) => type !== 'greet'))
     say(`a ${message.type} frame first`, 'FRAME_UNEXPECTED', () => [encodeMessage(message)])
 
-  test('[HOST-1] a region refuses 300 callers whose first frames are random bytes', async () => {
+  test('a region refuses 300 callers whose first frames are random bytes', async () => {
     const random = seeded(1)
     for (let round = 0; round < 300; round += 50) {
       const remotes = await Promise.all(Array.from({ length: 50 }, () => connect(a)))
@@ -78,7 +78,7 @@ describe('unauthenticated callers', () => {
     await expectService()
   })
 
-  test('[HOST-2] a region refuses a caller with a wrong secret', async () => {
+  test('a region refuses a caller with a wrong secret', async () => {
     const before = await snapshot()
     const remote = await connect(a)
     const greet = greetOf('b')
@@ -102,40 +102,34 @@ describe('unauthenticated callers', () => {
     ['the oldest version', (greet) => ({ ...greet, min: 2 })],
     ['the capabilities', (greet) => ({ ...greet, capabilities: [] })],
   ]
-  test.each(changed)(
-    '[HOST-17] a region refuses a caller if the `greet` had %s changed in transit',
-    async (_what, change) => {
-      const remote = await connect(a)
-      await expectRefusal(remote, 'LINK_SECRET', async () => {
-        const said = greetOf('b')
-        remote.send(change(said))
-        const listener = await remote.next('prove')
-        const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
-        remote.send({ type: 'accept', proof })
-      })
-    },
-  )
+  test.each(changed)('a region refuses a caller if the `greet` had %s changed in transit', async (_what, change) => {
+    const remote = await connect(a)
+    await expectRefusal(remote, 'LINK_SECRET', async () => {
+      const said = greetOf('b')
+      remote.send(change(said))
+      const listener = await remote.next('prove')
+      const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
+      remote.send({ type: 'accept', proof })
+    })
+  })
 
   test.each([
     ['version', { version: 1 }],
     ['capabilities', { capabilities: [] }],
-  ] as const)(
-    '[HOST-17] a region refuses a caller if its own reply had the %s changed in transit',
-    async (_what, change) => {
-      const remote = await connect(a)
-      await expectRefusal(remote, 'LINK_SECRET', async () => {
-        const said = greetOf('b')
-        remote.send(said)
-        const listener = { ...(await remote.next('prove')), ...change }
-        remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
-      })
-    },
-  )
+  ] as const)('a region refuses a caller if its own reply had the %s changed in transit', async (_what, change) => {
+    const remote = await connect(a)
+    await expectRefusal(remote, 'LINK_SECRET', async () => {
+      const said = greetOf('b')
+      remote.send(said)
+      const listener = { ...(await remote.next('prove')), ...change }
+      remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
+    })
+  })
 
   test.each([
     ['an older', 1, 8],
     ['a newer', 10, 11],
-  ])('[HOST-1] [WIRE-4] a region refuses %s caller, and names the versions of both', async (_, min, max) => {
+  ])('a region refuses %s caller, and names the versions of both', async (_, min, max) => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greetOf('b'), min, max }))
     expect(remote.ended?.reason).toContain(
@@ -143,7 +137,7 @@ describe('unauthenticated callers', () => {
     )
   })
 
-  test('[WIRE-4] a region links with a later release, which names no capabilities', async () => {
+  test('a region links with a later release, which names no capabilities', async () => {
     const peer = await linkAs(a, 'b', {}, { max: LINK_OFFER.max + 1, capabilities: [] })
     await expectService()
     await peer.next('segment')
@@ -154,7 +148,7 @@ describe('unauthenticated callers', () => {
     await expectService()
   })
 
-  test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
+  test("a region refuses a caller that sends the region's own proof back", async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
       remote.send(greetOf('b'))
@@ -163,7 +157,7 @@ describe('unauthenticated callers', () => {
     })
   })
 
-  test('[HOST-2] a region refuses a replay of a recorded handshake', async () => {
+  test('a region refuses a replay of a recorded handshake', async () => {
     const greet = greetOf('b')
     const honest = await connect(a)
     honest.send(greet)
@@ -182,7 +176,7 @@ describe('unauthenticated callers', () => {
   })
 
   test.each(MESSAGES.filter(({ type }) => type !== 'accept').map((message) => [message.type, message] as const))(
-    '[HOST-1] a region refuses a caller that sends a %s frame in place of the proof',
+    'a region refuses a caller that sends a %s frame in place of the proof',
     async (_type, message) => {
       const remote = await connect(a)
       await expectRefusal(remote, 'FRAME_UNEXPECTED', async () => {
@@ -194,14 +188,14 @@ describe('unauthenticated callers', () => {
   )
 
   test.each(MESSAGES.filter(({ type }) => type !== 'hello').map((message) => [message.type, message] as const))(
-    '[HOST-1] a region refuses a caller that sends a %s frame in place of the hello',
+    'a region refuses a caller that sends a %s frame in place of the hello',
     async (_type, message) => {
       const remote = await authenticate(a, 'b')
       await expectRefusal(remote, 'FRAME_UNEXPECTED', () => remote.send(message))
     },
   )
 
-  test('[HOST-1] a region refuses a caller whose hello is malformed', async () => {
+  test('a region refuses a caller whose hello is malformed', async () => {
     for (const bytes of [
       encodeMessage(helloOf(hex(16))).subarray(0, 20),
       Buffer.concat([encodeMessage(helloOf(hex(16))), Buffer.of(1)]),
@@ -211,14 +205,14 @@ describe('unauthenticated callers', () => {
     }
   })
 
-  test('[HOST-1] a region refuses a caller whose clock is far off', async () => {
+  test('a region refuses a caller whose clock is far off', async () => {
     for (const clock of [0, Date.now() + 60_000, Number.MAX_SAFE_INTEGER]) {
       const remote = await authenticate(a, 'b')
       await expectRefusal(remote, 'LINK_SKEW', () => remote.send({ ...helloOf(hex(16)), clock } as Message))
     }
   })
 
-  test('[HOST-3] a region does not count the error codes that unauthenticated callers invent as close reasons', async () => {
+  test('a region does not count the error codes that unauthenticated callers invent as close reasons', async () => {
     const before = a.status().totals.refused
     const remotes: Remote[] = []
     for (let index = 0; index < 50; index++) {
@@ -232,7 +226,7 @@ describe('unauthenticated callers', () => {
     expect(changes.filter(({ region }) => region !== 'c')).toEqual([])
   })
 
-  test('[HOST-3] a region refuses a caller that sends an invalid WebSocket frame', async () => {
+  test('a region refuses a caller that sends an invalid WebSocket frame', async () => {
     const remote = await connect(a)
     const socket = (remote.socket as unknown as { _socket: { write(bytes: Uint8Array): void } })._socket
     // Reserved bits, a reserved opcode and a missing mask.
@@ -249,28 +243,28 @@ describe('slow callers', () => {
     })
   })
 
-  test('[HOST-4] a region disconnects a caller that sends nothing', async () => {
+  test('a region disconnects a caller that sends nothing', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] a region disconnects a caller that is silent after the `greet`', async () => {
+  test('a region disconnects a caller that is silent after the `greet`', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => remote.send(greetOf('b')))
   })
 
-  test('[HOST-4] a region disconnects a caller that is silent after the proof', async () => {
+  test('a region disconnects a caller that is silent after the proof', async () => {
     const remote = await authenticate(a, 'b')
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] a region disconnects a peer that is silent on an established link', async () => {
+  test('a region disconnects a peer that is silent on an established link', async () => {
     // Taken first, because the timeout runs from the moment of the link.
     const before = await snapshot()
     await expectRefusal(await linkAs(a, 'b'), 'LINK_TIMEOUT', () => {}, before)
   })
 
-  test('[HOST-4] a region disconnects a caller that never completes the WebSocket upgrade', async () => {
+  test('a region disconnects a caller that never completes the WebSocket upgrade', async () => {
     const sockets = ['', 'GET / HTTP/1.1\r\nHost: a\r\nX-Slow'].map((text) => {
       const socket = connectTcp(a.address!)
       socket.on('error', () => {})
@@ -281,7 +275,7 @@ describe('slow callers', () => {
     await until(() => sockets.every(({ destroyed }) => destroyed), 'the connections to be closed')
   })
 
-  test('[HOST-5] a region disconnects callers when the pending handshakes exceed limits.maxHandshakes', async () => {
+  test('a region disconnects callers when the pending handshakes exceed limits.maxHandshakes', async () => {
     const remotes = await Promise.all(Array.from({ length: 12 }, () => connect(a)))
     const turnedAway = () => remotes.filter(({ ended }) => ended?.reason.startsWith('OVERLOADED'))
     await until(() => turnedAway().length >= 8, 'those beyond the limit to be turned away')
@@ -342,32 +336,29 @@ describe('hostile listeners', () => {
     ],
     ["a dialer's proof", 'LINK_SECRET', proving('b', 'dialer')],
   ]
-  test.each(answers)(
-    '[HOST-1] a dialing region refuses a listener that answers with %s',
-    async (_what, code, answer) => {
-      const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
-      await until(() => server.address(), 'the hostile listener')
-      let dialed = 0
-      server.on('connection', (socket) => {
-        dialed++
-        const remote = attend(socket)
-        void remote.next('greet').then(
-          (greet) => answer(remote, greet),
-          () => {},
-        )
-      })
-      const { port } = server.address() as { port: number }
-      const replica = await open('d', { peers: { b: `ws://127.0.0.1:${port}`, c: null } })
-      const seen: LinkChange[] = []
-      replica.on('link', (change) => seen.push(change))
-      await until(() => seen.length >= 2 && dialed >= 3, 'the region to refuse, and to try again')
-      expect(new Set(seen.map(({ state, code: reported }) => `${state} ${reported}`))).toEqual(
-        new Set([`refused ${code}`]),
+  test.each(answers)('a dialing region refuses a listener that answers with %s', async (_what, code, answer) => {
+    const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
+    await until(() => server.address(), 'the hostile listener')
+    let dialed = 0
+    server.on('connection', (socket) => {
+      dialed++
+      const remote = attend(socket)
+      void remote.next('greet').then(
+        (greet) => answer(remote, greet),
+        () => {},
       )
-      await replica.create({ still: 'serving' })
-      await replica.close()
-      for (const socket of server.clients) socket.terminate()
-      await new Promise((resolve) => server.close(resolve))
-    },
-  )
+    })
+    const { port } = server.address() as { port: number }
+    const replica = await open('d', { peers: { b: `ws://127.0.0.1:${port}`, c: null } })
+    const seen: LinkChange[] = []
+    replica.on('link', (change) => seen.push(change))
+    await until(() => seen.length >= 2 && dialed >= 3, 'the region to refuse, and to try again')
+    expect(new Set(seen.map(({ state, code: reported }) => `${state} ${reported}`))).toEqual(
+      new Set([`refused ${code}`]),
+    )
+    await replica.create({ still: 'serving' })
+    await replica.close()
+    for (const socket of server.clients) socket.terminate()
+    await new Promise((resolve) => server.close(resolve))
+  })
 })

@@ -52,12 +52,12 @@ describe('invalid input from an authenticated peer', () => {
     MESSAGES.filter(({ type }) => ['greet', 'prove', 'accept', 'hello'].includes(type)).map(
       (message) => [message.type, message] as const,
     ),
-  )('[HOST-7] a region closes the link of a peer that repeats the handshake frame %s', (_type, message) =>
+  )('a region closes the link of a peer that repeats the handshake frame %s', (_type, message) =>
     refused('FRAME_UNEXPECTED', () => peer.send(message)),
   )
 
   test.each(MESSAGES.map((message) => [message.type, message] as const))(
-    '[HOST-7] a region closes the link of a peer that sends a truncated %s frame',
+    'a region closes the link of a peer that sends a truncated %s frame',
     async (_type, message) => {
       const whole = encodeMessage(message)
       // Each truncation needs its own connection, so only the first, the last and one between are tested here. The
@@ -69,35 +69,35 @@ describe('invalid input from an authenticated peer', () => {
     },
   )
 
-  test('[HOST-7] a region closes the link of a peer that sends extra bytes after a frame', () =>
+  test('a region closes the link of a peer that sends extra bytes after a frame', () =>
     refused('FRAME_INVALID', () => peer.sendBytes(Buffer.concat([encodeMessage(MESSAGES[5]!), Buffer.of(0)]))))
-  test('[HOST-7] a region closes the link of a peer that sends an unknown frame type', () =>
+  test('a region closes the link of a peer that sends an unknown frame type', () =>
     refused('FRAME_INVALID', () => peer.sendBytes(Buffer.of(99, 0))))
-  test('[HOST-7] a region closes the link of a peer that sends a text frame', () =>
+  test('a region closes the link of a peer that sends a text frame', () =>
     refused('FRAME_INVALID', () => peer.sendBytes('hello')))
-  test('[HOST-7] a region closes the link of a peer that sends a frame larger than maxFrameBytes', () =>
+  test('a region closes the link of a peer that sends a frame larger than maxFrameBytes', () =>
     refused('FRAME_TOO_LARGE', () => peer.sendBytes(randomBytes(MAX_FRAME_BYTES + 1))))
-  test('[HOST-7] a region closes the link of a peer that announces a longer list than the frame holds', () =>
+  test('a region closes the link of a peer that announces a longer list than the frame holds', () =>
     refused('FRAME_INVALID', () => peer.sendBytes(Buffer.from('0bffffffffffff0f', 'hex'))))
-  test('[HOST-7] a region closes the link of a peer whose clock jumps an hour ahead', () =>
+  test('a region closes the link of a peer whose clock jumps an hour ahead', () =>
     refused('LINK_SKEW', () => peer.beat({ clock: Date.now() + 3_600_000 })))
-  test('[HOST-7] a region closes the link of a peer that sends a range of writes that ends before it begins', () =>
+  test('a region closes the link of a peer that sends a range of writes that ends before it begins', () =>
     refused('FRAME_INVALID', () => segment([], { from: 9, through: 3 })))
 
-  test('[HOST-7] a region refuses a replicated write that consists of random bytes', () =>
+  test('a region refuses a replicated write that consists of random bytes', () =>
     refused('FRAME_INVALID', () => segment([seeded(1).bytes(60)])))
-  test('[HOST-7] a region refuses a truncated write from a peer', () =>
+  test('a region refuses a truncated write from a peer', () =>
     refused('FRAME_INVALID', () => segment([encodeItem(record()).subarray(0, 20)])))
-  test('[HOST-7] a region refuses a truncated record from a peer', () =>
+  test('a region refuses a truncated record from a peer', () =>
     refused('RECORD_INVALID', () =>
       items({ type: 'record', key: KEY, record: encodeRecord(liveRecord()).subarray(0, -3) }),
     ))
-  test('[HOST-7] a region applies no write of a frame in which a valid write precedes an invalid one', () =>
+  test('a region applies no write of a frame in which a valid write precedes an invalid one', () =>
     refused(['FRAME_INVALID', 'RECORD_INVALID', 'CHANGE_INVALID'], () =>
       items(record(), changesOf(change({}, (bytes) => bytes.with(20, bytes[20]! ^ 1)))),
     ))
   test.each(['/__xroto__', '/cart/__xroto__', '/a/b/__xroto__'])(
-    "[HOST-7] a region refuses a peer's record with the key __proto__ (substituted for __xroto__ in %s)",
+    "a region refuses a peer's record with the key __proto__ (substituted for __xroto__ in %s)",
     (path) =>
       refused('RECORD_INVALID', () => {
         const encoded = Buffer.from(encodeRecord(liveRecord({ document: documentAt(path) })))
@@ -116,38 +116,38 @@ describe('invalid input from an authenticated peer', () => {
     ['of an object in an object', [made('a'), made('b', map(1)), put('sound', map(2)), put('__proto__', map(2))]],
     ['that is an object', [made('__proto__'), put('isAdmin', map(1))]],
     ['of an object, and is one', [made('cart'), made('__proto__', map(1))]],
-  ])("[HOST-7] a region refuses a peer's change of the field __proto__ %s", (_, ops) =>
+  ])("a region refuses a peer's change of the field __proto__ %s", (_, ops) =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops })))),
   )
   test.each<[string, Op[]]>([
     ['of the session', [put('a'), put('a')]],
     ['of an object', [made('cart'), put('a', map(1)), put('a', map(1))]],
-  ])("[HOST-7] a region refuses a peer's change that writes one field %s twice", (_, ops) =>
+  ])("a region refuses a peer's change that writes one field %s twice", (_, ops) =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops })))),
   )
-  test("[HOST-7] a region refuses a peer's change that nests objects 2,000 levels deep", () =>
+  test("a region refuses a peer's change that nests objects 2,000 levels deep", () =>
     refused('CHANGE_INVALID', () => {
       const ops = Array.from({ length: 2_000 }, (_, index) => made('a', index === 0 ? undefined : map(index)))
       items(changesOf(change({ ops })))
     }))
-  test("[HOST-7] a region refuses a peer's change that sets a field in a value that is not an object", () =>
+  test("a region refuses a peer's change that sets a field in a value that is not an object", () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops: [put('a'), put('b', map(1))] })))))
-  test("[HOST-7] a region refuses a peer's change with a flipped bit", async () => {
+  test("a region refuses a peer's change with a flipped bit", async () => {
     const { length } = change().bytes
     for (const at of [0, 4, 9, 12, length >> 1, length - 1]) {
       await refused('CHANGE_INVALID', () => items(changesOf(change({}, (bytes) => bytes.with(at, bytes[at]! ^ 0x40)))))
       await linkPeer()
     }
   })
-  test("[HOST-7] a region refuses a peer's change without operations", () =>
+  test("a region refuses a peer's change without operations", () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ ops: [] })))))
-  test("[HOST-7] a region refuses a peer's change that skips a million operation numbers", () =>
+  test("a region refuses a peer's change that skips a million operation numbers", () =>
     refused('CHANGE_INVALID', () => items(changesOf(change({ startOp: 1_000_000 })))))
-  test("[HOST-7] a region refuses a peer's change that overwrites an unknown operation", () =>
+  test("a region refuses a peer's change that overwrites an unknown operation", () =>
     refused('CHANGE_INVALID', () =>
       items(changesOf(change({ ops: [{ ...put('by'), pred: [{ counter: 1, actor: hex(16) }] }] }))),
     ))
-  test("[HOST-9] a region quickly refuses a peer's change that encodes a million operations in 64 bytes", async () => {
+  test("a region quickly refuses a peer's change that encodes a million operations in 64 bytes", async () => {
     // Operations are stored in columns of runs: [count, value]. The key "by" is repeated a million times.
     const encoded = Buffer.from(change().bytes)
     const key = encoded.indexOf('by')
@@ -179,7 +179,7 @@ describe('invalid input from an authenticated peer', () => {
   const withChecksum = (hashed: Uint8Array): Uint8Array =>
     Buffer.concat([Buffer.from('856f4a83', 'hex'), createHash('sha256').update(hashed).digest().subarray(0, 4), hashed])
 
-  test("[HOST-9] a region refuses a peer's small change that repeats a long key in thousands of objects", async () => {
+  test("a region refuses a peer's small change that repeats a long key in thousands of objects", async () => {
     const objects = Array.from({ length: 4_000 }, (_, index) => made(String(index)))
     const longKey = 'k'.repeat(100_000)
     const bomb = change({ ops: [...objects, ...objects.map((_, index) => put(longKey, map(index + 1)))] })
@@ -188,12 +188,12 @@ describe('invalid input from an authenticated peer', () => {
     expect(changes.map(({ why }) => why).join()).toMatch(/keys of a change expand/)
   })
 
-  test('[HOST-9] a region refuses a compressed change from a peer', () =>
+  test('a region refuses a compressed change from a peer', () =>
     refused('CHANGE_INVALID', () =>
       items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), seeded(1).bytes(100)])), context: [] })),
     ))
 
-  test("[HOST-10] a region ignores a peer's writes that are dated far in the future, and keeps the link", async () => {
+  test("a region ignores a peer's writes that are dated far in the future, and keeps the link", async () => {
     const idle = newIdleDeadline(60_000, Date.now() + 30 * 86_400_000, ACTOR)
     const before = await a.get(ID)
     const faults: Fault[] = []
@@ -229,12 +229,12 @@ describe('invalid input from an authenticated peer', () => {
   }
   const MAX = Number.MAX_SAFE_INTEGER
 
-  test('[HOST-10] a region keeps serving after a peer sends an idle deadline with the highest possible timestamp counter', () => {
+  test('a region keeps serving after a peer sends an idle deadline with the highest possible timestamp counter', () => {
     const timestamp = { time: Date.now() + 3_600_000, count: MAX, actor: ACTOR }
     const idle = { timestamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, retainUntil: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
   })
-  test('[HOST-10] a region keeps serving after a peer sends an idle timeout that overflows its deadline', () => {
+  test('a region keeps serving after a peer sends an idle timeout that overflows its deadline', () => {
     const timestamp = { time: Date.now(), count: 1, actor: ACTOR }
     const idle = { timestamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, retainUntil: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
@@ -245,14 +245,14 @@ describe('invalid input from an authenticated peer', () => {
     [MAX, MAX],
     [2 ** 32, 2 ** 32],
   ])(
-    '[HOST-10] a region keeps serving after a peer sends a record with extreme sequence numbers (change %d, operation %d)',
+    'a region keeps serving after a peer sends a record with extreme sequence numbers (change %d, operation %d)',
     (seq, maxOp) => {
       const id = 'what the hostile peer makes'
       const { document } = liveRecord()
       return refusedOrHarmless(record({ document: { ...document, seen: new Map([[ACTOR, { seq, maxOp }]]) } }), id)
     },
   )
-  test('[HOST-10] a region keeps serving after a peer sends a session whose deadlines exceed every limit', async () => {
+  test('a region keeps serving after a peer sends a session whose deadlines exceed every limit', async () => {
     const limit = { createdAt: Date.now(), deadline: MAX, retainUntil: MAX }
     const idle = {
       timestamp: { time: Date.now(), count: 0, actor: ACTOR },
@@ -262,7 +262,7 @@ describe('invalid input from an authenticated peer', () => {
     }
     await refusedOrHarmless(record({ limit, idle }), 'what the hostile peer makes')
   })
-  test('[HOST-10] a region keeps serving after a peer sends a tombstone that never expires', async () => {
+  test('a region keeps serving after a peer sends a tombstone that never expires', async () => {
     const end = { reason: 'logout' as const, timestamp: { time: MAX, count: MAX, actor: ACTOR }, retainUntil: MAX }
     await refusedOrHarmless({ type: 'end', key: KEY, end }, 'what the hostile peer makes')
   })

@@ -46,14 +46,12 @@ describe('hostile authenticated peers', () => {
       ['sends parts that form no message', 'FRAME_INVALID', whole(Uint8Array.of(0xc1))],
       ['sends a part within a part', 'FRAME_UNEXPECTED', whole(encodeMessage(part))],
       ['sends a malformed item ahead', 'FRAME_INVALID', { ...ahead, items: [encodeItem(record()), Uint8Array.of(9)] }],
-    ])('[HOST-11] a region disconnects a peer that %s', (_what, code, message) =>
-      refused(code, () => peer.send(message)),
-    )
+    ])('a region disconnects a peer that %s', (_what, code, message) => refused(code, () => peer.send(message)))
   })
 
   describe('false acknowledgements', () => {
     const lie = (how: string, act: (through: number) => Promise<Remote>) =>
-      test(`[HOST-11] a region disconnects a peer that acknowledges writes that were never sent: ${how}`, async () => {
+      test(`a region disconnects a peer that acknowledges writes that were never sent: ${how}`, async () => {
         const { ended } = await act(a.status().head + 1_000)
         expect(ended!.reason).toMatch(/^FRAME_INVALID/)
         // Without c and the liar, no region can acknowledge.
@@ -103,7 +101,7 @@ describe('hostile authenticated peers', () => {
       return remote
     })
 
-    test('[HOST-11] a quorum does not count acknowledgements that a peer sends in the name of unknown regions or of the writer', async () => {
+    test('a quorum does not count acknowledgements that a peer sends in the name of unknown regions or of the writer', async () => {
       await c.close()
       await until(() => a.status().links.c!.state === 'down', 'the honest peer to be gone')
       const write = a.increment(ID, '/n', 1, { write: 'majority', timeout: 500 })
@@ -114,7 +112,7 @@ describe('hostile authenticated peers', () => {
       await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', got: 1 })
     })
 
-    test('[HOST-11] a region keeps serving when a peer acknowledges thousands of write streams that do not exist', async () => {
+    test('a region keeps serving when a peer acknowledges thousands of write streams that do not exist', async () => {
       const before = await snapshot()
       const holdings = Array.from({ length: 4_000 }, () => ({
         region: 'b',
@@ -129,7 +127,7 @@ describe('hostile authenticated peers', () => {
       await expectService()
     })
 
-    test("[HOST-11] a region still receives an honest region's writes after a peer claims that region's stream as its own", async () => {
+    test("a region still receives an honest region's writes after a peer claims that region's stream as its own", async () => {
       peer.socket.terminate()
       await until(() => a.status().links.b!.state === 'down', 'the first link to be gone')
       const feed = c.status().replica
@@ -223,7 +221,7 @@ describe('hostile authenticated peers', () => {
     })
   })
 
-  test('[HOST-13] a region ignores answers to quorum reads that it never sent', async () => {
+  test('a region ignores answers to quorum reads that it never sent', async () => {
     const before = await snapshot()
     for (let request = 0; request < 100; request++)
       peer.send({ type: 'tell', request, what: 'record', record: encodeRecord(liveRecord()) })
@@ -233,7 +231,7 @@ describe('hostile authenticated peers', () => {
     await expectService()
   })
 
-  test('[HOST-13] a region disconnects a peer that sends a malformed answer to a quorum read', async () => {
+  test('a region disconnects a peer that sends a malformed answer to a quorum read', async () => {
     const before = await snapshot()
     const started = performance.now()
     const read = a.get(ID, { read: 'all', timeout: '60s' })
@@ -249,11 +247,11 @@ describe('hostile authenticated peers', () => {
     expect(performance.now() - started).toBeLessThan(50_000)
   })
 
-  test('[HOST-13] a region disconnects a peer that supplies a malformed record', () =>
+  test('a region disconnects a peer that supplies a malformed record', () =>
     refused('RECORD_INVALID', () =>
       peer.send({ type: 'records', records: [{ key: KEY, record: seeded(1).bytes(50) }], absent: [] }),
     ))
-  test('[HOST-13] a region stores no record of a frame in which a valid record precedes a malformed one', () =>
+  test('a region stores no record of a frame in which a valid record precedes a malformed one', () =>
     refused('RECORD_INVALID', () =>
       peer.send({
         type: 'records',
@@ -265,7 +263,7 @@ describe('hostile authenticated peers', () => {
       }),
     ))
 
-  test('[HOST-7] a region keeps serving after a peer sends 400 frames with random bit flips', async () => {
+  test('a region keeps serving after a peer sends 400 frames with random bit flips', async () => {
     const frames = [
       ...MESSAGES,
       segmentOf([encodeItem(record())]),

@@ -166,7 +166,7 @@ const loggedIn = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1])
   return { places, ids: [visitor.id, first.id, id, other.id] }
 }
 
-it('[CRYPT-1] [TLS-1] with encryption and TLS, no data, subject, device or id appears on disk, on the wire or in events', async () => {
+it('[CRYPT-1] with encryption and TLS, no data, subject, device or id appears on disk, on the wire or in events', async () => {
   await using certificates = await CertificateDirectory.open()
   for (const name of NAMES) await certificates.issue(name)
   const tls = (name: string) => ({ tls: { ...certificates.paths(name), requireClientCertificate: true } })

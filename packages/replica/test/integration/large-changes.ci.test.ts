@@ -114,7 +114,7 @@ describe('[DATA-3] the size limit of records', () => {
   })
 })
 
-describe('[NET-7] large errors', () => {
+describe('large errors', () => {
   it('a client gets a short error for a very long pointer, and keeps its connection', async () => {
     const { url } = await served.serve()
     const client = await served.connect({ url })

@@ -37,7 +37,7 @@ const free = async (): Promise<number> => {
   return port
 }
 
-describe('[LINK-1] unreachable peers', () => {
+describe('unreachable peers', () => {
   it.each<[string, string, string, () => Promise<string>]>([
     [
       'because nothing listens on the port',

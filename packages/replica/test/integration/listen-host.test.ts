@@ -9,7 +9,7 @@ it.each([
   // This address is no name for this machine, but a dial does not leave it.
   ['a peer on another machine', { us: 'ws://0.0.0.0:1' }, /^(::|0\.0\.0\.0)$/],
   ['a peer without an address', { us: null }, /^(::|0\.0\.0\.0)$/],
-])('[REGION-20] a region with %s listens where they reach it', async (_, peers, host) => {
+])('a region with %s listens where they reach it', async (_, peers, host) => {
   await using eu = await openReplica({ region: 'eu', location: ':memory:', listen: { port: 0 }, peers, secret: SECRET })
   expect(eu.address!.host).toMatch(host)
 })

@@ -31,7 +31,7 @@ const reopened = async (more?: Partial<ReplicaOptions>) => {
   return { eu, faults }
 }
 
-it('[ROT-3] a region without peers reports lost sessions and the remedy when its rows are deleted', async () => {
+it('a region without peers reports lost sessions and the remedy when its rows are deleted', async () => {
   await writeAndLose('rows')
   const { eu, faults } = await reopened()
   await using _ = eu
@@ -43,7 +43,7 @@ it('[ROT-3] a region without peers reports lost sessions and the remedy when its
   expect(faults[0]!.message).toContain(losses![0])
 })
 
-it('[ROT-3] a region without peers reports the loss once when both its rows and its journal are deleted', async () => {
+it('a region without peers reports the loss once when both its rows and its journal are deleted', async () => {
   await writeAndLose('rows', 'journal')
   {
     const { eu, faults } = await reopened()
@@ -55,7 +55,7 @@ it('[ROT-3] a region without peers reports the loss once when both its rows and 
   expect(eu.status().losses).toBeUndefined()
 })
 
-describe('[ROT-3] a deleted journal', () => {
+describe('a deleted journal', () => {
   /** Some sessions are in the rows, and the last one only in the journal. */
   const write = async (eu: Replica) => {
     await Promise.all(Array.from({ length: 200 }, (_, n) => eu.create({ n, pad: 'x'.repeat(1_000) })))
@@ -110,7 +110,7 @@ describe('[ROT-3] a deleted journal', () => {
   })
 })
 
-it('[ROT-3] a region with peers reports that they will resend all records when its rows are deleted', async () => {
+it('a region with peers reports that they will resend all records when its rows are deleted', async () => {
   await writeAndLose('rows')
   const { eu, faults } = await reopened({ peers: { us: null }, secret: 'a secret of tests' })
   await using _ = eu

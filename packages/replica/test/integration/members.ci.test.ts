@@ -16,7 +16,7 @@ const alone = (region: string, peers: Record<string, string | null>): Promise<Re
 
 const urlOf = (replica: Replica) => `ws://127.0.0.1:${replica.address!.port}`
 
-describe('[MEM-1] addPeer', () => {
+describe('addPeer', () => {
   test('a region added at run time gets every session and counts in majorities, even while another region is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })
@@ -66,7 +66,7 @@ describe('[MEM-1] addPeer', () => {
   })
 })
 
-test('[API-1] the reported lag of a peer grows while it is disconnected', async () => {
+test('the reported lag of a peer grows while it is disconnected', async () => {
   const clock = steppedClock()
   const monotonic = () => clock.now()
   await using regions = await openRegions(['eu', 'us'], { ports: { clock: { ...clock, monotonic } } })
@@ -81,7 +81,7 @@ test('[API-1] the reported lag of a peer grows while it is disconnected', async 
   await until(() => regions.eu.status().links.us!.lag === 0, 'the acks')
 })
 
-describe('[MEM-2] removePeer', () => {
+describe('removePeer', () => {
   test('a replica refuses the connections of a removed region, and computes quorums from the remaining ones', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })

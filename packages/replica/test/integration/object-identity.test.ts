@@ -7,7 +7,7 @@ type UserData = { user: { name: string; seen?: string } }
 
 /** A shard may move to another process between the read and the write of a request. */
 describe('the identity of nested objects', () => {
-  it('[DOC-7] a nested object that was read from a session has a token that identifies it to other processes', async () => {
+  it('a nested object that was read from a session has a token that identifies it to other processes', async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { data } = await replica.create<UserData>({ user: { name: 'ada' } })
     const [token] = tokensOf(data)
@@ -15,7 +15,7 @@ describe('the identity of nested objects', () => {
     expect(tokensIn(data)).toEqual([{ path: '/user', object: token }])
   })
 
-  it('[DOC-7] an edit from another process is dropped if its token names a nested object that has been replaced', async () => {
+  it('an edit from another process is dropped if its token names a nested object that has been replaced', async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { id, data } = await replica.create<UserData>({ user: { name: 'ada' } })
     const base = structuredClone(data) as UserData

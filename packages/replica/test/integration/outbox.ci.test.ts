@@ -25,15 +25,12 @@ it.each([
   [[memorySink({ name: undefined as never })], /events.0.name/],
   [[memorySink({ types: ['endet' as never] })], /did you mean "ended"/],
   [{ retainFor: '7d' }, /erasureInterval/],
-])(
-  '[EVENT-8] an invalid `events` option is rejected with a message that names the cause (case %#)',
-  async (events, message) => {
-    for (const open of [openReplica, openRegion])
-      await expect(open({ region: 'eu', location: ':memory:', events: events as never })).rejects.toThrow(message)
-  },
-)
+])('an invalid `events` option is rejected with a message that names the cause (case %#)', async (events, message) => {
+  for (const open of [openReplica, openRegion])
+    await expect(open({ region: 'eu', location: ':memory:', events: events as never })).rejects.toThrow(message)
+})
 
-it('[EVENT-9] the start of an event replay can be given as a position, a time or a duration', () => {
+it('the start of an event replay can be given as a position, a time or a duration', () => {
   const now = Date.UTC(2026, 11, 24, 18)
   const forms = ['1h', '-1h', '1h ago', '2026-12-24T17:00:00.000Z', '2026-12-24 17:00', '2026-12-24T18:00+01:00']
   for (const text of [...forms, '2026-12-24T18:00 01:00', '1798131600', '1798131600000', 'us:1798131600000:0.7.1'])
@@ -43,7 +40,7 @@ it('[EVENT-9] the start of an event replay can be given as a position, a time or
     expect(() => parsePosition(text, 'eu', now), text).toThrow(/neither a position nor a time/)
 })
 
-it('[EVENT-2] an `ended` event without session details has a different id than one with them', async () => {
+it('an `ended` event without session details has a different id than one with them', async () => {
   const sink = memorySink({ types: ['ended'] })
   await using home = await openReplica({ region: 'eu', location: ':memory:' })
   await using away = await openReplica({
@@ -81,7 +78,7 @@ it.each([
   ['no longer than maxPurgeDelay', '3m', 1],
   ['only while the storage has room', '1000d', 1],
 ] as const)(
-  '[EVENT-10] the purge of an ended session waits for the archive %s',
+  'the purge of an ended session waits for the archive %s',
   async (howLong, maxPurgeDelay, purgedUnarchived) => {
     const obstacle = join(await openDirectory(), 'archive')
     await writeFile(obstacle, 'a file in place of the directory')

@@ -91,7 +91,7 @@ describe('majority reads', () => {
     expect((await us.get(id, { read: 'majority' }))?.data).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] a majority read repairs the reading region before it has caught up', async () => {
+  it('a majority read repairs the reading region before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -107,7 +107,7 @@ describe('majority reads', () => {
     await regions.settled()
   })
 
-  it('[QUO-4] a majority read repairs a lagging peer before it has caught up', async () => {
+  it('a majority read repairs a lagging peer before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -125,7 +125,7 @@ describe('majority reads', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] a majority read writes nothing when all replicas are equal', async () => {
+  it('a majority read writes nothing when all replicas are equal', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 0 })
     await regions.settled()

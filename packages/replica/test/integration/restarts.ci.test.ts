@@ -53,7 +53,7 @@ describe('author ids (actors) across restarts', () => {
     expect(await growth(`${location}-moved`, id)).toBeLessThan(ACTOR_BYTES)
   })
 
-  test('[UNIQ-1] a restarted region writes under a new author id if its directory was copied or a peer cannot be reached', async () => {
+  test('a restarted region writes under a new author id if its directory was copied or a peer cannot be reached', async () => {
     const { location, id } = await storeWithSession()
     await cp(location, `${location}-copy`, { recursive: true })
     expect(await growth(`${location}-copy`, id)).toBeGreaterThanOrEqual(ACTOR_BYTES)

@@ -39,6 +39,6 @@ it.each<[string, () => Promise<unknown>]>([
   ['a comparison with the peers', () => eu.compareDigests()],
   ['a listing', () => all(eu.sessions())],
   ['a backup', () => all(eu.rows())],
-])('[CLI-2] %s yields to the event loop at least once per 256 sessions', async (_, run) => {
+])('%s yields to the event loop at least once per 256 sessions', async (_, run) => {
   expect(await ticksDuring(run)).toBeGreaterThanOrEqual(Math.floor(SESSIONS / 256))
 })

@@ -55,7 +55,7 @@ const linkOf = (replica: Replica) => Object.values(replica.status().links)[0]!
 const areLinked = ({ eu, us }: { readonly eu: Replica; readonly us: Replica }) =>
   linkOf(eu).state === 'live' && linkOf(us).state === 'live'
 
-describe('[TLS-1] TLS between embedded replicas', () => {
+describe('TLS between embedded replicas', () => {
   it.each([
     ['hide session data from an eavesdropper with mutual TLS', true],
     ['expose session data to an eavesdropper without TLS', false],
@@ -179,7 +179,7 @@ describe('key usage', () => {
   })
 })
 
-describe('[TLS-4] tls.bindRegion', () => {
+describe('tls.bindRegion', () => {
   it('with bindRegion, a peer is accepted if its certificate names its region', async () => {
     const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('us'), ...BOUND } })
     await until(() => areLinked(regions), 'the links')

@@ -22,7 +22,7 @@ const { data } = fc.letrec<{ data: object; value: unknown }>((tie) => ({
 const pointer = fc.array(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 3 }).map((keys) => `/${keys.join('/')}`)
 const pointers = fc.array(pointer, { minLength: 1, maxLength: 3 })
 
-describe('[EVENT-7] session data in events', () => {
+describe('session data in events', () => {
   it('a * in a pointer selects every key or item for an event, and arrays stay arrays', () => {
     const session = { cart: [{ sku: 'tea', note: 'private' }, 'gift', {}], seats: { a1: { row: 1, name: 'Ada' } } }
     expect(selected(session, ['/cart/*/sku', '/seats/*/row'])).toEqual({

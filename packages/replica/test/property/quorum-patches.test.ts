@@ -96,7 +96,7 @@ const examples: [History][] = [
   [{ initial: {}, steps: [QUORUM_PATCH, { ...QUORUM_PATCH, fields: { a: { b: 1 } } }], isCold: true }],
 ]
 
-it('[QUO-16] overlapping calls of one region give the same data and events at `majority` as at `local`', () =>
+it('overlapping calls of one region give the same data and events at `majority` as at `local`', () =>
   withRegions(['eu', 'us', 'ap'], { seed: 1 }, ({ eu }) =>
     fc.assert(
       fc.asyncProperty(history, async (calls) => {

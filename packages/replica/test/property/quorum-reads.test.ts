@@ -145,7 +145,7 @@ const play = async (given: Case) => {
   assert.equal(reads.pending, 0)
 }
 
-test('[QUO-1] [QUO-3] [QUO-4] a read counts only regions whose records it has merged and can trust, and repairs the stale ones', () =>
+test('[QUO-1] [QUO-3] a read counts only regions whose records it has merged and can trust, and repairs the stale ones', () =>
   fc.assert(fc.asyncProperty(fc.noBias(cases), play), { numRuns: runs(800) }))
 
 test('[QUO-1] [QUO-3] a read whose merges overlap counts each region once its record is stored, and never if that fails', () => {

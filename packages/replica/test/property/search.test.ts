@@ -75,7 +75,7 @@ const networkOf = (links: readonly string[], silent: string | undefined) => {
   return { neighboursOf, search }
 }
 
-test('[CONV-3] [QUO-12] a search finds a record through other regions, also beside a silent one, and ends in a ring', () => {
+test('[CONV-3] a search finds a record through other regions, also beside a silent one, and ends in a ring', () => {
   const others = fc.constantFrom(...NAMES.slice(1))
   const rings = fc
     .shuffledSubarray(NAMES, { minLength: 4 })

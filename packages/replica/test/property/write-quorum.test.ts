@@ -34,7 +34,7 @@ interface ModelWrite {
 
 const UNMET = 'QUORUM_UNMET, but stored'
 
-test('[QUO-1] [QUO-2] [QUO-5] [QUO-7] a write waits exactly until enough members have it, in any order of acknowledgements and timeouts', () =>
+test('[QUO-1] [QUO-2] [QUO-5] a write waits exactly until enough members have it, in any order of acknowledgements and timeouts', () =>
   fc.assert(
     fc.asyncProperty(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
       const clock = manualClock()

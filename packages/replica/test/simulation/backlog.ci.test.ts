@@ -72,7 +72,7 @@ const open = async (names = ['eu', 'us'], each: Record<string, Options> = {}) =>
 
 describe('the cost of a partition', () => {
   it.each(['none', 'stop', 'kill'] as const)(
-    '[CATCH-2] a peer beyond the tail gets deltas; restart of the sender: %s',
+    'a peer beyond the tail gets deltas; restart of the sender: %s',
     async (restartBy) => {
       const { at, logIn, writeAll, cut, heal, settle, restart, pass } = await open()
       const sessions = await logIn(100)
@@ -88,7 +88,7 @@ describe('the cost of a partition', () => {
     },
   )
 
-  it('[CATCH-2] a few sessions that were written very often travel whole', async () => {
+  it('a few sessions that were written very often travel whole', async () => {
     const { logIn, writeAll, cut, heal, settle } = await open()
     const sessions = await logIn(20)
     await settle()
@@ -98,7 +98,7 @@ describe('the cost of a partition', () => {
     expect(await settle()).toBeLessThan(2 * 20 * RECORD_BYTES)
   })
 
-  it('[CATCH-5] a scan sends each record once, although all are written meanwhile and its link is reset', async () => {
+  it('a scan sends each record once, although all are written meanwhile and its link is reset', async () => {
     const { world, at, logIn, writeAll, cut, heal, settle, pass } = await open()
     cut()
     const sessions = await logIn(200)
@@ -114,29 +114,26 @@ describe('the cost of a partition', () => {
     expect((await at('us').get(sessions[0]!.id))?.data.n).toBe(3)
   })
 
-  it.each([false, true])(
-    '[CATCH-9] a third region gets each session from one peer; with resets: %s',
-    async (resets) => {
-      const { world, at, logIn, writeAll, cut, heal, settle, pass } = await open(['ap', 'eu', 'us'])
-      cut()
-      const sessions = await logIn(200)
-      await pass(25_000)
-      // Both peers now have their own changes in every record.
-      await writeAll(sessions, 1, 'ap')
-      await pass(5_000)
-      heal()
-      for (let count = 0; resets && count < 4; count++) {
-        await pass(4_000)
-        for (const peer of ['ap', 'eu']) world.network.reset(peer, 'us')
-      }
-      await settle()
-      const { links, sessions: count } = at('us').status()
-      expect(count).toBe(200)
-      expect(links.ap!.bytes.received + links.eu!.bytes.received).toBeLessThan(200 * RECORD_BYTES * 1.45)
-    },
-  )
+  it.each([false, true])('a third region gets each session from one peer; with resets: %s', async (resets) => {
+    const { world, at, logIn, writeAll, cut, heal, settle, pass } = await open(['ap', 'eu', 'us'])
+    cut()
+    const sessions = await logIn(200)
+    await pass(25_000)
+    // Both peers now have their own changes in every record.
+    await writeAll(sessions, 1, 'ap')
+    await pass(5_000)
+    heal()
+    for (let count = 0; resets && count < 4; count++) {
+      await pass(4_000)
+      for (const peer of ['ap', 'eu']) world.network.reset(peer, 'us')
+    }
+    await settle()
+    const { links, sessions: count } = at('us').status()
+    expect(count).toBe(200)
+    expect(links.ap!.bytes.received + links.eu!.bytes.received).toBeLessThan(200 * RECORD_BYTES * 1.45)
+  })
 
-  it('[CATCH-9] a new region copies from the next peer when the first one is lost', async () => {
+  it('a new region copies from the next peer when the first one is lost', async () => {
     const { world, at, logIn, cut, heal, pass } = await open(['ap', 'eu', 'us'])
     cut()
     await logIn(200)
@@ -151,7 +148,7 @@ describe('the cost of a partition', () => {
 })
 
 describe('the journal that is kept for a peer', () => {
-  it('[CATCH-7] shows in the status, and is given up beyond its limit', async () => {
+  it('shows in the status, and is given up beyond its limit', async () => {
     const maxBacklogBytes = 100_000
     const { at, logIn, writeAll, cut, heal, settle, pass } = await open(undefined, {
       eu: { limits: { maxBacklogBytes } },
@@ -174,7 +171,7 @@ describe('the journal that is kept for a peer', () => {
   })
 
   it.each([false, true])(
-    '[CATCH-7] [ERASE-1] loses the data of an ended session within the erasure interval; with restarts: %s',
+    'loses the data of an ended session within the erasure interval; with restarts: %s',
     async (restarts) => {
       const erasureInterval = HOUR_MS
       const links = { heartbeat: 30_000, timeout: 120_000, maxReconnectDelay: 600_000 }
@@ -246,7 +243,7 @@ describe('behind a backlog of half a minute', () => {
     expect(at('us').status()).toMatchObject({ tombstones: 1, sessions: expect.toSatisfy((count) => count < 100) })
   })
 
-  it('[CATCH-8] anti-entropy repairs no record that is still on its way, and the clocks show no skew', async () => {
+  it('anti-entropy repairs no record that is still on its way, and the clocks show no skew', async () => {
     const { at, pass, settle } = await lagging()
     await pass(10_000)
     for (const [name, peer] of [
@@ -258,7 +255,7 @@ describe('behind a backlog of half a minute', () => {
     for (const name of ['eu', 'us']) expect(at(name).status().totals.repaired.digest).toBe(0)
   })
 
-  it('[LINK-3] both sides show the backlog in bytes and seconds, until it has ended', async () => {
+  it('both sides show the backlog in bytes and seconds, until it has ended', async () => {
     const { at, pass, settle } = await lagging()
     await pass(10_000)
     const missingBytes = (401 - at('us').status().sessions) * RECORD_BYTES
@@ -277,7 +274,7 @@ describe('behind a backlog of half a minute', () => {
     expect(at('us').status().links.eu).toMatchObject({ state: 'live', toReceive: 0, toReceiveBytes: 0, receiveLag: 0 })
   })
 
-  it('[EVENT-12] a region takes over the events of writes that their end has overtaken, and repeats the end after them', async () => {
+  it('a region takes over the events of writes that their end has overtaken, and repeats the end after them', async () => {
     const stuck = memorySink({ data: ['/n'] })
     const sink = memorySink({ data: ['/n'] })
     const eventsOf = (each: typeof sink) => ({ events: { sinks: [each], takeoverAfter: 10_000 } })
@@ -303,7 +300,7 @@ describe('behind a backlog of half a minute', () => {
   })
 })
 
-it('[LINK-3] the commits to receive count down during a scan', async () => {
+it('the commits to receive count down during a scan', async () => {
   const { at, logIn, cut, heal, pass } = await open()
   cut()
   await logIn(300)
@@ -317,7 +314,7 @@ it('[LINK-3] the commits to receive count down during a scan', async () => {
   expect(toReceive).toEqual(toReceive.toSorted((a, b) => b - a))
 })
 
-it('[LINK-4] a record that needs longer than links.timeout closes no link, and a logout passes it', async () => {
+it('a record that needs longer than links.timeout closes no link, and a logout passes it', async () => {
   const limits = { maxSessionBytes: 500_000, maxRecordBytes: 1_000_000 }
   const { at, run, pass, logIn, settle } = await open(undefined, { eu: { limits }, us: { limits } })
   const known = (await logIn(1))[0]!

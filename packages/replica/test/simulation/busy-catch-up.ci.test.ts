@@ -68,14 +68,14 @@ const catchUp = async (travelEveryMs = Number.POSITIVE_INFINITY) => {
   return { ...seen, slowdown: catchUpMs / idealMs }
 }
 
-it('[CATCH-14] users who stay in their region do not wait for a backlog, nor does it wait for them', async () => {
+it('users who stay in their region do not wait for a backlog, nor does it wait for them', async () => {
   const { stayMs, slowdown } = await catchUp()
   expect(stayMs.filter((ms) => ms > 300).length / stayMs.length).toBeLessThan(0.01)
   expect(Math.max(...stayMs.slice(120))).toBeLessThan(10)
   expect(slowdown).toBeLessThan(1.3)
 })
 
-it('[CATCH-14] users who alternate between the regions see each of their writes during a backlog', async () => {
+it('users who alternate between the regions see each of their writes during a backlog', async () => {
   const { trips, slowdown } = await catchUp(150)
   expect([trips.length > 150, new Set(trips)]).toEqual([true, new Set([true])])
   expect(slowdown).toBeLessThan(1.3)

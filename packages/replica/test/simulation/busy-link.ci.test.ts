@@ -29,13 +29,13 @@ const start = async (busy: string, bytesPerMs: number) => {
   return { eu, us, id, pass }
 }
 
-it.each(['eu', 'us'])('[CATCH-26] an empty network carries 1 MB/s while %s is busy', async (busy) => {
+it.each(['eu', 'us'])('an empty network carries 1 MB/s while %s is busy', async (busy) => {
   const { us, pass } = await start(busy, 100_000)
   await pass(6_000)
   expect(us.status().sessions).toBe(SESSIONS + 1)
 })
 
-it.each(['eu', 'us'])('[CATCH-26] a logout overtakes on a link of 2 Mbit/s while %s is busy', async (busy) => {
+it.each(['eu', 'us'])('a logout overtakes on a link of 2 Mbit/s while %s is busy', async (busy) => {
   const { eu, us, id, pass } = await start(busy, 250)
   await pass(10_000)
   void eu.end(id)

@@ -117,7 +117,7 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
   })
 
-  it('[MOVE-2] a shard is not handed over before the calls that waited behind a lookup can reach it', async () => {
+  it('a shard is not handed over before the calls that waited behind a lookup can reach it', async () => {
     const { world, ada, start } = await afterStop()
     const us = await start('us')
     const { catchUp } = us.states

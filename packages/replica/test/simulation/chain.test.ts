@@ -12,7 +12,7 @@ const PLAN = calmPlan(REGIONS, { links: { heartbeat: HEARTBEAT_MS, timeout: 3_00
 describe('relayed acknowledgements', () => {
   // The middle region must relay the far region's progress at once, whether it learned of it from an acknowledgement or
   // from a heartbeat.
-  it('[QUO-9] a region that is reached only through another one counts promptly toward a write quorum', async () => {
+  it('a region that is reached only through another one counts promptly toward a write quorum', async () => {
     const world = new RegionWorld(PLAN)
     const { network, time } = world
     network.block('ap', 'us')

@@ -163,18 +163,18 @@ const expectEverywhere = async (
 }
 
 describe('concurrent operations in two regions', () => {
-  it('[MATRIX-1] every pair of the fourteen operations has a documented outcome', () => {
+  it('every pair of the fourteen operations has a documented outcome', () => {
     expect(PAIRS.length).toBe(105)
     expect(Object.keys(MATRIX)).toEqual(PAIRS.map(([x, y]) => `${x} × ${y}`))
   })
 
   for (const [x, y] of PAIRS)
-    it(`[MATRIX-1] concurrent calls give the documented outcome: eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () =>
+    it(`concurrent calls give the documented outcome: eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () =>
       run(x, y))
 })
 
 describe('id rotations and logins across regions', () => {
-  it('[MATRIX-1] a rotated id opens the session in every region during its grace period, and writes under it are kept', async () => {
+  it('a rotated id opens the session in every region during its grace period, and writes under it are kept', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions
@@ -195,7 +195,7 @@ describe('id rotations and logins across regions', () => {
   })
 
   it.each(['rotate', 'elevate'] as const)(
-    '[MATRIX-1] calling %s on an id that the middleware chose drops concurrent writes under the old id',
+    'calling %s on an id that the middleware chose drops concurrent writes under the old id',
     async (op) => {
       await using regions = await openRegions(['eu', 'us', 'ap'])
       const { eu, us, all } = regions
@@ -211,7 +211,7 @@ describe('id rotations and logins across regions', () => {
     },
   )
 
-  it('[MATRIX-1] a new session survives an earlier endSubject that its region had not received yet', async () => {
+  it('a new session survives an earlier endSubject that its region had not received yet', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions
@@ -236,7 +236,7 @@ describe('id rotations and logins across regions', () => {
 
 describe('expiry across regions', () => {
   // Not in the table, because three regions must see it differently.
-  it('[MATRIX-3] a renewal in one region revives an expired session, with the edits that another region made before the expiry', async () => {
+  it('a renewal in one region revives an expired session, with the edits that another region made before the expiry', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, ap } = regions
@@ -284,7 +284,7 @@ const table = (rows: readonly (readonly string[])[]): string => {
   return [lines[0], `|${'---|'.repeat(rows[0]!.length)}`, ...lines.slice(1)].join('\n')
 }
 
-it('[MATRIX-1] all changes of data give the same result beside a call or an expiry', () => {
+it('all changes of data give the same result beside a call or an expiry', () => {
   expect(CALLS.map(besideChange)).toEqual(['ended', 'new id, edit kept', 'new id, edit kept', 'alive', 'gone'])
   for (const x of [...DATA, 'touch' as const])
     expect([cellOf(x, 'increment'), cellOf(x, 'touch')]).toEqual(['both stay', 'both stay'])
@@ -293,7 +293,7 @@ it('[MATRIX-1] all changes of data give the same result beside a call or an expi
     expect(cellOf(x, 'create')).toBe('not found; created')
 })
 
-it('[MATRIX-2] the table of docs/guide/conflicts.md matches the tested outcomes', async () => {
+it('the table of docs/guide/conflicts.md matches the tested outcomes', async () => {
   const data = table([['', ...DATA], ...DATA.map((x) => [`**${x}**`, ...DATA.map((y) => cellOf(x, y))])])
   const text = await readFile(PAGE, 'utf8')
   expect(text).toContain('<!-- data -->')

@@ -3,7 +3,7 @@ import { RegionWorld } from '@sojourn/sim'
 import { expect, it, onTestFinished } from 'vitest'
 import { calmPlan } from '#support/simulation/calm-plan.js'
 
-it('[ROT-1] a read of a corrupt record waits for a distant peer, although a nearer one has no good copy', async () => {
+it('a read of a corrupt record waits for a distant peer, although a nearer one has no good copy', async () => {
   const world = new RegionWorld(calmPlan(['eu', 'us', 'ap'], {}))
   onTestFinished(() => world.kill())
   const { time, network } = world

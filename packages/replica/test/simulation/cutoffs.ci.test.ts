@@ -30,7 +30,7 @@ describe('logging out all sessions of a subject', () => {
 
 describe('wrong clocks', () => {
   for (const hours of [20, 30])
-    it(`[CUT-1] [SUBJ-2] a region that started ${hours} hours ahead does not date logins in the future once its clock is right`, async () => {
+    it(`[CUT-1] a region that started ${hours} hours ahead does not date logins in the future once its clock is right`, async () => {
       const clock = steppedClock()
       let ahead = 0
       const wrong = { ...clock, now: () => clock.now() + ahead }
@@ -113,7 +113,7 @@ describe('majority reads', () => {
 })
 
 describe('the session limit', () => {
-  it('[SUBJ-2] only one of several concurrent logins succeeds if the subject has room for one more session', async () => {
+  it('only one of several concurrent logins succeeds if the subject has room for one more session', async () => {
     await using eu = await openReplica({
       region: 'eu',
       location: ':memory:',
@@ -171,7 +171,7 @@ describe.each(['refuse', 'endOldest'] as const)('a login of a peer exceeds the l
     return Object.assign(regions, { allowed, excess, wait })
   }
 
-  it('[SUBJ-4] no session is displaced if a logout follows within a second', async () => {
+  it('no session is displaced if a logout follows within a second', async () => {
     await using regions = await withTwoLogins()
     await regions.wait(500)
     await regions.eu.end(regions.allowed.id)
@@ -179,7 +179,7 @@ describe.each(['refuse', 'endOldest'] as const)('a login of a peer exceeds the l
     for (const replica of regions.all) expect(await replica.isLive(regions.excess.handle)).toBe(true)
   })
 
-  it('[SUBJ-4] the excess session is ended even if the region restarts within that second', async () => {
+  it('the excess session is ended even if the region restarts within that second', async () => {
     await using regions = await withTwoLogins()
     await regions.cutOff('us')
     await regions.reopen('eu')

@@ -6,7 +6,7 @@ import { decodeEvents, writeEvent } from '../../src/outbox/event-codec.js'
 import { newEvent } from '../../src/outbox/outbox-events.js'
 
 it.each(['eu', 'us'] as const)(
-  '[CON-8] the events of a partitioned region have their own time and region, if its link to %s heals',
+  'the events of a partitioned region have their own time and region, if its link to %s heals',
   (healed) =>
     withRegions(['eu', 'us', 'ap'], { seed: 1, events: { retainFor: '1h' } }, async (regions, { time }) => {
       const { eu, ap } = regions
@@ -30,7 +30,7 @@ it.each(['eu', 'us'] as const)(
     }),
 )
 
-it.each([undefined, '{"plan":"pro"}'])('[CON-8] a stored event keeps its origin beside the data %s', (data) => {
+it.each([undefined, '{"plan":"pro"}'])('a stored event keeps its origin beside the data %s', (data) => {
   for (const origin of [undefined, 'ap']) {
     const event = { ...newEvent('ended', 'a'.repeat(32), 'b'.repeat(32)), origin, data }
     const writer = new ByteWriter()
@@ -39,7 +39,7 @@ it.each([undefined, '{"plan":"pro"}'])('[CON-8] a stored event keeps its origin 
   }
 })
 
-it('[CON-8] an expiry has the region that noticed it, because the region of the last use may have renewed the session', () =>
+it('an expiry has the region that noticed it, because the region of the last use may have renewed the session', () =>
   withRegions(
     ['eu', 'us'],
     { seed: 1, session: { idleTimeout: '1m' }, events: { retainFor: '1h' } },
@@ -58,7 +58,7 @@ it('[CON-8] an expiry has the region that noticed it, because the region of the 
     },
   ))
 
-it('[CON-11] a session that a partitioned region renews does not count as expired', () =>
+it('a session that a partitioned region renews does not count as expired', () =>
   withRegions(['eu', 'us'], { seed: 1, session: { idleTimeout: '1m' } }, async (regions, { time }) => {
     const { eu, us } = regions
     await us.create({})

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { withRegions } from '#support/simulation/virtual-regions.js'
 
-it('[REGION-23] a full region fails the reads of sessions whose newer state it cannot store, and no others', () =>
+it('a full region fails the reads of sessions whose newer state it cannot store, and no others', () =>
   withRegions(['eu', 'us'], { seed: 1 }, async (regions, { time, disks }) => {
     const { eu, us } = regions
     const unchanged = await us.create({ step: 1 }, { write: 'all' })

@@ -48,8 +48,8 @@ const start = async () => {
   }
 }
 
-describe('[ROOM-6] a storage that refuses every write', () => {
-  it('[ROOM-7] two regions that fill during a partition serve all sessions that the other has not changed, and recover', async () => {
+describe('a storage that refuses every write', () => {
+  it('two regions that fill during a partition serve all sessions that the other has not changed, and recover', async () => {
     const { time, network, eu, us, done, login, read, fullParts } = await start()
     const [kept, changed, ended] = [await login(eu, 'ada'), await login(eu, 'bob'), await login(eu, 'cy')]
     await time.advance(500)
@@ -75,7 +75,7 @@ describe('[ROOM-6] a storage that refuses every write', () => {
     expect(eu.status().links.us).toMatchObject({ state: 'live', standing: 'level' })
   })
 
-  it('[ROOM-7] learns of each kind of logout while it refuses, and remembers them in a partition', async () => {
+  it('learns of each kind of logout while it refuses, and remembers them in a partition', async () => {
     const { time, network, eu, us, done, login, read, fullParts } = await start()
     const kept = await login(eu, 'ada')
     const logins: Login[] = []

@@ -5,7 +5,7 @@ import { withRegions } from '#support/simulation/virtual-regions.js'
 // With one segment in flight, the next one combines many commits.
 const OPTIONS = { seed: 0, limits: { maxUnackedBytes: 1 } }
 
-test('[QUO-5] [CONV-4] a region acknowledges no left-out write that it lacks, and gets it when the link to its origin fails', () =>
+test('[QUO-5] a region acknowledges no left-out write that it lacks, and gets it when the link to its origin fails', () =>
   withRegions(['eu', 'us', 'ap'], OPTIONS, async (regions, { time }) => {
     const { eu, us, ap } = regions
     for (const region of regions.all) await region.create({}, { write: 'all' })

@@ -13,7 +13,7 @@ const randomPart = () => randomBytes(16).toString('base64url')
 const unknownHandle = (number: number) => number.toString(16).padStart(32, '0')
 
 describe('past logouts', () => {
-  it('[CUT-4] a start reads no cutoff that has been applied, and each still holds', async () => {
+  it('a start reads no cutoff that has been applied, and each still holds', async () => {
     const storage = remoteEngine()
     const options = { subjectKey, location: await temporary(), ports: { storage } }
     const loggedInAt = Date.now() - HOUR
@@ -30,7 +30,7 @@ describe('past logouts', () => {
     expect(storage.trips().read).toBe(1)
   })
 
-  it('[CUT-4] the next start ends the sessions that a cutoff has left, without a call', async () => {
+  it('the next start ends the sessions that a cutoff has left, without a call', async () => {
     const options = { subjectKey, location: await temporary(), ports: { storage: remoteEngine() } }
     const first = await open(options)
     const [read] = await Promise.all([1, 2, 3].map(() => first.create({}, { subject: 'ada' })))
@@ -47,22 +47,19 @@ describe('past logouts', () => {
   it.each([
     ['another unknown session', (count: number) => [unknownHandle(count)]],
     ['one more unknown session', (count: number) => Array.from({ length: count }, (_, at) => unknownHandle(at))],
-  ])(
-    '[CUT-5] no logout of a subject is refused because of earlier ones, even if each spares %s',
-    async (_, unknownOf) => {
-      const eu = await open({ subjectKey })
-      const kept = await eu.create({}, { subject: 'ada' })
-      for (let count = 1; count <= 70; count++) {
-        const { id } = await eu.create({}, { subject: 'ada' })
-        await eu.endSubject('ada', { except: [kept.handle, ...unknownOf(count)] })
-        expect(await eu.get(id)).toBeUndefined()
-      }
-      expect(await eu.get(kept.id)).toBeDefined()
-    },
-  )
+  ])('no logout of a subject is refused because of earlier ones, even if each spares %s', async (_, unknownOf) => {
+    const eu = await open({ subjectKey })
+    const kept = await eu.create({}, { subject: 'ada' })
+    for (let count = 1; count <= 70; count++) {
+      const { id } = await eu.create({}, { subject: 'ada' })
+      await eu.endSubject('ada', { except: [kept.handle, ...unknownOf(count)] })
+      expect(await eu.get(id)).toBeUndefined()
+    }
+    expect(await eu.get(kept.id)).toBeDefined()
+  })
 })
 
-it('[ROOM-3] logouts of unknown ids are limited while a peer is away, and known sessions still end', async () => {
+it('logouts of unknown ids are limited while a peer is away, and known sessions still end', async () => {
   const clock = steppedClock()
   await using regions = await openRegions(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 20 }, ports: { clock } })
   const { eu } = regions

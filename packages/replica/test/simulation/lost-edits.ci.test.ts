@@ -28,7 +28,7 @@ const overlap = async (sessions: Pick<Replica, 'create' | 'replace'>, ...keys: s
   return handle
 }
 
-it('[CONFLICT-1] a region counts an edit lost to a concurrent write, and emits its pointer without the value', async () => {
+it('a region counts an edit lost to a concurrent write, and emits its pointer without the value', async () => {
   const replica = await open()
   const emitted = recordConflicts(replica)
   const { id } = await replica.create({ step: 'a' })
@@ -41,7 +41,7 @@ it('[CONFLICT-1] a region counts an edit lost to a concurrent write, and emits i
   expect(replica.status()).toMatchObject({ conflicts: { '/wizard/step': 1 }, totals: { conflicts: 1 } })
 })
 
-it('[CONFLICT-1] a conflict between regions names the other region, and is not counted again after a restart', async () => {
+it('a conflict between regions names the other region, and is not counted again after a restart', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const emitted = recordConflicts(regions.eu)
   const { id, handle } = await regions.eu.create({ theme: 'none' }, { write: 'all' })
@@ -56,7 +56,7 @@ it('[CONFLICT-1] a conflict between regions names the other region, and is not c
   expect(regions.eu.status().totals.conflicts).toBe(0)
 })
 
-it('[CONFLICT-1] a region with several processes and shards emits each conflict once, and sums them in its status', async () => {
+it('a region with several processes and shards emits each conflict once, and sums them in its status', async () => {
   const options = { region: 'eu', location: join(await temporary(), 'eu'), shards: 4 }
   await using first = await openRegion(options)
   await using second = await openRegion(options)
@@ -78,7 +78,7 @@ it.each([
   [['x'.repeat(25)], '/*'],
   [['a', 'b', 'c', 'd', 'e'], '/a/b/c/d'],
 ])(
-  "[CONFLICT-2] a conflict's pointer hides keys that may be personal data, and has a limited depth: %j gives %s",
+  "a conflict's pointer hides keys that may be personal data, and has a limited depth: %j gives %s",
   async (keys, pointer) => {
     const replica = await open()
     const emitted = recordConflicts(replica)
@@ -88,7 +88,7 @@ it.each([
   },
 )
 
-it('[CONFLICT-2] the status keeps only the most frequent conflict pointers, and a process warns about at most 20', async () => {
+it('the status keeps only the most frequent conflict pointers, and a process warns about at most 20', async () => {
   // Other tests of this process have used up its warnings.
   vi.resetModules()
   const { openReplica } = await import('@sojourn/replica')
@@ -105,17 +105,14 @@ it('[CONFLICT-2] the status keeps only the most frequent conflict pointers, and 
   expect(texts.join()).not.toContain(' value')
 })
 
-it.each(['merge', 'atomic'])(
-  '[CONFLICT-2] the warning recommends `merge` for no object that is in `%s`',
-  async (option) => {
-    vi.resetModules()
-    const { openReplica } = await import('@sojourn/replica')
-    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { [option]: ['/cart'] } })
-    const { id, data: base } = await replica.create({ cart: 0, wishes: 0, others: 0 })
-    await replica.update(id, { cart: 1, wishes: 1, others: 1 })
-    await replica.replace(id, { cart: { n: 2 }, wishes: { n: 2 }, others: { n: 2 } }, { base, [option]: ['/wishes'] })
-    await until(() => replica.status().totals.conflicts === 3, 'the counts')
-    expect(warning.mock.calls.map(([text]) => String(text).includes('declare merge'))).toEqual([false, false, true])
-  },
-)
+it.each(['merge', 'atomic'])('the warning recommends `merge` for no object that is in `%s`', async (option) => {
+  vi.resetModules()
+  const { openReplica } = await import('@sojourn/replica')
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using replica = await openReplica({ region: 'eu', location: ':memory:', session: { [option]: ['/cart'] } })
+  const { id, data: base } = await replica.create({ cart: 0, wishes: 0, others: 0 })
+  await replica.update(id, { cart: 1, wishes: 1, others: 1 })
+  await replica.replace(id, { cart: { n: 2 }, wishes: { n: 2 }, others: { n: 2 } }, { base, [option]: ['/wishes'] })
+  await until(() => replica.status().totals.conflicts === 3, 'the counts')
+  expect(warning.mock.calls.map(([text]) => String(text).includes('declare merge'))).toEqual([false, false, true])
+})

@@ -48,7 +48,7 @@ const writeUnacknowledged = async () => {
 }
 
 it.each([[[]], [['eu']], [['eu', 'eu', 'us']]])(
-  '[CATCH-15] a region does not send a peer’s deltas back from its journal (restarts: %j)',
+  'a region does not send a peer’s deltas back from its journal (restarts: %j)',
   async (restarts) => {
     const { arrived, restart, heal } = await writeUnacknowledged()
     for (const name of restarts) await restart(name)
@@ -57,7 +57,7 @@ it.each([[[]], [['eu']], [['eu', 'eu', 'us']]])(
   },
 )
 
-it('[CATCH-15] a peer that has lost its own deltas gets them back', async () => {
+it('a peer that has lost its own deltas gets them back', async () => {
   const { arrived, restart, heal } = await writeUnacknowledged()
   await restart('eu', /* isRestored */ true)
   expect(await heal()).toBeGreaterThan(arrived * DELTA_BYTES)

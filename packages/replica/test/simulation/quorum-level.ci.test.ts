@@ -69,7 +69,7 @@ describe('consistency levels', () => {
     await expect(replica.get(id, { read: 2 })).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'read' })
   })
 
-  it('[QUO-9] a write with `all` succeeds when a middle region relays it and its acknowledgement', async () => {
+  it('a write with `all` succeeds when a middle region relays it and its acknowledgement', async () => {
     await using regions = await openRegions(THREE, {
       pairs: [
         ['eu', 'us'],

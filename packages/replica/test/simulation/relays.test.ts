@@ -21,7 +21,7 @@ const startSpokes = async () => {
 
 const RELAYED = { state: 'relayed', via: 'eu', unacked: 0, unackedBytes: 0, lag: 0 }
 
-describe('[RELAY-1] a peer that is linked through a third region', () => {
+describe('a peer that is linked through a third region', () => {
   it('a peer is relayed before anybody has written, and until it gets its own link', async () => {
     const { time, set, us } = await startSpokes()
     expect(us().status().links.sa).toMatchObject(RELAYED)

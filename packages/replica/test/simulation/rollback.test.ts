@@ -23,7 +23,7 @@ describe('disk rollbacks', () => {
     ['it is isolated', 'eu'],
     ['it reaches only a region that lacks those writes', 'us'],
   ])(
-    '[UNIQ-1] [FAULT-3] a region whose disk is rolled back keeps its writes since the snapshot, and new ones made while %s',
+    '[FAULT-3] a region whose disk is rolled back keeps its writes since the snapshot, and new ones made while %s',
     async (_when, isolated) => {
       const world = new RegionWorld(PLAN)
       const { time, network } = world

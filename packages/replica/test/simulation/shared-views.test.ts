@@ -14,7 +14,7 @@ it.each(['cart', 'nested'])('[LIST-4] the first edit of an array in %s keeps all
   expect(after.nested.wishes).toBe(before.nested.wishes)
 })
 
-it("[LIST-11] another region's edit of a list keeps the elements that a region has already shown", async () => {
+it("another region's edit of a list keeps the elements that a region has already shown", async () => {
   await using regions = await openRegions(['eu', 'us'])
   const data = { cart: [{ n: 0 }] }
   const { id } = await regions.eu.create(data)

@@ -67,7 +67,7 @@ const linked = async (isCut = false, names = ['eu', 'us'], moreOptions = {}) => 
 const presented = (replica: Replica, id: string) => replica.get(id)
 
 describe('[CATCH-4] a gap in a link', () => {
-  it('[CATCH-21] a region is lagging until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
+  it('a region is lagging until it is alone, answers at once meanwhile, and asks first when the link is back', async () => {
     const { time, eu, us, done, cut, heal, crowd, syncState } = await linked()
     const ada = await done(eu.create({ n: 1 }))
     await time.advance(500)
@@ -97,7 +97,7 @@ describe('[CATCH-4] a gap in a link', () => {
   })
 })
 
-describe('[CATCH-10] having caught up', () => {
+describe('having caught up', () => {
   it('a returning region has not caught up while it lacks what a vanished peer has announced', async () => {
     const { time, region, replica, crowd, cut, heal } = await linked()
     region('us').stop()
@@ -112,7 +112,7 @@ describe('[CATCH-10] having caught up', () => {
     expect(replica('us').status().sessions).toBe(CROWD)
   })
 
-  it('[CATCH-23] of two regions that have never been filled, only the smaller one waits for the other', async () => {
+  it('of two regions that have never been filled, only the smaller one waits for the other', async () => {
     const { time, eu, us, done, heal, crowd } = await linked(true)
     await crowd()
     await done(us.create({}))
@@ -133,7 +133,7 @@ describe('[CATCH-11] an id that opens nothing here', () => {
       expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])
   })
 
-  it('[CATCH-24] an ended id causes no question, an unknown one only one, and those are limited per second', async () => {
+  it('an ended id causes no question, an unknown one only one, and those are limited per second', async () => {
     const { time, eu, us, done, timed } = await linked()
     const { id } = await done(eu.create({}))
     await done(eu.end(id))
@@ -175,7 +175,7 @@ describe('[CATCH-11] an id that opens nothing here', () => {
   })
 })
 
-describe('[CATCH-12] a logout with an id that has not arrived', () => {
+describe('a logout with an id that has not arrived', () => {
   const CHANGES = {
     login: (eu: Replica, id: string) => eu.elevate(id, { subject: 'ada' }),
     rotation: (eu: Replica, id: string) => eu.rotate(id),
@@ -220,11 +220,11 @@ describe('[CATCH-12] a logout with an id that has not arrived', () => {
   })
 })
 
-describe('[WEB-15] the end of a session that a step-up has copied', () => {
+describe('the end of a session that a step-up has copied', () => {
   const FOR_SUCCESSOR = withContext({ reason: 'rotated' } as const, { hasSuccessor: true })
 
   it.each(['end', 'endSubject'] as const)(
-    '[WEB-48] fails after an %s that is still on its way from another region',
+    'fails after an %s that is still on its way from another region',
     async (call) => {
       const { time, eu, us, done } = await linked()
       const { id } = await done(eu.create({}, { subject: 'ada' }))
@@ -237,7 +237,7 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
     },
   )
 
-  it('[WEB-48] lets a logout pass while it asks the other regions', async () => {
+  it('lets a logout pass while it asks the other regions', async () => {
     const { time, eu, done } = await linked()
     const { id } = await done(eu.create({}, { subject: 'ada' }))
     const ending = eu.end(id, FOR_SUCCESSOR).catch(({ code }) => code)
@@ -245,7 +245,7 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
     expect([await done(eu.end(id)), await done(ending)]).toEqual([true, 'SESSION_NOT_FOUND'])
   })
 
-  it('[WEB-49] waits for a silent region only once, and for less than the timeout', async () => {
+  it('waits for a silent region only once, and for less than the timeout', async () => {
     const { time, network, eu, done, timed } = await linked(false, undefined, { consistency: { timeout: '4s' } })
     const first = await done(eu.create({}, { subject: 'ada' }))
     const second = await done(eu.create({}, { subject: 'ada' }))
@@ -257,7 +257,7 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
     expect([firstMs < 2_100, secondMs < LATENCY_MS, wasLive]).toEqual([true, true, true])
   })
 
-  it('[WEB-49] does not wait for a region that is cut off', async () => {
+  it('does not wait for a region that is cut off', async () => {
     const { eu, done, timed, cut } = await linked()
     const { id } = await done(eu.create({}, { subject: 'ada' }))
     await cut()
@@ -266,7 +266,7 @@ describe('[WEB-15] the end of a session that a step-up has copied', () => {
   })
 })
 
-describe.each(['endOldest', 'refuse'])('[SUBJ-3] a step-up in two regions, at a limit with %s', (atLimit) => {
+describe.each(['endOldest', 'refuse'])('a step-up in two regions, at a limit with %s', (atLimit) => {
   it.each([
     ['ends its predecessor after a round trip', true],
     ['never ends its predecessor', false],
@@ -289,7 +289,7 @@ describe.each(['endOldest', 'refuse'])('[SUBJ-3] a step-up in two regions, at a 
   })
 })
 
-describe('[CATCH-14] questions during a catch-up', () => {
+describe('questions during a catch-up', () => {
   it('only a session that the backlog changes is asked for, once, and its later logout still arrives', async () => {
     const { time, eu, us, done, timed, cut, heal, crowd, syncState } = await linked()
     const [changed, own] = await done(Promise.all([eu.create({ n: 1 }), us.create({ n: 1 }, { subject: 'ada' })]))
@@ -313,7 +313,7 @@ describe('[CATCH-14] questions during a catch-up', () => {
   it.each([
     [1, 0],
     [40, 1],
-  ])('[CATCH-25] writes from %i restarts of a peer ago cost %i questions in all', async (restarts, questions) => {
+  ])('writes from %i restarts of a peer ago cost %i questions in all', async (restarts, questions) => {
     const { time, region, eu, us, done, timed } = await linked()
     const sessions = await done(Promise.all([eu.create({}), eu.create({})]))
     for (let count = 0; count < restarts; count++) {

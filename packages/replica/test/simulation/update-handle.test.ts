@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
-it('[API-2] updateHandle asks the other regions for a session that has not arrived', async () => {
+it('updateHandle asks the other regions for a session that has not arrived', async () => {
   await using regions = await openRegions(['eu', 'us'])
   const { id, handle } = await regions.eu.create({ role: 'reader' })
   expect(await regions.us.updateHandle(handle, { role: 'editor' })).toBe(true)
@@ -10,7 +10,7 @@ it('[API-2] updateHandle asks the other regions for a session that has not arriv
   expect((await regions.eu.get(id))?.data).toEqual({ role: 'editor' })
 })
 
-it('[API-2] at a write quorum, updateHandle removes a field that its region has missed', async () => {
+it('at a write quorum, updateHandle removes a field that its region has missed', async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'])
   const { id, handle } = await regions.eu.create({ user: 'ada' }, { write: 'all' })
   regions.stall('ap', 'eu')

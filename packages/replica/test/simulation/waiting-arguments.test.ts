@@ -9,7 +9,7 @@ const openAt = (level: 'local' | 'all') =>
 describe.each(['update', 'replace'] as const)('%s', (call) => {
   it.each([
     ['[QUO-10] stores its data as it was before the prior read', 'all'],
-    ['[QUO-12] stores its data as it was before it asked about the id', 'local'],
+    ['stores its data as it was before it asked about the id', 'local'],
   ] as const)('%s', async (_, level) => {
     await using regions = await openAt(level)
     const { id } = await regions.eu.create({})

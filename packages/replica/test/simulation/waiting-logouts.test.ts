@@ -20,7 +20,7 @@ const handlesIn = async (replica: Replica) => {
   return handles
 }
 
-describe.each(['refuse', 'endOldest'] as const)('[QUO-15] with atLimit %s', (atLimit) => {
+describe.each(['refuse', 'endOldest'] as const)('with atLimit %s', (atLimit) => {
   const open = (limits = {}) =>
     openRegions(
       ['eu', 'us'],

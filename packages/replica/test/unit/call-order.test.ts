@@ -3,7 +3,7 @@ import { createHook } from 'node:async_hooks'
 import { expect, it } from 'vitest'
 import { CallOrder } from '../../src/calls/call-order.js'
 
-it('[NET-18] endAll creates no promise per session when it ends 10,000 sessions, and later calls wait for it', async () => {
+it('endAll creates no promise per session when it ends 10,000 sessions, and later calls wait for it', async () => {
   const order = new CallOrder()
   const keys = Array.from({ length: 10_000 }, (_, n) => String(n))
   let promises = 0

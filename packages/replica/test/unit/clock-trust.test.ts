@@ -125,7 +125,7 @@ describe('[CLOCK-1] TrustedClock', () => {
     expect(changes).toEqual([true, true, true])
   })
 
-  it('[CLOCK-3] the trusted clock accepts a jump caused by system sleep, and still allows purges', () => {
+  it('the trusted clock accepts a jump caused by system sleep, and still allows purges', () => {
     const { clock, pass, sleep, jump, hear, changes, settle } = machine(['us'], true)
     hear('us')
     settle()
@@ -142,7 +142,7 @@ describe('[CLOCK-1] TrustedClock', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('[CLOCK-3] the trusted clock accepts a jump forward while no peer is reachable, but defers to the first that returns', () => {
+  it('the trusted clock accepts a jump forward while no peer is reachable, but defers to the first that returns', () => {
     const { clock, jump, pass, hear, settle, changes } = machine(['us'])
     hear('us')
     settle()
@@ -200,7 +200,7 @@ describe('[CLOCK-1] TrustedClock', () => {
     expect(clock.reportForPeers()).toEqual(sure(START - HOUR))
   })
 
-  it('[CLOCK-3] without peers, the trusted clock accepts a jump forward at once, and allows purges after ten minutes', () => {
+  it('without peers, the trusted clock accepts a jump forward at once, and allows purges after ten minutes', () => {
     const { clock, jump, pass } = machine([])
     jump(HOUR)
     expect(clock.now()).toBe(START + HOUR)
@@ -259,7 +259,7 @@ it.each([
   ['was confirmed before a handover', START, 0, true],
   ['has run past the time of that peer', undefined, START - 1_000, true],
   ['has no such evidence', undefined, 0, false],
-])('[CLOCK-4] beside one slow peer, trust depends on the previous run: a clock that %s', (_, verified, reached, is) => {
+])('beside one slow peer, trust depends on the previous run: a clock that %s', (_, verified, reached, is) => {
   const { clock } = machine(['us'])
   clock.continueRun(verified, reached)
   clock.recordPeerClock('us', sure(START - HOUR), 0)
@@ -269,7 +269,7 @@ it.each([
 it.each([
   [HOUR, 0],
   [-HOUR, SKEW - HOUR],
-])('[CLOCK-4] a disputed clock purges by the earlier time, if the peer is %i ms ahead', (peerAheadMs, shownMs) => {
+])('a disputed clock purges by the earlier time, if the peer is %i ms ahead', (peerAheadMs, shownMs) => {
   const { clock } = machine(['us'])
   clock.recordPeerClock('us', sure(START + peerAheadMs), 0)
   expect([clock.isDisputed, clock.mayPurge, clock.now() - START]).toEqual([true, true, shownMs])

@@ -57,7 +57,7 @@ const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   return (await work) ?? []
 }
 
-describe('[ROT-2] anti-entropy', () => {
+describe('anti-entropy', () => {
   it('a record that differs between two regions is repaired if it still differs after a delay', async () => {
     expect(await compare(2)).toEqual([KEY])
     expect(await compare(undefined)).toEqual([KEY])

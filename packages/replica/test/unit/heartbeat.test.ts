@@ -35,7 +35,7 @@ it.each([
   [40, -7_980, '8.0 s behind'],
   [10_000, -8_000, 'at least 8.0 s behind'],
 ])(
-  '[REPORT-3] a refusal names the whole skew and both regions, after a delay of %i ms and for %i ms',
+  'a refusal names the whole skew and both regions, after a delay of %i ms and for %i ms',
   (waitedMs, aheadMs, text) => {
     expect(() => clockAfterDelay(waitedMs, aheadMs)).toThrow(
       `the clock of "us" is ${text} "eu", and maxClockSkew is 5 s`,

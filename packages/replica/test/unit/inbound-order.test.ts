@@ -57,7 +57,7 @@ beforeEach(() => {
   failures = []
 })
 
-describe('[STORE-1] the queue of received segments', () => {
+describe('the queue of received segments', () => {
   it('a link applies received batches of writes in order of arrival, even if their records are read asynchronously', async () => {
     const inbound = open()
     for (let from = 0; from < 5; from++) inbound.received(segment(from))

@@ -3,7 +3,7 @@ import { systemClock } from '@sojourn/core'
 import { expect, it, vi } from 'vitest'
 import { Events } from '../../src/events.js'
 
-it('[SUBJ-2] a listener that throws keeps no later one from its event, such as the limit of sessions', () => {
+it('a listener that throws keeps no later one from its event, such as the limit of sessions', () => {
   const [soon, later] = [vi.fn<(callback: () => void) => void>(), vi.fn()]
   const events = new Events({ ...systemClock, soon })
   events.on('created', () => {

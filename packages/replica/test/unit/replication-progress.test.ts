@@ -23,7 +23,7 @@ const link = (progress: ReplicationProgress, region: string, feed: string, linea
   )
 }
 
-describe('[SYNC-2] the version vector', () => {
+describe('the version vector', () => {
   it("a full version vector evicts the write stream that was idle longest, but never a region's current one", () => {
     const progress = open(4)
     link(progress, 'b', feedOf(1))

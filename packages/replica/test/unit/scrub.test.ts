@@ -9,7 +9,7 @@ import { Prng } from '../../../sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../sim/src/machine/time.js'
 import { Scrub } from '../../src/agreement/scrub.js'
 
-it.each([300, 1_200])('[ROOM-4] the scrub reads 512 bytes a second from a database of %i sessions', async (count) => {
+it.each([300, 1_200])('the scrub reads 512 bytes a second from a database of %i sessions', async (count) => {
   await using replica = await openReplica({ region: 'eu', location: ':memory:', ports: { storage: remoteEngine() } })
   await Promise.all(Array.from({ length: count }, () => replica.create({ text: 'x'.repeat(4_700) })))
   const { store } = replica.runtime

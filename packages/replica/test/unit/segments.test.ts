@@ -7,7 +7,7 @@ const items = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)]
 const segment: Segment = { type: 'segment', epoch: 0, from: 3, through: 5, mode: 'live', needs: [], holds: [], items }
 const feed = '0a'.repeat(16)
 
-describe('[CATCH-3] FrameCache', () => {
+describe('FrameCache', () => {
   it('a batch of commits is encoded once for all links that send it', () => {
     const frames = new FrameCache()
     const frame = frames.encode(segment)

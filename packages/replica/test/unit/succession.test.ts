@@ -42,7 +42,7 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
   }
 }
 
-describe('[UNIQ-1] detecting that a store was rolled back', () => {
+describe('detecting that a store was rolled back', () => {
   test("a store trusts its previous run once every peer has that run's writes and has had time to persist the new run", () => {
     const { succession, helloFrom, pass, settled } = open(['us', 'ap'])
     helloFrom('us', held(LAST))

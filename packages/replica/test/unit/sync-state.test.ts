@@ -12,7 +12,7 @@ import {
 const TIMEOUT = 5
 const stepsOf = (story: string) => story.split('; ').map((step) => step.split(': ') as [string, string])
 
-describe('[CATCH-4] [CATCH-21] the sync state with a peer, which decides if calls must ask it,', () => {
+describe('[CATCH-4] the sync state with a peer, which decides if calls must ask it,', () => {
   it.each([
     ['is in sync after a catch-up', '1 linked: behind; 2 reached: level; 99 tick: level'],
     ['is alone after the timeout', '4 tick: expected; 5 tick: alone absent unasked; 6 linked: behind'],
@@ -41,7 +41,7 @@ describe('[CATCH-4] [CATCH-21] the sync state with a peer, which decides if call
   })
 })
 
-describe('[HEALTH-1] the phase of a shard', () => {
+describe('the phase of a shard', () => {
   it.each<[string, Phase['name'], string]>([
     ['serves once each peer is in sync or absent', 'starting', 'reached us: starting ap; absent ap: serving'],
     ['awaits an absent peer only once', 'starting', 'absent us: starting ap; linked us: starting ap'],

@@ -37,7 +37,7 @@ const faultIn = (answer: Exclude<Answer, string>, text: string) =>
         .find((fault) => fault !== undefined)
     : answer.fault(JSON.parse(text))
 
-describe('[ADM-6] admin responses', () => {
+describe('admin responses', () => {
   it('every admin call responds in its declared shape, even after a link has failed', async () => {
     const env = { SOJOURN_ENCRYPTION_KEYS: `only=${'5e'.repeat(32)}` }
     await using servers = await openServers(['eu', 'us', 'ap'], { options: { flags: { readyPeerWait: '1ms' }, env } })
@@ -94,7 +94,7 @@ describe('[ADM-6] admin responses', () => {
   })
 })
 
-describe('[ADM-8] the audit log', () => {
+describe('the audit log', () => {
   it('the audit log records the caller of each sensitive admin call, without ids, subjects or tokens', async () => {
     await using servers = await openServers(['eu'])
     const server = servers.get('eu')
@@ -134,7 +134,7 @@ describe('[ADM-8] the audit log', () => {
   })
 })
 
-describe('[ADM-1] the readiness probe', () => {
+describe('the readiness probe', () => {
   it('a server reports ready and accepts clients only once it has caught up with its peers', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1h' } } })
     const eu = await clientOf(servers.get('eu'))
@@ -178,7 +178,7 @@ describe('[ADM-1] the readiness probe', () => {
   })
 })
 
-describe('[ADM-2] the admin listener', () => {
+describe('the admin listener', () => {
   const paths = {
     read: ['GET /metrics', 'GET /status'],
     admin: [
@@ -301,7 +301,7 @@ describe('[ADM-2] the admin listener', () => {
   })
 })
 
-it("[ADM-3] a server's metrics cover latency, size, errors, logins, session ends and links", async () => {
+it("a server's metrics cover latency, size, errors, logins, session ends and links", async () => {
   const options = { flags: { fsync: 'always', 'session.maxPerSubject': '2', reuse: 'end' } }
   await using servers = await openServers(['eu', 'us'], { options })
   const server = servers.get('eu')
@@ -422,7 +422,7 @@ it("[ADM-3] a server's metrics cover latency, size, errors, logins, session ends
   await client.close()
 })
 
-it('[ADM-4] removing a token or changing its scope takes effect on open connections at the next reload', async () => {
+it('removing a token or changing its scope takes effect on open connections at the next reload', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-tokens-'))
   const file = `${directory}/tokens`
   await writeFile(file, `one:write:${TOKENS.write} two:admin:${TOKENS.admin}`)

@@ -15,7 +15,7 @@ const gossipOf = (own: string) =>
     ...{ secret: SECRET, clock: systemClock, dialTarget: (url) => ({ url, tls: {} }), hostOf: undefined, onError() {} },
   })
 
-it('[MEM-3] a peer gets one gossip request at a time, and gossip calls made meanwhile share the next request', async () => {
+it('a peer gets one gossip request at a time, and gossip calls made meanwhile share the next request', async () => {
   const [eu, us] = [gossipOf('eu'), gossipOf('us')]
   const answers = deferred()
   let requests = 0

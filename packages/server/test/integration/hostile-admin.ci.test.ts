@@ -28,7 +28,7 @@ const statusOf = (answer: string) => Number(/^HTTP\/1\.1 (\d{3})/.exec(answer)?.
 const request = (line: string, ...headers: string[]) =>
   `${[line, 'Host: localhost', 'Connection: close', ...headers].join('\r\n')}\r\n\r\n`
 
-describe('[ADM-5] malformed and unusual admin requests', () => {
+describe('malformed and unusual admin requests', () => {
   const malformed: [what: string, text: string | Buffer][] = [
     ['a target that is no URL', request('GET //[ HTTP/1.1')],
     ['a target that names another host', request('GET //evil.example/status HTTP/1.1')],
@@ -65,7 +65,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     expect((await server.ask('/livez')).status).toBe(200)
   })
 
-  it('[HOST-15] a request for an unsupported HTTP upgrade gets a normal response, and does not delay a shutdown', async () => {
+  it('a request for an unsupported HTTP upgrade gets a normal response, and does not delay a shutdown', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0', shutdownTimeout: '1h' } })
     const { admin, identity } = server.status().listeners
     const waiting: Promise<string>[] = []
@@ -81,7 +81,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     for (const answer of waiting) expect(statusOf(await answer)).toBe(404)
   })
 
-  it('[EDGE-7] every port answers a request that offers HTTP/2 like one that does not', async () => {
+  it('every port answers a request that offers HTTP/2 like one that does not', async () => {
     await using server = await started({ 'identity.port': '0', 'links.port': '0', 'clients.port': '0' })
     await until(() => server.status().listeners.clients, 'clients to be let in')
     const offer = 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade, close\r\nUpgrade: h2c\r\n\r\n'
@@ -121,7 +121,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
   })
 })
 
-describe('[ADM-5] the Host header', () => {
+describe('the Host header', () => {
   const asks = async (server: Server, host: string, path = '/status', ...headers: string[]) =>
     statusOf(
       await say(

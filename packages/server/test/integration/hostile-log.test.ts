@@ -40,7 +40,7 @@ const logged = () => {
   return { lines, pass }
 }
 
-it('[SRV-4] a flapping link causes ten log lines a minute, and then one with its final state', async () => {
+it('a flapping link causes ten log lines a minute, and then one with its final state', async () => {
   const { lines, pass } = logged()
   const times = 40
   for (let n = 0; n < times; n++) {
@@ -59,7 +59,7 @@ it('[SRV-4] a flapping link causes ten log lines a minute, and then one with its
   await expectService()
 })
 
-it('[SRV-4] unauthenticated callers cause no log lines', async () => {
+it('unauthenticated callers cause no log lines', async () => {
   const { lines } = logged()
   const remotes = await Promise.all(Array.from({ length: 30 }, () => connect(a)))
   for (const remote of remotes) remote.sendBytes(seeded(1).bytes(50))

@@ -24,7 +24,7 @@ const INACTIVE = { active: false }
 const introspect = (server: Server, token: string) => ask(server, '/introspect', { token }, { token: TOKENS.read })
 const revoke = (server: Server, token: string) => ask(server, '/revoke', { token })
 
-describe('[OAUTH-1] the identity listener', () => {
+describe('the identity listener', () => {
   it('the identity listener is off by default', async () => {
     const server = await startServer('eu', ':memory:')
     expect(server.status().listeners.identity).toBeUndefined()
@@ -84,7 +84,7 @@ describe('[OAUTH-1] the identity listener', () => {
   })
 })
 
-describe('[OAUTH-2] token introspection', () => {
+describe('token introspection', () => {
   it('introspection returns the claims of a valid JWT or session id', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
@@ -180,7 +180,7 @@ describe('[OAUTH-2] token introspection', () => {
   })
 })
 
-describe('[OAUTH-3] token revocation', () => {
+describe('token revocation', () => {
   it('revoking a JWT or a session id ends its session', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
@@ -238,7 +238,7 @@ const basic = (name: string, password: string) => ({
 })
 const error = ({ status, body }: Answer) => [status, (body as { error?: string }).error]
 
-describe('[OAUTH-5] callers of the identity listener', () => {
+describe('callers of the identity listener', () => {
   it('the identity listener requires a server token with the right scope', async () => {
     await using server = await startIdentity()
     const asked = (path: string, headers: Record<string, string>) =>
@@ -320,7 +320,7 @@ const say = (server: Server, ...parts: readonly string[]): Promise<string> =>
   })
 const statusOf = (answer: string) => Number(/^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1])
 
-describe('[OAUTH-6] limits of the identity listener', () => {
+describe('limits of the identity listener', () => {
   const head = (...headers: string[]) =>
     ['POST /introspect HTTP/1.1', 'Host: x', `Authorization: Bearer ${TOKENS.read}`, ...headers, '', ''].join('\r\n')
   const type = 'Content-Type: application/x-www-form-urlencoded'

@@ -45,7 +45,7 @@ const publish = async (answer: RequestListener) => {
   }
 }
 
-describe('[OAUTH-7] keys from files', () => {
+describe('keys from files', () => {
   it('a server reloads a changed key file, but keeps the previous keys if the file is invalid', async () => {
     await using server = await startIdentity((keys) => ({
       'identity.logout.issuer': PROVIDER,
@@ -184,7 +184,7 @@ describe('[OAUTH-7] keys from files', () => {
   })
 })
 
-describe("[OAUTH-7] keys from a provider's URL", () => {
+describe("keys from a provider's URL", () => {
   const urlFlags = (url: string): Flags => ({
     'identity.logout.issuer': PROVIDER,
     'identity.logout.audience': CLIENT_ID,
@@ -283,7 +283,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
   })
 })
 
-it('[OAUTH-7] logs, metrics and status contain no token, id, subject or key', async () => {
+it('logs, metrics and status contain no token, id, subject or key', async () => {
   const log = { 'log.level': 'trace' }
   await using server = await startIdentity((keys) => ({
     ...log,
@@ -308,7 +308,7 @@ it('[OAUTH-7] logs, metrics and status contain no token, id, subject or key', as
     expect(said).not.toContain(secret)
 })
 
-it('[SRV-2] a stopping server answers the requests in flight on the identity listener', async () => {
+it('a stopping server answers the requests in flight on the identity listener', async () => {
   const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0' } })
   const url = server.url('identity')
   const socket = dial(Number(new URL(url).port), '127.0.0.1')

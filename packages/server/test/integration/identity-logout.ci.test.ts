@@ -43,7 +43,7 @@ const outcomes = async (server: Server) =>
       .filter(([, count]) => count > 0),
   )
 
-describe('[OAUTH-4] back-channel logout', () => {
+describe('back-channel logout', () => {
   it('a logout token with a subject ends all sessions of that subject, and their JWTs', async () => {
     await using server = await start()
     await using app = await openApp(server)

@@ -41,7 +41,7 @@ const readyz = async (server: Server) => {
   return { status: response.status, text: await response.text() }
 }
 
-it('[LINK-1] [SRV-4] a server reports an unreachable peer in its metrics, its status and, once a minute, its log', async () => {
+it('a server reports an unreachable peer in its metrics, its status and, once a minute, its log', async () => {
   const refusing = createTcpServer()
   await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve))
   const { port } = refusing.address() as { port: number }
@@ -76,7 +76,7 @@ it('[LINK-1] [SRV-4] a server reports an unreachable peer in its metrics, its st
   expect(shown.stdout).toMatch(/eu → ap +down: unknown-host \(getaddrinfo \w+ no-such-host.invalid\)/)
 })
 
-it('[LINK-2] a server reports options that differ between regions in its log, its metrics and its status', async () => {
+it('a server reports options that differ between regions in its log, its metrics and its status', async () => {
   await using servers = await openServers(['eu', 'us'])
   await servers.stop('us')
   await servers.start('us', { flags: { 'session.maxPerSubject': '3' } })
@@ -91,7 +91,7 @@ it('[LINK-2] a server reports options that differ between regions in its log, it
   expect(shown.stdout).toContain('eu and us differ in session.maxPerSubject. Set the same in all regions')
 })
 
-it('[REGION-2] [REGION-4] [REGION-7] a second server with the same region name logs why it is unready, until an operator admits it', async () => {
+it('a second server with the same region name logs why it is unready, until an operator admits it', async () => {
   await using servers = await openServers(['eu', 'us'])
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
@@ -117,7 +117,7 @@ it('[REGION-2] [REGION-4] [REGION-7] a second server with the same region name l
   await until(() => second.status().ready && second.status().listeners.clients !== undefined, 'it to take over')
 })
 
-it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock has jumped is not ready until the clock is correct again', async () => {
+it('[CLOCK-1] a server whose clock has jumped is not ready until the clock is correct again', async () => {
   let ahead = 0
   const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead }
   await using servers = await openServers(['eu', 'us', 'ap'])
@@ -143,7 +143,7 @@ it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock has jumped is not ready until
   await until(() => changes().at(-1)?.msg === 'ready again', 'the log to end with the current state')
 })
 
-it('[GUEST-2] servers link and exchange member lists while the secret is being rotated', async () => {
+it('servers link and exchange member lists while the secret is being rotated', async () => {
   const NEW = 'the secret from tomorrow'
   await using servers = await openServers(['eu', 'us'], { options: { env: { SOJOURN_ACCEPTED_SECRET: NEW } } })
   await servers.stop('us')

@@ -4,7 +4,7 @@ import { CookieJar } from 'tough-cookie'
 import { expect, it, onTestFinished } from 'vitest'
 import type { AttachedRegion } from '../../src/attached/attached-region.js'
 
-it('[CON-10] the link signs in a browser that refuses `Secure` cookies over HTTP, as Safari does', async () => {
+it('the link signs in a browser that refuses `Secure` cookies over HTTP, as Safari does', async () => {
   // Signing in makes no call to the region.
   const attach = async () => ({ region: 'eu', handlers: {} }) as AttachedRegion
   const { link, close } = await serveConsole(attach, 0, (error) => expect.fail(String(error)))

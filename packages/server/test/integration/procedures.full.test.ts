@@ -290,7 +290,7 @@ const LIMITS: Procedure = {
 const SLOW_PROCEDURES = { BOUND_REGION, TLS_OF_LINKS, ENCRYPTION_KEY, LIMITS }
 
 describe.each(Object.entries({ TOKEN, SECRET, CERTIFICATE, ...(EVERYTHING && SLOW_PROCEDURES) }))(
-  '[OPS-1] the procedure %s',
+  'the procedure %s',
   (_, procedure) => {
     it('keeps the ledger clean as written', async () => {
       expect(await follow(procedure)).toBe('clean')
@@ -318,7 +318,7 @@ const metricOf = async (operator: Operator, start: string): Promise<number> => {
   return Number(sample.split(' ').at(-1))
 }
 
-describe('[OPS-1] other slips', () => {
+describe('other slips', () => {
   it('an app that keeps a removed token is counted in the metric of its alert', async () => {
     await using operator = await Operator.deploy()
     await operator.edit('eu', 'tokens', (lines) => lines.slice(0, 1))

@@ -89,7 +89,7 @@ it('[PROC-1] a client with a near cache sees writes that were made through anoth
   await until(async () => (await read()).every((data) => 'seen' in data), 'all changes to be seen')
 })
 
-it('[NET-17] clients call the owner of a session directly, and no call fails while servers come and go', async () => {
+it('clients call the owner of a session directly, and no call fails while servers come and go', async () => {
   const data = join(await openDirectory(), 'data')
   const first = await start(data)
   const client = await clientOf(first)
@@ -128,7 +128,7 @@ it('[NET-17] clients call the owner of a session directly, and no call fails whi
   expect(Math.min(toFirst!, toThird!)).toBeGreaterThan(100)
 })
 
-it('[MEM-1] a region that is added through one server appears on all servers', async () => {
+it('a region that is added through one server appears on all servers', async () => {
   const data = join(await openDirectory(), 'data')
   const servers = [await start(data), await start(data)]
   await ask(servers[0]!, '/members', { call: 'add', region: 'us', url: null })
@@ -138,7 +138,7 @@ it('[MEM-1] a region that is added through one server appears on all servers', a
   expect(servers.map(names)).toEqual([[], []])
 })
 
-it('[BACKUP-2] a backup contains the sessions of all shards, and restores into the same number of shards', async () => {
+it('a backup contains the sessions of all shards, and restores into the same number of shards', async () => {
   const directory = await openDirectory()
   const keys = join(directory, 'keys')
   await writeFile(keys, `old=${'1d'.repeat(32)}\n`, { mode: 0o600 })

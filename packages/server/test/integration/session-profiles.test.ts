@@ -20,7 +20,7 @@ const NIST = [
   { name: 'aal3', idle: 15 * MINUTE, overall: 12 * HOUR },
 ] as const
 
-describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall }) => {
+describe.each(NIST)('the session profile $name', ({ name, idle, overall }) => {
   const session = { ...PROFILES[name], touchGranularity: 0 }
 
   it('under a session profile, an unused session expires after the idle timeout', async () => {
@@ -60,7 +60,7 @@ describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall
   })
 })
 
-describe('[PROF-1] session.profile of a server', () => {
+describe('session.profile of a server', () => {
   const load = (session: Record<string, string>) => {
     const env = { SOJOURN_REGION: 'eu', SOJOURN_CLIENTS_PORT: '0', SOJOURN_TOKENS: 'shop:write:a-token-of-the-tests' }
     const flags = new Map(Object.entries(session).map(([name, value]) => [`session.${name}`, value]))
@@ -118,7 +118,7 @@ describe('[PROF-1] session.profile of a server', () => {
   })
 })
 
-it('[PROF-1] each session profile has the idle timeout and the maximum lifetime that NIST specifies', () => {
+it('each session profile has the idle timeout and the maximum lifetime that NIST specifies', () => {
   expect(Object.keys(PROFILES)).toEqual(NIST.map(({ name }) => name))
   for (const { name, idle, overall } of NIST) {
     const { idleTimeout, maxLifetime }: { idleTimeout: Duration; maxLifetime: Duration } = PROFILES[name]

@@ -11,7 +11,7 @@ import { sinkText } from '../../../cli/src/status/status.js'
 import { eventOptions, redactDestination } from '../../src/config/sinks.js'
 
 // None of these sinks is opened.
-describe('[SINK-4] the settings of sinks', () => {
+describe('the settings of sinks', () => {
   const load = async (yaml: string, env = {}) => {
     const file = join(await scratchDirectory(), 'sojourn.yaml')
     await writeFile(`${file}.url`, 'nats://a.test\n')
@@ -38,7 +38,7 @@ describe('[SINK-4] the settings of sinks', () => {
     })
   })
 
-  it("[STORE-23] the archive's URL is read from its file again on each use", async () => {
+  it("the archive's URL is read from its file again on each use", async () => {
     const file = join(await scratchDirectory(), 'archive.url')
     await writeFile(file, 'postgres://app:first@a.test/shop\n')
     const { archive } = await load(`archive: { toFile: ${JSON.stringify(file)} }`)
@@ -71,7 +71,7 @@ describe('[SINK-4] the settings of sinks', () => {
   })
 })
 
-describe('[SINK-5] monitoring of events', () => {
+describe('monitoring of events', () => {
   const start = async (env = {}) => {
     const server = await startServer('eu', ':memory:', { env, flags: { 'clients.port': '0' } })
     onTestFinished(async () => void (await server.stop()))

@@ -10,7 +10,7 @@ const linesOf = (server: Server, pattern: RegExp) =>
 const logged = (server: Server, pattern: RegExp) =>
   until(() => linesOf(server, pattern).length > 0, `a line with ${pattern}`)
 
-it('[SRV-9] a server logs each shard that it gives up or takes over, and that its other links are still up', async () => {
+it('a server logs each shard that it gives up or takes over, and that its other links are still up', async () => {
   const flags = { shards: '2' }
   await using servers = await openServers(['eu', 'us'], { options: { flags } })
   const first = servers.get('eu')

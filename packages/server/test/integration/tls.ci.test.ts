@@ -77,7 +77,7 @@ const pair = async (
 
 const linkOf = (server: Server, peer: string) => server.status().replica.links[peer]!.state
 
-describe('[TLS-1] links', () => {
+describe('links', () => {
   it('links with mutual TLS are encrypted, and both sides present a certificate', async () => {
     const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
     await using servers = await pair({ eu: flags('eu'), us: flags('us') })
@@ -117,7 +117,7 @@ describe('[TLS-1] links', () => {
   })
 })
 
-describe('[TLS-5] links with TLS from the secret', () => {
+describe('links with TLS from the secret', () => {
   const fromSecret = (secret: string, more = {}) => ({
     SOJOURN_SECRET: secret,
     SOJOURN_LINKS_TLS_FROM_SECRET: 'true',
@@ -141,7 +141,7 @@ describe('[TLS-5] links with TLS from the secret', () => {
     expect([...eu.log, ...us.log].join('\n')).not.toContain('TLS handshake failed')
   })
 
-  it('[TLS-6] another secret is logged on both sides, and such a region cannot be added', async () => {
+  it('another secret is logged on both sides, and such a region cannot be added', async () => {
     await using servers = await pair(noFlags, { eu: fromSecret(LONG_SECRET), us: fromSecret(OTHER_SECRET) })
     const { eu, us } = servers
     await until(() => us.log.some((line) => /"peer":"eu","code":"LINK_SECRET"/.test(line)), 'the dialer')
@@ -150,7 +150,7 @@ describe('[TLS-5] links with TLS from the secret', () => {
     expect(await answer.text()).toMatch(/INVALID_OPTION.*another secret/)
   })
 
-  it('[TLS-6] a handshake that a peer abandons is not logged as a fault of TLS', async () => {
+  it('a handshake that a peer abandons is not logged as a fault of TLS', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'links.port': '0' }, env: fromSecret(LONG_SECRET) })
     onTestFinished(async () => void (await server.stop()))
     const port = server.status().listeners.links!.port
@@ -208,7 +208,7 @@ describe('certificates without clientAuth, as public authorities issue them', ()
   })
 })
 
-describe('[TLS-4] certificates that are bound to regions', () => {
+describe('certificates that are bound to regions', () => {
   const bound = (region: string): Flags => ({
     ...tlsOf('links', `bound-${region}`),
     ...mutual('links'),
@@ -270,7 +270,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
   })
 })
 
-describe('[TLS-1] clients', () => {
+describe('clients', () => {
   it('with mutual TLS, a client can connect only with a certificate', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'clients.port': '0', ...tlsOf('clients', 'eu'), ...mutual('clients') },
@@ -291,7 +291,7 @@ describe('[TLS-1] clients', () => {
     await server.stop()
   })
 
-  it('[NET-17] a client connects to the other servers of a region with the same certificate and authorities', async () => {
+  it('a client connects to the other servers of a region with the same certificate and authorities', async () => {
     const flags = { 'clients.port': '0', shards: '2', ...tlsOf('clients', 'eu'), ...mutual('clients') }
     const data = join(directory, 'data')
     const servers = [await startServer('eu', data, { flags }), await startServer('eu', data, { flags })]
@@ -310,7 +310,7 @@ describe('[TLS-1] clients', () => {
   })
 })
 
-describe('[HOST-5] unauthenticated TLS connections', () => {
+describe('unauthenticated TLS connections', () => {
   it.each([
     ['that never start the handshake', 70, undefined],
     ['that stay silent after the handshake', 20, 16],
@@ -357,7 +357,7 @@ describe('[HOST-5] unauthenticated TLS connections', () => {
 
 const text = (name: string) => readFile(file(name), 'utf8')
 
-describe('[TLS-1] the admin listener', () => {
+describe('the admin listener', () => {
   it('the admin listener answers the command line over mutual TLS', async () => {
     const server = await startServer('eu', ':memory:', { flags: { ...tlsOf('admin', 'eu'), ...mutual('admin') } })
     const env = { SOJOURN_TOKEN: TOKENS.admin, SOJOURN_ADMIN_URL: server.url('admin', 'https') }
@@ -375,7 +375,7 @@ describe('[TLS-1] the admin listener', () => {
   })
 })
 
-describe('[TLS-2] certificates', () => {
+describe('certificates', () => {
   /** The serial number of a listener's certificate. */
   const shown = (server: Server): Promise<string> =>
     new Promise((resolve, reject) => {

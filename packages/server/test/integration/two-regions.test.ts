@@ -12,7 +12,7 @@ describe('a session that is written in one region is read and ended in the other
   it.each([
     ['a socket', 'ws'],
     ['fetch', 'http'],
-  ])('[NET-1] through a client that uses %s', async (_, protocol) => {
+  ])('through a client that uses %s', async (_, protocol) => {
     const { eu, us, settled } = await serveRegions()
     const clientOf = async (server: Server) =>
       opened.add(await connect({ url: server.url('clients', protocol), token: TOKENS.write }))
@@ -26,7 +26,7 @@ describe('a session that is written in one region is read and ended in the other
     expect(await inEu.get(id)).toBeUndefined()
   })
 
-  it("[KEYS-1] through Redis's protocol", async () => {
+  it("through Redis's protocol", async () => {
     const { eu, us, settled } = await serveRegions()
     const inEu = await redisOf(eu)
     const inUs = await redisOf(us)
@@ -38,7 +38,7 @@ describe('a session that is written in one region is read and ended in the other
     expect(await inEu.call('GET', 'key')).toBeNull()
   })
 
-  it("[KEYS-1] through Memcached's protocol", async () => {
+  it("through Memcached's protocol", async () => {
     const { eu, us, settled } = await serveRegions()
     const inEu = await memcachedOf(eu)
     const inUs = await memcachedOf(us)

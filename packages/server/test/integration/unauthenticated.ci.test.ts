@@ -26,7 +26,7 @@ const GET = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'
 const UPGRADE = (protocol: string) =>
   `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: ${protocol}\r\n\r\n`
 
-describe('[HOST-5] unauthenticated connections', () => {
+describe('unauthenticated connections', () => {
   it.each([
     ['send nothing', ''],
     ['stay open after one request', GET],
@@ -138,7 +138,7 @@ describe('[HOST-5] unauthenticated connections', () => {
   })
 })
 
-describe('[HOST-15] frames before authentication', () => {
+describe('frames before authentication', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
@@ -165,7 +165,7 @@ describe('[HOST-15] frames before authentication', () => {
   )
 })
 
-describe('[HOST-16] web pages', () => {
+describe('web pages', () => {
   const answerTo = (url: string, protocol: string, origin?: string) =>
     new Promise<string>((resolve) => {
       const socket = new WebSocket(url, protocol, { ...(origin !== undefined && { origin }) })

@@ -32,7 +32,7 @@ const busy: Contents = (_, now) => ({ busy: Math.floor(now / 500) })
 const delayed: Contents = (slice, now) => busy(slice, now - 1_000)
 const MANY = Object.fromEntries(Array.from({ length: 100 }, (_, key) => [key, 1]))
 
-describe('[CLI-2] verify under load', () => {
+describe('verify under load', () => {
   it('regions agree although writes are always in flight in every slice', async () => {
     expect(await compare(busy, delayed)).toMatchObject({ agree: true, complete: true, differ: [], moving: 0 })
   })

@@ -53,8 +53,8 @@ const stated = (end: Buffer, rows: number): Buffer => {
   return copy
 }
 
-describe('[CRYPT-6] encrypted backups', () => {
-  test('[CRYPT-6] an encrypted backup needs the key ring to be read, but not to be checked for completeness', async () => {
+describe('encrypted backups', () => {
+  test('an encrypted backup needs the key ring to be read, but not to be checked for completeness', async () => {
     const ring = ringOf('old', 'a')
     const backup = await backupOf(ring)
     const { header, rows } = await decodeBackup(source([backup]), ring)
@@ -69,7 +69,7 @@ describe('[CRYPT-6] encrypted backups', () => {
     await refuses(checkBackup(source([backup.subarray(0, -1)]), 'closed'), 'STORE_CORRUPT')
   })
 
-  test('[CRYPT-6] reading an encrypted backup without its key fails with ENCRYPTION_KEY, and names the key', async () => {
+  test('reading an encrypted backup without its key fails with ENCRYPTION_KEY, and names the key', async () => {
     const backup = await backupOf()
     for (const ring of [undefined, ringOf('b'), ringOf('a')])
       await expect(checkBackup(source([backup]), ring)).rejects.toMatchObject({
@@ -78,7 +78,7 @@ describe('[CRYPT-6] encrypted backups', () => {
       })
   })
 
-  test('[CRYPT-6] an encrypted backup that was tampered with is rejected, even if its checksum is correct', async () => {
+  test('an encrypted backup that was tampered with is rejected, even if its checksum is correct', async () => {
     const ring = ringOf('a')
     const { head, chunks, end } = partsOf(await backupOf(ring))
     const other = partsOf(await backupOf(ring))
@@ -108,11 +108,11 @@ describe('[CRYPT-6] encrypted backups', () => {
   })
 })
 
-describe('[CRYPT-7] key lists', () => {
+describe('key lists', () => {
   const key = (byte: number) => Buffer.alloc(32, byte)
   const [one, two] = [key(1), key(2)]
 
-  test('[CRYPT-7] a key list has one key per entry, in base64url or hex, and the last one is active', () => {
+  test('a key list has one key per entry, in base64url or hex, and the last one is active', () => {
     const text = `# ours\nfirst=${one.toString('hex')} # old\n\n2026-11.b_c=${two.toString('base64url')},third=${one.toString('base64url')}=\n`
     const { keys, active } = parseKeys(text)
     expect(active).toBe('third')
@@ -124,7 +124,7 @@ describe('[CRYPT-7] key lists', () => {
     expect(parseKeys(text, 'first').active).toBe('first')
   })
 
-  test('[CRYPT-7] the error for an invalid key list gives the number of the entry, and shows no key', () => {
+  test('the error for an invalid key list gives the number of the entry, and shows no key', () => {
     const good = two.toString('base64url')
     for (const [text, why, active] of [
       ['', 'there is no key in it'],

@@ -52,7 +52,7 @@ const opened = () => {
   }
 }
 
-describe('[SRV-4] the log throttle', () => {
+describe('the log throttle', () => {
   it('the log throttle writes each kind of event once a minute, with the number of suppressed lines', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 5; n++) throttle.write(line('a', n))
@@ -112,7 +112,7 @@ describe('[SRV-4] the log throttle', () => {
   })
 })
 
-describe('[SRV-4] the log of links', () => {
+describe('the log of links', () => {
   type State = ReplicaEvents['link'][0]['state']
 
   const linked = (shards: number) => {

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 const settingsWith = (memory: string) =>
   loadConfig({ file: undefined, env: { SOJOURN_REGION: 'eu', SOJOURN_MEMORY: memory }, flags: new Map() }).settings
 
-it('[MEMORY-1] a small budget keeps the limits on bytes in transit, so that a burst closes no connection', () => {
+it('a small budget keeps the limits on bytes in transit, so that a burst closes no connection', () => {
   const inTransit = ({ clients: { limits }, redis, memcached }: ReturnType<typeof settingsWith>) => [
     [limits.maxInFlightBytesInAll, limits.maxFrameBytesInAll, limits.maxBufferedBytesInAll],
     [redis.limits.maxBytesInAll, memcached.limits.maxBytesInAll],

@@ -37,14 +37,14 @@ const errorOf = async (call: () => unknown): Promise<string> => {
 describe.each(SECRETS.map(([secret, part], index) => ({ secret, part, index })))(
   'secret $index',
   ({ secret, part }) => {
-    it('[CFG-3] no setting shows it when it is refused', async () => {
+    it('no setting shows it when it is refused', async () => {
       const showing = []
       for (const { env } of SETTINGS)
         if ((await errorOf(() => load({ [env]: secret }))).includes(part)) showing.push(env)
       expect(showing).toEqual([])
     })
 
-    it('[OPT-2] no option beside the right one shows it', async () => {
+    it('no option beside the right one shows it', async () => {
       const open = (options: object) =>
         openRegion({ region: 'eu', location: ':memory:', secret: 's'.repeat(32), ...options })
       for (const call of [
@@ -62,7 +62,7 @@ describe.each(SECRETS.map(([secret, part], index) => ({ secret, part, index })))
   },
 )
 
-it('[CFG-3] an error in a YAML file gives its position, and does not quote the line', async () => {
+it('an error in a YAML file gives its position, and does not quote the line', async () => {
   const file = join(await temporary(), 'sojourn.yaml')
   writeFileSync(file, 'region: eu\nsecret: correct: horse battery staple\n')
   const error = await errorOf(() => load({}, file))
@@ -70,12 +70,12 @@ it('[CFG-3] an error in a YAML file gives its position, and does not quote the l
   expect(error).not.toContain('horse')
 })
 
-it('[CFG-2] the path of a missing file is shown', async () => {
+it('the path of a missing file is shown', async () => {
   for (const path of ['/run/secrets/sojourn-link-secret', 'secrets/link-secret', 'the-link-secret.txt'])
     expect(await errorOf(() => load({ SOJOURN_SECRET_FILE: path }))).toContain(path)
 })
 
-describe('[CFG-1] comments in env files', () => {
+describe('comments in env files', () => {
   it.each([
     ['"eu"\t# Frankfurt', 'eu'],
     ['"eu #1"', 'eu #1'],
@@ -96,7 +96,7 @@ describe('[CFG-1] comments in env files', () => {
   })
 })
 
-it('[OPT-1] a server does not start with a timeout that looks like seconds, unless it has a unit', () => {
+it('a server does not start with a timeout that looks like seconds, unless it has a unit', () => {
   expect(() => load({ SOJOURN_SESSION_IDLE_TIMEOUT: '86400' })).toThrow("for 86400 seconds write '1d'")
   expect(load({ SOJOURN_SESSION_IDLE_TIMEOUT: '86400ms' }).settings.session.idleTimeout).toBe(86_400)
 })

@@ -22,7 +22,7 @@ const recorder = () => {
 
 const fails = (why: string) => () => Promise.reject(new Error(why))
 
-describe('[SRV-7] the parts of a server', () => {
+describe('the parts of a server', () => {
   it('the parts of a server start in order and stop in reverse order', async () => {
     const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b'), part('c')])

@@ -42,7 +42,7 @@ const SECRET = 'a-secret-of-the-tests'
 const TOKEN = 'a-token-of-the-tests'
 const KEY = 'a-key-of-subjects-of-the-tests'
 
-describe('[CFG-1] sources of settings', () => {
+describe('sources of settings', () => {
   it('a flag overrides the environment, which overrides the config file', () => {
     const yaml = 'region: eu\nfsync: always\nlinks:\n  port: 1\n  heartbeat: 2s\nlog: {level: warn}\n'
     const env = { SOJOURN_SECRET: SECRET, SOJOURN_LINKS_PORT: '2', SOJOURN_LINKS_HEARTBEAT: '3s' }
@@ -107,7 +107,7 @@ clients:
   })
 })
 
-describe('[CFG-2] invalid settings', () => {
+describe('invalid settings', () => {
   const good = { SOJOURN_REGION: 'eu', SOJOURN_SECRET: SECRET }
   const cases: [what: string, given: Given, says: string[]][] = [
     ['a missing setting', {}, ['region is not set', 'such as eu', 'SOJOURN_REGION or --region']],
@@ -249,7 +249,7 @@ describe('[CFG-2] invalid settings', () => {
     ['two secrets', 'secretFile: x', good, /secret \(SOJOURN_SECRET\) and secretFile .* are both set/],
     ['clients without tokens', 'clients: {port: 1}', good, /tokens is not set, but clients\.port is/],
   ]
-  it('[OPT-3] an explicit idle timeout above the maximum lifetime is rejected, but the default is shortened to fit', () => {
+  it('an explicit idle timeout above the maximum lifetime is rejected, but the default is shortened to fit', () => {
     const yaml = 'region: eu\nsession: {idleTimeout: 24h, maxLifetime: 1h}'
     expect(faultOf({ yaml })).toMatch(
       /session\.idleTimeout \(.*\) is 86400000 ms; give at most session\.maxLifetime, 3600000 ms/,
@@ -288,7 +288,7 @@ describe('[CFG-2] invalid settings', () => {
   })
 })
 
-describe('[CRYPT-7] the key ring of a server', () => {
+describe('the key ring of a server', () => {
   const env = { SOJOURN_REGION: 'eu' }
   const key = 'ab'.repeat(32)
   const ofYaml = (yaml: string) => faultOf({ env, yaml })
@@ -323,7 +323,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
   })
 })
 
-describe('[CFG-3] secrets', () => {
+describe('secrets', () => {
   const env = { SOJOURN_REGION: 'eu' }
 
   it('secrets come from the environment or from files, and the tokens file is read again on each use', () => {
@@ -384,7 +384,7 @@ it('[CFG-4] `sojourn settings` prints every setting and limit with its descripti
   expect(readFileSync(join(ROOT, 'docs/reference/options.md'), 'utf8')).toContain('`sojourn settings`')
 })
 
-describe('[TOKEN-1] tokens', () => {
+describe('tokens', () => {
   it('tokens can be configured in plain text or as a hash, each with its scope', () => {
     const text = `a:read:${TOKEN}-a, b:write:${TOKEN}-b # b:admin:nonsense\nc:admin:sha256:${hash('sha256', `${TOKEN}-c`, 'hex')}`
     const tokens = new Tokens(parseTokens(text))

@@ -11,7 +11,7 @@ const streamOf = (events: AsyncIterable<{ data: unknown }>, errors: unknown[]) =
   return Readable.from((answer as { stream: AsyncIterable<Uint8Array> }).stream)
 }
 
-it('[CON-10] a caller that leaves an event stream, as a browser does at a reload, causes no error report', async () => {
+it('a caller that leaves an event stream, as a browser does at a reload, causes no error report', async () => {
   const errors: unknown[] = []
   const endless = async function* () {
     for (;;) yield { data: 1 }
@@ -22,7 +22,7 @@ it('[CON-10] a caller that leaves an event stream, as a browser does at a reload
   expect(errors).toEqual([])
 })
 
-it('[CON-3] an error of the source is reported, and is the last event of its stream', async () => {
+it('an error of the source is reported, and is the last event of its stream', async () => {
   const errors: unknown[] = []
   const failing = async function* () {
     yield { data: 1 }

@@ -270,6 +270,6 @@ class LogoutWorld {
   }
 }
 
-/** True if a logout has failed because the region's middleware has so far had no `subject` [CUT-8]. */
+/** True if a logout has failed because the region's middleware has so far had no `subject`. */
 const lacksSubject = (error: unknown): boolean =>
   isSojournError(error, 'INVALID_OPTION') && error.option === 'subject' && error.mayHaveApplied === true

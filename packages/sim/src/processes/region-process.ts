@@ -70,7 +70,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     this.#host = host
     const { sites, options = {} } = world.plan.processes!
     // The check of the session limit reports a shard that does not answer, and a process in a database an owner.
-    // In a directory, a process reports an owner that is paused or cut off for long [LIVE-4].
+    // In a directory, a process reports an owner that is paused or cut off for long.
     const { storage, later = [] } = sites[host.name]!
     const faults = world.plan.steps
       .flatMap((step) => (step.do === 'ambush' ? step.steps : step))
@@ -78,7 +78,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     const hasSilentOwner = faults.some((fault) => SILENCING_FAULTS.includes(fault))
     if ('session.maxPerSubject' in options || [storage, ...later].includes('database') || hasSilentOwner)
       this.expectedFaultCodes.add('UNAVAILABLE')
-    // A process that runs no shards reports that all others are down (FLEET-3).
+    // A process that runs no shards reports that all others are down.
     if (this.role === 'caller') this.expectedFaultCodes.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((processPlan) => processPlan.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')

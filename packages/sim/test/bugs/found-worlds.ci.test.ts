@@ -18,7 +18,7 @@ const worlds = filesBelow('packages/sim/test/bugs/found-worlds', '.json').map(
 describe.each(worlds)('the stored simulation plan %s', (path, { found, breaks, bug, plan }) => {
   // Each schedule has its own time limit, because twenty of a large world take minutes on a busy machine.
   it.each(Array.from({ length: EVERYTHING ? SCHEDULES : 1 }, (_, schedule) => plan.seed + schedule))(
-    `[SIM-1] the stored plan breaks no rule with seed %i, with the fix for this bug: ${found}`,
+    `the stored plan breaks no rule with seed %i, with the fix for this bug: ${found}`,
     async (seed) => expectClean(await runPlan({ ...plan, seed }), `--plan ${path} --seeds ${SCHEDULES}`),
   )
 

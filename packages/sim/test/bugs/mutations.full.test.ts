@@ -15,7 +15,7 @@ import { expectClean } from '#support/simulation/clean-world.js'
 
 describe('the simulator', () => {
   it.each(AIMED_BUGS)(
-    '[SIM-1] the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
+    'the simulator finds no violation in the plans that target the seeded bug %s while that bug is off',
     async (bug) => {
       const { folder } = ALL_MUTATIONS.find(({ name }) => name === bug)!
       for (let seed = 1; seed <= 5; seed++)

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { worldSeeds } from '#support/simulation/clean-world.js'
 
 it.each(worldSeeds(40))(
-  '[SIM-12] [CATCH-5] [CATCH-6] [CATCH-8] [CATCH-10] every backlog ends under load, and small calls pass it, from seed $first',
+  '[CATCH-6] every backlog ends under load, and small calls pass it, from seed $first',
   async ({ seeds }) => {
     for (const seed of seeds) {
       const { violations, transcript } = await runLinks(seed)

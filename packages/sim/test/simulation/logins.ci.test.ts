@@ -14,20 +14,20 @@ const expectClean = async (seed: number, run = runLogins, flag = 'logins'): Prom
 
 describe('simulated logins', () => {
   it.each(worldSeeds(60))(
-    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] logins and logouts break no rule under random faults, from seed $first',
+    '[CRED-1] [CRED-2] [CUT-1] logins and logouts break no rule under random faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) await expectClean(seed)
     },
   )
 
   it.each(worldSeeds(30))(
-    '[SIM-7] [CUT-3] [LOGOUT-3] logouts reach every login while keys, regions and claims change, from seed $first',
+    'logouts reach every login while keys, regions and claims change, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) await expectClean(seed, runLogouts, 'logouts')
     },
   )
 
-  it('[SIM-7] a simulation of logins gives the same transcript for the same seed, and a different one for another', async () => {
+  it('a simulation of logins gives the same transcript for the same seed, and a different one for another', async () => {
     expect((await runLogins(7)).transcript).toEqual((await runLogins(7)).transcript)
     expect((await runLogins(8)).transcript).not.toEqual((await runLogins(7)).transcript)
   })

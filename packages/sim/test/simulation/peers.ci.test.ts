@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { worldSeeds } from '#support/simulation/clean-world.js'
 
 it.each(worldSeeds(30))(
-  '[SIM-13] [HEALTH-2] [CATCH-13] no state of a peer is worse than its absence, from seed $first',
+  '[HEALTH-2] no state of a peer is worse than its absence, from seed $first',
   async ({ seeds }) => {
     for (const seed of seeds) {
       const { violations, transcript } = await runPeers(seed)

@@ -18,11 +18,11 @@ const withAsyncReads = (plan: Plan): Plan => ({
 })
 
 describe('simulated runs', () => {
-  it('[SIM-1] [STORE-1] regions break no rule when they read rows asynchronously and cache only one session', async () => {
+  it('regions break no rule when they read rows asynchronously and cache only one session', async () => {
     for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(withAsyncReads(planOf(seed))))
   })
 
-  it('[SIM-1] [CONV-5] regions break no rule when one fails during the handshakes of another', async () => {
+  it('[CONV-5] regions break no rule when one fails during the handshakes of another', async () => {
     for (let seed = 1; seed <= runs(20); seed++)
       expectClean(await runPlan(PLANS.relinks(seed)), `--relinks --seed ${seed}`)
   })

@@ -24,21 +24,18 @@ it.each<[string, Partial<ReturnSetting>]>([
   ['does not wait for a region that returns with it', { third: 'peer', peer: 'well' }],
   ['gives up on a peer that never comes', { absence: 'freeze', peer: 'gone' }],
   ['does not wait for a peer that was gone before its crash', { absence: 'crash', peer: 'gone before' }],
-  [
-    '[HEALTH-8] stays healthy while its event loops are blocked',
-    { sibling: 'owner', shards: 2, peer: 'well', turnMs: 20_000 },
-  ],
+  ['stays healthy while its event loops are blocked', { sibling: 'owner', shards: 2, peer: 'well', turnMs: 20_000 }],
 ])('[HEALTH-7] a region that returns %s', async (_, setting) => {
   const { violations, transcript } = await runReturns(1, { ...PLAIN, ...setting })
   expect(violations, transcript.join('\n')).toEqual([])
 })
 
-it('[HEALTH-8] a blocked caller does not take its blocked owner for gone', async () => {
+it('a blocked caller does not take its blocked owner for gone', async () => {
   expect((await runReturns(1_004)).violations).toEqual([])
 })
 
 it.each(worldSeeds(10))(
-  '[SIM-13] [HEALTH-7] a region that returns is not healthy before it has the logins and logouts of its peers, from seed $first',
+  '[HEALTH-7] a region that returns is not healthy before it has the logins and logouts of its peers, from seed $first',
   async ({ seeds }) => {
     for (const seed of seeds) {
       const { violations, transcript } = await runReturns(seed)

@@ -5,13 +5,13 @@ import { expectClean, worldSeeds } from '#support/simulation/clean-world.js'
 
 describe('simulated runs', () => {
   it.each(worldSeeds(25))(
-    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] regions break no rule under random calls and faults, from seed $first',
+    '[LIST-1] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [BOUND-2] regions break no rule under random calls and faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(planOf(seed)))
     },
   )
 
-  it('[BODY-1] some regions of these runs split their rows, and sweep the bodies', async () => {
+  it('some regions of these runs split their rows, and sweep the bodies', async () => {
     const plans = Array.from({ length: 25 }, (_, seed) => planOf(seed + 1))
     const plan = plans.find(({ options }) => Object.values(options).every(({ limits }) => limits?.minBodyBytes))!
     const result = await runPlan(plan)

@@ -54,6 +54,6 @@ const arrivalOrder = async (label: string): Promise<number[]> => {
   return received
 }
 
-it('[SIM-1] a simulated connection keeps the order of frames that queue up behind a delayed one', async () => {
+it('a simulated connection keeps the order of frames that queue up behind a delayed one', async () => {
   for (let world = 0; world < 50; world++) expect(await arrivalOrder(`world ${world}`)).toEqual(sent)
 })

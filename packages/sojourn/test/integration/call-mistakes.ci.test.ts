@@ -37,7 +37,7 @@ describe.each([
   ['a region', regionOf],
   ['a WebSocket client', clientOver('ws')],
   ['a fetch client', clientOver('http')],
-])('[OPT-5] %s', (_, open) => {
+])('%s', (_, open) => {
   it('refuses a surplus, missing or mistaken argument of each call', async () => {
     const sessions = await open()
     for (const { name, parameters, options } of Object.values(CALLS).filter(({ name }) => name !== 'turn')) {
@@ -102,7 +102,7 @@ describe.each([
   ['a replica', replicaOf],
   ['a region', regionOf],
 ])('%s', (_, open) => {
-  it('[OPT-5] refuses the arguments that its other methods would ignore, and shows no id', async () => {
+  it('refuses the arguments that its other methods would ignore, and shows no id', async () => {
     const sessions = await open()
     const { id } = await sessions.create({})
     for (const [name, argument] of Object.entries({ isolate: 'us', rejoin: 'us', status: id, removePeer: undefined })) {
@@ -116,10 +116,10 @@ describe.each([
     [{ session: { ttl: 60 } }, 'Did you mean session.idleTimeout?'],
     [{ port: 0 }, 'Did you mean listen.port?'],
     [{ session: { counters: ['/n'] } }, 'Call increment(id, path)'],
-  ])('[OPT-2] answers the options %j with: %s', (options, advice) => expect(open(options)).rejects.toThrow(advice))
+  ])('answers the options %j with: %s', (options, advice) => expect(open(options)).rejects.toThrow(advice))
 })
 
-it('[OPT-5] a region refuses an id for inspect, and a second argument for replicated', async () => {
+it('a region refuses an id for inspect, and a second argument for replicated', async () => {
   const region = await regionOf()
   const { id, handle } = await region.create({}, { id: 'chosen' })
   await Promise.all([region.inspect(handle), region.replicated({ timeout: '60s' })])
@@ -127,7 +127,7 @@ it('[OPT-5] a region refuses an id for inspect, and a second argument for replic
   await expect(region.replicated({ timeout: '60s' }, 'us')).rejects.toThrow('replicated(options)')
 })
 
-it('[OPT-5] digest and versions cover all records by default', async () => {
+it('digest and versions cover all records by default', async () => {
   const replica = await replicaOf()
   const empty = await replica.digest()
   const { handle } = await replica.create({}, { id: 'a' })
@@ -138,7 +138,7 @@ it('[OPT-5] digest and versions cover all records by default', async () => {
   await expect(replica.digest(0, 'today')).rejects.toThrow('`asOf`')
 })
 
-it("[OPT-5] SojournStore refuses a filter and a misplaced callback, but not koa-session's arguments", async () => {
+it("SojournStore refuses a filter and a misplaced callback, but not koa-session's arguments", async () => {
   const store: AnyData = new SojournStore({ sessions: await replicaOf() })
   await store.set('a', {}, 600_000, { ctx: {} })
   await store.get('a', 600_000, { ctx: {} })
@@ -150,7 +150,7 @@ it("[OPT-5] SojournStore refuses a filter and a misplaced callback, but not koa-
   expect(await store.length()).toBe(1)
 })
 
-it("[OPT-5] a store shows an app's spy on its prototype", async () => {
+it("a store shows an app's spy on its prototype", async () => {
   const store = new SojournStore({ sessions: await replicaOf() })
   using _spy = vi.spyOn(SojournStore.prototype, 'destroy')
   await store.destroy('id')

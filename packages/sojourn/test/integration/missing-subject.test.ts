@@ -38,7 +38,7 @@ describe.each([
     regionOf,
     (options: AnyData) => handlerOf({ ...options, sessions: () => options.sessions }).sessions(),
   ],
-])('[CUT-8] beside %s, endSubject', (_, open, attach) => {
+])('beside %s, endSubject', (_, open, attach) => {
   it('fails without `subject`, unless another adapter has it', async () => {
     const sessions = await open()
     await sessions.endSubject('ada')

@@ -51,7 +51,7 @@ afterAll(() => {
 const lateSaves = await import('../../../middleware/src/responses/late-saves.js')
 const { session } = await import('sojourn/next')
 
-it.each(['function', 'promise'])('[WEB-16] a change in a %s that the app gives to after() is saved', async (kind) => {
+it.each(['function', 'promise'])('a change in a %s that the app gives to after() is saved', async (kind) => {
   const { sessions } = await regionOfTest()
   cookies = []
   tasks = new Tasks()
@@ -83,7 +83,7 @@ it.each<[string, () => unknown]>([
   ['`onIdle`', () => ({ afterContext: { after() {}, callbackQueue: [] } })],
   ['`after`', () => ({ afterContext: { callbackQueue: tasks.callbackQueue } })],
 ])(
-  '[WEB-16] without the private %s of Next.js, a request is saved, save() works in after(), and the process warns',
+  'without the private %s of Next.js, a request is saved, save() works in after(), and the process warns',
   async (_, changedStore) => {
     const warn = vi.spyOn(lateSaves, 'warnNoSaveInAfter').mockReturnValue()
     onTestFinished(() => warn.mockRestore())

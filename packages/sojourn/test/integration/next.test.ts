@@ -17,7 +17,7 @@ vi.mock('next/headers.js', () => ({
 vi.mock('next/cache.js', () => ({ io: undefined }))
 vi.mock('next/server.js', () => ({ after() {}, NextResponse: { next: () => new Response() } }))
 
-it("[WEB-14] each tenant has its own sessions, which all copies of the tenant's module share", async () => {
+it("each tenant has its own sessions, which all copies of the tenant's module share", async () => {
   const root = await mkdtemp(join(tmpdir(), 'sojourn-next-'))
   const opened: Replica[] = []
   onTestFinished(async () => {
@@ -34,7 +34,7 @@ it("[WEB-14] each tenant has its own sessions, which all copies of the tenant's 
   expect(await Promise.all([...new Set(opened)].map((replica) => replica.count()))).toEqual([2, 3])
 })
 
-it('[WEB-35] Next.js replaces a cookie that expires with the idle timeout once, with one that lasts', async () => {
+it('Next.js replaces a cookie that expires with the idle timeout once, with one that lasts', async () => {
   const options = { sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS }
   const cookieOf = (response: Response) => response.headers.getSetCookie()[0] ?? ''
   const send = (handle: (request: Request) => Promise<Response>, setCookie = '') =>
@@ -46,7 +46,7 @@ it('[WEB-35] Next.js replaces a cookie that expires with the idle timeout once, 
   expect(await send(proxy, lasting)).toBe('')
 })
 
-it('[OPEN-3] `next build` needs no keys, and opens nothing', async () => {
+it('`next build` needs no keys, and opens nothing', async () => {
   vi.stubEnv('NEXT_PHASE', 'phase-production-build')
   onTestFinished(() => void vi.unstubAllEnvs())
   const open = vi.fn()

@@ -6,7 +6,7 @@ import { sojournDriver } from 'sojourn/unstorage'
 import { expect, it } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
 
-it('[KV-7] calls on one key that are not awaited take effect in their order', async () => {
+it('calls on one key that are not awaited take effect in their order', async () => {
   const driver = sojournDriver({ sessions: (await regionOfTest()).sessions, ttl: 600 })
   let keyCount = 0
   const hasOrderedResults = async (steps: string[]) => {
@@ -27,7 +27,7 @@ it('[KV-7] calls on one key that are not awaited take effect in their order', as
 
 const never = () => deferred().promise
 
-it('[KV-7] a read that never ends holds up neither other reads nor other keys, and few writes wait for it', async () => {
+it('a read that never ends holds up neither other reads nor other keys, and few writes wait for it', async () => {
   const order = new KeyCallOrder()
   void order.run('a', 'read', never)
   expect(await order.run('a', 'read', async () => 1)).toBe(1)
@@ -39,13 +39,10 @@ it('[KV-7] a read that never ends holds up neither other reads nor other keys, a
 it.each([
   ['TIMEOUT', 'rejected'],
   ['SESSION_TOO_LARGE', 'fulfilled'],
-] as const)(
-  '[KV-7] after a write fails with %s, the calls that waited are %s, and later ones run',
-  async (code, status) => {
-    const order = new KeyCallOrder()
-    const write = () => order.run('a', 'write', async () => {})
-    const later = order.run('a', 'write', () => Promise.reject(new SojournError(code, 'in a test'))).catch(write)
-    const results = await Promise.allSettled([write(), write(), write(), later])
-    expect(results.map((result) => result.status)).toEqual([status, status, status, 'fulfilled'])
-  },
-)
+] as const)('after a write fails with %s, the calls that waited are %s, and later ones run', async (code, status) => {
+  const order = new KeyCallOrder()
+  const write = () => order.run('a', 'write', async () => {})
+  const later = order.run('a', 'write', () => Promise.reject(new SojournError(code, 'in a test'))).catch(write)
+  const results = await Promise.allSettled([write(), write(), write(), later])
+  expect(results.map((result) => result.status)).toEqual([status, status, status, 'fulfilled'])
+})

@@ -18,7 +18,7 @@ afterEach(() => void vi.restoreAllMocks())
 const longKey = (bytes: number) => Buffer.alloc(bytes, 'x')
 const put = (key: Uint8Array, value = 0): RowWrite[] => [{ type: 'put', key, value: Uint8Array.of(value) }]
 
-it('[AGE-1] the manifest stays short however many tables a store writes, and reads continue', async () => {
+it('the manifest stays short however many tables a store writes, and reads continue', async () => {
   const location = await emptyPlace()
   const { rows, close } = await levelEngine.open(location)
   rows.limitBuffer!(64 * KB)
@@ -34,7 +34,7 @@ it('[AGE-1] the manifest stays short however many tables a store writes, and rea
   expect(longest).toBeLessThan(3 * MB)
 })
 
-it('[AGE-1] a store whose current tables make a long manifest does not reopen for that', async () => {
+it('a store whose current tables make a long manifest does not reopen for that', async () => {
   const location = await emptyPlace()
   const first = await levelEngine.open(location)
   await first.rows.write(put(longKey(2 * MB)), false)
@@ -51,7 +51,7 @@ it.each([
   { megabytes: 15, isMovedAway: false, warnings: 0 },
   { megabytes: 16, isMovedAway: false, warnings: 1 },
   { megabytes: 16, isMovedAway: true, warnings: 0 },
-])('[AGE-1] a store with a long manifest opens, and warns if it must read it: %j', async (example) => {
+])('a store with a long manifest opens, and warns if it must read it: %j', async (example) => {
   const location = await emptyPlace()
   const key = Uint8Array.of(1)
   const first = await levelEngine.open(location)
@@ -70,7 +70,7 @@ it.each([
   expect(warn.mock.calls.filter(([text]) => `${text}`.includes('has grown to 1'))).toHaveLength(example.warnings)
 })
 
-it("[AGE-2] stores compact one at a time, and a closing store does not wait for another's compaction", async () => {
+it("stores compact one at a time, and a closing store does not wait for another's compaction", async () => {
   const open = async () => levelEngine.open(await emptyPlace())
   const [running, closing, waiting] = await Promise.all([open(), open(), open()])
   const started = deferred()

@@ -46,7 +46,7 @@ const open = async (limits: Partial<Limits>, disk = true) => {
   return { eu: regions.eu, seen, store, checkpointed, create }
 }
 
-describe('[MEMORY-7] the cached rows of a directory', () => {
+describe('the cached rows of a directory', () => {
   it('answer reads without LevelDB, and follow updates and logouts', async () => {
     const { eu, seen, checkpointed, create } = await open({})
     const [ended, ...ids] = await create(SESSIONS)
@@ -140,7 +140,7 @@ describe('[MEMORY-7] the cached rows of a directory', () => {
   })
 })
 
-describe('[MEMORY-7] the changed rows of a directory', () => {
+describe('the changed rows of a directory', () => {
   /** Without the cache, 8 changed rows would start a checkpoint, and 32 would refuse writes. */
   const limits = { checkpointBytes: 16 * MB, maxUncheckpointedBytes: 32 * ROW_BYTES }
   const fill = async () => {
@@ -183,7 +183,7 @@ it.each([
   ['keeps up writes batches of 1 MB', {}, 1],
   ['caches no rows writes larger batches', { maxRowCacheBytes: 1 }, 2],
   ['has fallen behind writes larger batches', { maxUncheckpointedBytes: 4 * MB, maxRowCacheBytes: MB }, 3],
-])('[MEMORY-3] a checkpoint that %s', async (_, limits, batchMb) => {
+])('a checkpoint that %s', async (_, limits, batchMb) => {
   const { seen, create } = await open(limits)
   await create(1)
   await create(700)

@@ -56,7 +56,7 @@ const damage = async (location: string): Promise<void> => {
 
 const links = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInterval: 200 } as const
 
-describe('[ROT-1] unreadable LevelDB blocks', () => {
+describe('unreadable LevelDB blocks', () => {
   it('a peer repairs the sessions in a block that LevelDB cannot read', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], {
       disk: true,
@@ -160,7 +160,7 @@ describe('[QUO-3] quorums with corrupt records', () => {
   })
 })
 
-describe('[ROT-2] loss of most rows', () => {
+describe('loss of most rows', () => {
   it("a region that lost most of its rows requests them in frames that fit the link's size limit", async () => {
     const limits = {
       maxFrameBytes: 32 * 1024,

@@ -32,7 +32,7 @@ const lossAt = async (location: string) => {
   return rowLoss
 }
 
-it.each([0, 1])('[ROT-5] a zeroed sector in synced batch %i is a loss, and the log is kept', async (batch) => {
+it.each([0, 1])('a zeroed sector in synced batch %i is a loss, and the log is kept', async (batch) => {
   const { location, name, starts, log } = await killedStore()
   const damaged = readFileSync(log).fill(0, starts[batch], starts[batch]! + 512)
   writeFileSync(log, damaged)
@@ -42,7 +42,7 @@ it.each([0, 1])('[ROT-5] a zeroed sector in synced batch %i is a loss, and the l
   expect(await lossAt(location)).toBeUndefined()
 })
 
-it.skipIf(small === undefined)('[ROT-5] a damaged log is kept on a disk that has no room for a copy', async () => {
+it.skipIf(small === undefined)('a damaged log is kept on a disk that has no room for a copy', async () => {
   const { location, log } = await killedStore()
   writeFileSync(log, readFileSync(log).fill(0, 0, 512))
   const crowded = join(small!.directory, 'eu')
@@ -53,7 +53,7 @@ it.skipIf(small === undefined)('[ROT-5] a damaged log is kept on a disk that has
   expect(readdirSync(join(rowsAt(crowded), 'lost'))).toHaveLength(1)
 })
 
-it.each(['deleted', 'emptied'])('[ROT-5] it is a loss if the older of two logs is %s', async (damage) => {
+it.each(['deleted', 'emptied'])('it is a loss if the older of two logs is %s', async (damage) => {
   const { location, log } = await killedStore()
   // A copy of the store writes the next log.
   const copy = await emptyPlace()
@@ -74,7 +74,7 @@ it.each<[string, (bytes: Buffer, unsyncedAt: number) => Buffer]>([
   ['a torn batch', (bytes, at) => bytes.subarray(0, at + 40_000)],
   ['zeros at the end', (bytes, at) => bytes.fill(0, at + 100)],
   ['a hole among unsynced batches', (bytes, at) => bytes.fill(0, at + 100, at + 4_196)],
-])('[ROT-5] a power cut that leaves %s is no loss', async (_, cut) => {
+])('a power cut that leaves %s is no loss', async (_, cut) => {
   const { location, starts, log } = await killedStore()
   writeFileSync(log, cut(readFileSync(log), starts[3]!))
   expect(await lossAt(location)).toBeUndefined()

@@ -20,8 +20,8 @@ const open = async (location: string, encryption?: Encryption): Promise<Replica>
 
 const only = (ring: ReturnType<typeof ringOf>, id: string) => ({ keys: { [id]: ring.keys[id]! }, active: id })
 
-describe('[CRYPT-4] key rotation', () => {
-  test('[CRYPT-4] a rekey re-encrypts all rows with one new data key', async () => {
+describe('key rotation', () => {
+  test('a rekey re-encrypts all rows with one new data key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const replica = await open(location, only(ring, 'old'))
@@ -33,7 +33,7 @@ describe('[CRYPT-4] key rotation', () => {
     expect(numbers.length).toBeGreaterThan(300)
   })
 
-  test('[CRYPT-4] a rekey keeps the data key of a journal append that timed out but was stored anyway', async () => {
+  test('a rekey keeps the data key of a journal append that timed out but was stored anyway', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     let timesOut = false
@@ -59,7 +59,7 @@ describe('[CRYPT-4] key rotation', () => {
     expect([reopened.status().losses, await reopened.get(id)]).toEqual([undefined, undefined])
   })
 
-  test('[CRYPT-4] after concurrent rekeys, the region uses the key ring that was requested last', async () => {
+  test('after concurrent rekeys, the region uses the key ring that was requested last', async () => {
     const ring = ringOf('a', 'b', 'c')
     await using replica = await openReplica({ region: 'a', location: ':memory:', encryption: only(ring, 'a') })
     const { id } = await replica.create({ n: 1 })
@@ -72,7 +72,7 @@ describe('[CRYPT-4] key rotation', () => {
     expect((await replica.get(id))!.data).toEqual({ n: 1 })
   })
 
-  test('[CRYPT-4] a rekey leaves no previous row and no previous data key in any file', async () => {
+  test('a rekey leaves no previous row and no previous data key in any file', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const filled = await open(location, only(ring, 'old'))
@@ -87,7 +87,7 @@ describe('[CRYPT-4] key rotation', () => {
     expect(replica.status()).toMatchObject({ sessions: 300 })
   })
 
-  test('[CRYPT-9] a rekey with a sink leaves no previous journal entry in any file, while writes continue', async () => {
+  test('a rekey with a sink leaves no previous journal entry in any file, while writes continue', async () => {
     const ring = ringOf('old', 'new')
     const options = { region: 'a', location: await emptyPlace(), encryption: only(ring, 'old'), events: [memorySink()] }
     const filled = await openReplica(options)
@@ -107,7 +107,7 @@ describe('[CRYPT-4] key rotation', () => {
     expect(replica.status().events!.sinks.memory!.gaps).toBe(0)
   })
 
-  test('[CRYPT-4] a rekey fails and changes nothing if the region is unencrypted or the key ring is unusable', async () => {
+  test('a rekey fails and changes nothing if the region is unencrypted or the key ring is unusable', async () => {
     await using clear = await openReplica({ region: 'a', location: ':memory:' })
     await refuses(clear.rekey(), 'INVALID_OPTION', { option: 'encryption' })
     const ring = ringOf('a')
@@ -130,7 +130,7 @@ describe('[CRYPT-4] key rotation', () => {
   })
 })
 
-describe('[CRYPT-5] files of an encrypted region', () => {
+describe('files of an encrypted region', () => {
   const MARKER = `marker-${randomBytes(12).toString('hex')}`
 
   /** Files that contain the data, one of its keys, or a session id: while a region is open, and after it is closed. */
@@ -150,7 +150,7 @@ describe('[CRYPT-5] files of an encrypted region', () => {
     return [...(await filesWith(location, MARKER, ...ids)), ...(await filesWith(copy, MARKER, ...ids))]
   }
 
-  test('[CRYPT-5] no file of an encrypted region contains session data or an id, while it is open or afterwards', async () => {
+  test('no file of an encrypted region contains session data or an id, while it is open or afterwards', async () => {
     expect(await shown(ringOf('a'))).toEqual([])
     // This shows that the search works.
     expect((await shown(undefined)).length).toBeGreaterThan(2)
@@ -179,8 +179,8 @@ describe('[CRYPT-1] repair of encrypted rows', () => {
   })
 })
 
-describe('[CRYPT-2] key ring validation', () => {
-  test('[CRYPT-2] openReplica refuses an invalid key ring without showing its keys in the error', async () => {
+describe('key ring validation', () => {
+  test('openReplica refuses an invalid key ring without showing its keys in the error', async () => {
     const secret = 'a'.repeat(64)
     const rings: [ring: unknown, option: string, says?: RegExp][] = [
       [{}, 'encryption.active', /is not set/],

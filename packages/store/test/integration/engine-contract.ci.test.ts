@@ -89,7 +89,7 @@ const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   return { ...more, engine: new EncryptedEngine(engine, { encryption, random: systemRandom, ...limits }) }
 }
 
-describe('[STORE-1] the contract of storage engines', () => {
+describe('the contract of storage engines', () => {
   const runner = { describe, test }
   const withoutFiles = runnerWithout('holds')
   describeEngine('segments and LevelDB in a directory', directory, runner)

@@ -79,7 +79,7 @@ const place = async (isNew = false) => {
   return { ...time, count, open, shown: () => filesWith(location, ...ADDRESSES) }
 }
 
-describe('[ERASE-1] erasure of deleted data', () => {
+describe('erasure of deleted data', () => {
   test('a running region erases deleted and overwritten data from its files within a day', async () => {
     const { pass, count, open, shown } = await place()
     await using replica = await open()

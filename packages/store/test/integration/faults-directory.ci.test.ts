@@ -13,7 +13,7 @@ const temporary = async (): Promise<string> => {
 }
 
 describe('loss of a directory', () => {
-  test('[FAULT-2] a region whose directory was deleted recovers all sessions and tombstones from its peers', async () => {
+  test('a region whose directory was deleted recovers all sessions and tombstones from its peers', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids: string[] = []
     for (const replica of regions.all)
@@ -45,7 +45,7 @@ describe('loss of a directory', () => {
     expect(await regions.a.get(ids[0]!)).toBeUndefined()
   })
 
-  test('[FAULT-2] a region in the middle of a chain of regions recovers after its directory was deleted', async () => {
+  test('a region in the middle of a chain of regions recovers after its directory was deleted', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
       pairs: [
@@ -68,7 +68,7 @@ describe('loss of a directory', () => {
     expect((await contents(regions.b)).sessions).toHaveLength(100)
   })
 
-  test('[FAULT-2] a region whose directory was deleted recovers under load', async () => {
+  test('a region whose directory was deleted recovers under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 50 }, async () => (await regions.b.create({ n: 0 })).id))
     await regions.settled()

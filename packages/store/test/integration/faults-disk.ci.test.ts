@@ -46,7 +46,7 @@ const failingEngine = () => {
 }
 
 describe('disk write errors', () => {
-  test('[FAULT-4] while the disk refuses writes, they fail with STORE_FAILED and change nothing, and reads still work', async () => {
+  test('while the disk refuses writes, they fail with STORE_FAILED and change nothing, and reads still work', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
@@ -103,7 +103,7 @@ describe('disk write errors', () => {
     expect(disk.refused).toBeGreaterThan(3)
   })
 
-  test('[FAULT-4] a region whose disk fails intermittently under load keeps every acknowledged write and no failed one', async () => {
+  test('a region whose disk fails intermittently under load keeps every acknowledged write and no failed one', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b'], { disk: true, each: { a: { ports: { storage: engine } } } })
     const { a } = regions
@@ -151,7 +151,7 @@ describe('disk write errors', () => {
     expect(regions.a.status()).toMatchObject({ sessions: head.sessions, tombstones: 0 })
   })
 
-  test('[SRV-4] the server logs a failing disk once a minute, with the number of suppressed lines', async () => {
+  test('the server logs a failing disk once a minute, with the number of suppressed lines', async () => {
     const { disk, engine } = failingEngine()
     let later = 0
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + later }
@@ -173,7 +173,7 @@ describe('disk write errors', () => {
     await regions.a.create({})
   })
 
-  test('[FAULT-4] a region can be closed while its disk refuses writes', async () => {
+  test('a region can be closed while its disk refuses writes', async () => {
     const { disk, engine } = failingEngine()
     await using regions = await openRegions(['a', 'b'], { disk: true, each: { a: { ports: { storage: engine } } } })
     const { id } = await regions.a.create({ n: 0 })

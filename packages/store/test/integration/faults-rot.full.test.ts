@@ -94,7 +94,7 @@ describe('corrupt records', () => {
     expect(await read('a', ended)).toBeUndefined()
   })
 
-  test('[ROT-1] a corrupt record is reported and repaired from a peer, whichever byte is damaged', async () => {
+  test('a corrupt record is reported and repaired from a peer, whichever byte is damaged', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     // One session for each byte of a record.
     const ids = await make(regions.a, 400)
@@ -120,7 +120,7 @@ describe('corrupt records', () => {
     expect(corrupt(regions)).toHaveLength(ids.length)
   })
 
-  test('[ROT-1] the repair of corrupt records leaves correct session counts, and no rows once the sessions are gone', async () => {
+  test('the repair of corrupt records leaves correct session counts, and no rows once the sessions are gone', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -132,7 +132,7 @@ describe('corrupt records', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-1] without peers, a corrupt session fails with STORE_CORRUPT, but can still be ended', async () => {
+  test('without peers, a corrupt session fails with STORE_CORRUPT, but can still be ended', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [bad, good] = (await make(regions.a, 2)) as [string, string]
     await regions.shut('a')
@@ -155,7 +155,7 @@ describe('corrupt records', () => {
     expect(await regions.a.get(bad)).toBeUndefined()
   })
 
-  test('[ROT-1] a corrupt record is repaired by the remaining peer if the other one is down', async () => {
+  test('a corrupt record is repaired by the remaining peer if the other one is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -169,7 +169,7 @@ describe('corrupt records', () => {
     expect(regions.a.status().totals).toMatchObject({ corrupt: 1, repaired: { corrupt: 1 } })
   })
 
-  test('[ROT-1] a record that is corrupt in two regions is repaired in both by the third', async () => {
+  test('a record that is corrupt in two regions is repaired in both by the third', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -188,7 +188,7 @@ describe('corrupt records', () => {
     await regions.settled()
   })
 
-  test("[ROT-1] a corrupt record is repaired if a local or a peer's write reaches it before any read", async () => {
+  test("a corrupt record is repaired if a local or a peer's write reaches it before any read", async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const [here, there, ended, touched] = (await make(regions.a, 4)) as [string, string, string, string]
     await regions.settled()
@@ -208,7 +208,7 @@ describe('corrupt records', () => {
     await expectWhole(regions)
   })
 
-  test("[ROT-1] a corrupt record is detected when a peer's quorum read asks for it", async () => {
+  test("a corrupt record is detected when a peer's quorum read asks for it", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -221,7 +221,7 @@ describe('corrupt records', () => {
     expect((await regions.a.get(id))!.data.n).toBe(0)
   })
 
-  test('[ROT-2] comparing digests finds a corrupt record that nobody reads', async () => {
+  test('comparing digests finds a corrupt record that nobody reads', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     await make(regions.a, 100)
     const [ended] = (await make(regions.a, 1)) as [string]
@@ -240,7 +240,7 @@ describe('corrupt records', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-2] comparing digests finds a missing row, whichever region starts the comparison', async () => {
+  test('comparing digests finds a missing row, whichever region starts the comparison', async () => {
     for (const who of ['a', 'b'] as const) {
       await using regions = await openRegions(['a', 'b'], { disk: true })
       await make(regions.a, 100)
@@ -258,7 +258,7 @@ describe('corrupt records', () => {
 })
 
 describe('widespread corruption', () => {
-  test('[ROT-2] comparing digests repairs more lost records than a link may buffer', async () => {
+  test('comparing digests repairs more lost records than a link may buffer', async () => {
     const limits = { maxBufferedBytes: 64 * 1024, maxFrameBytes: 256 * 1024, maxRecordBytes: 128 * 1024 }
     await using regions = await openRegions(['a', 'b'], { disk: true, limits, links: { timeout: '10s' } })
     const pad = 'x'.repeat(4_000)
@@ -298,7 +298,7 @@ describe('corrupt journal or state row', () => {
     },
   }
 
-  test.each(Object.entries(damages))('[ROT-3] a region with a peer loses no session when %s', async (_, damage) => {
+  test.each(Object.entries(damages))('a region with a peer loses no session when %s', async (_, damage) => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true, pairs: [['a', 'b']] })
     const ids = await make(regions.a, 60)
     await regions.settled('a', 'b')
@@ -319,7 +319,7 @@ describe('corrupt journal or state row', () => {
     expect(sessions).toEqual((await contents(regions.b)).sessions)
   })
 
-  test('[ROT-3] a store whose state row is corrupt in any byte reports the fault and still serves all sessions', async () => {
+  test('a store whose state row is corrupt in any byte reports the fault and still serves all sessions', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [ended, ...ids] = (await make(regions.a, 20)) as [string, ...string[]]
     await regions.a.end(ended)
@@ -342,7 +342,7 @@ describe('corrupt journal or state row', () => {
     }
   })
 
-  test('[ROT-3] a corrupt state row does not revive sessions that ended in the meantime', async () => {
+  test('a corrupt state row does not revive sessions that ended in the meantime', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()

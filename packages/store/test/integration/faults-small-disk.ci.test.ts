@@ -26,7 +26,7 @@ const PAGE = 4_096
 describe.skipIf(small === undefined)('a full file system', () => {
   afterEach(() => small!.free())
 
-  test('[FAULT-4] LevelDB accepts writes again once a full disk has space, even after a failed compaction', async () => {
+  test('LevelDB accepts writes again once a full disk has space, even after a failed compaction', async () => {
     const storage = await levelEngine.open(join(small!.directory, 'rows-only'))
     const value = Buffer.alloc(64 * 1024, 'x')
     let count = 0
@@ -60,7 +60,7 @@ describe.skipIf(small === undefined)('a full file system', () => {
     await storage.close()
   })
 
-  test('[FAULT-4] a region on a full disk loses no acknowledged write, and accepts writes again once there is space', async () => {
+  test('a region on a full disk loses no acknowledged write, and accepts writes again once there is space', async () => {
     const location = join(small!.directory, 'region')
     const open = () => openReplica({ region: 'eu', location, limits: { checkpointBytes: 2 * MIB } })
     const text = 'x'.repeat(16 * 1024)

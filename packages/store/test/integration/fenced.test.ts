@@ -8,7 +8,7 @@ import { expect, test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { until } from '#support/until.js'
 
-test('[STORE-1] after another owner appends to its journal, a replica rejects all calls until it is reopened', async () => {
+test('after another owner appends to its journal, a replica rejects all calls until it is reopened', async () => {
   let journal: Journal | undefined
   const engine: StorageEngine = {
     async open(location, region) {
@@ -55,7 +55,7 @@ test('[STORE-1] after another owner appends to its journal, a replica rejects al
   for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 3, us: true })
 })
 
-test('[STORE-1] after another owner takes its directory, a replica writes no rows and loses no acknowledged write', async () => {
+test('after another owner takes its directory, a replica writes no rows and loses no acknowledged write', async () => {
   await using regions = await openRegions(['eu'], { disk: true, limits: { checkpointBytes: 1 } })
   const location = regions.location('eu')
   const { id } = await regions.eu.create({ n: 1 })

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { lateEngine } from '#support/stores/late-engine.js'
 
-it("[STORE-1] a region that reads its rows asynchronously applies peers' changes to records that are not cached", async () => {
+it("a region that reads its rows asynchronously applies peers' changes to records that are not cached", async () => {
   await using regions = await openRegions(['eu', 'us'], {
     disk: true,
     limits: { maxCacheEntries: 1 },
@@ -22,7 +22,7 @@ it("[STORE-1] a region that reads its rows asynchronously applies peers' changes
   expect(regions.faults).toEqual([])
 })
 
-it('[STORE-1] [NET-16] all calls work and keep their order when rows are read asynchronously', async () => {
+it('[NET-16] all calls work and keep their order when rows are read asynchronously', async () => {
   await using regions = await openRegions(['eu', 'us'], {
     disk: true,
     subjectKey: 'a key for subjects, of the tests',
@@ -59,7 +59,7 @@ it('[STORE-1] [NET-16] all calls work and keep their order when rows are read as
   expect(regions.faults).toEqual([])
 })
 
-it('[NET-18] endAll ends the sessions whose creation a slow database has not confirmed yet', async () => {
+it('endAll ends the sessions whose creation a slow database has not confirmed yet', async () => {
   await using regions = await openRegions(['eu'], { disk: true, ports: { storage: lateEngine(levelEngine) } })
   const created = Array.from({ length: 100 }, (_, n) => regions.eu.create({}, { id: `id ${n}` }))
   expect(await regions.eu.endAll()).toBe(100)

@@ -47,13 +47,13 @@ const closedStore = async (location: string) => {
 
 const INTACT = { data: { user: 'ada' }, losses: undefined }
 
-it.each([/^CURRENT/, /^MANIFEST/])('[ROT-4] a store without the file %s keeps its sessions', async (pattern) => {
+it.each([/^CURRENT/, /^MANIFEST/])('a store without the file %s keeps its sessions', async (pattern) => {
   const store = await closedStore(await temporary())
   rmSync(store.file(pattern))
   expect(await store.read()).toEqual(INTACT)
 })
 
-it.each([0, 100])('[ROT-4] a store whose only table has %i bytes opens, and reports the loss', async (bytes) => {
+it.each([0, 100])('a store whose only table has %i bytes opens, and reports the loss', async (bytes) => {
   const store = await closedStore(await temporary())
   truncateSync(store.file(/\.ldb$/), bytes)
   expect((await store.read()).losses).toHaveLength(1)
@@ -73,7 +73,7 @@ const regionWithLogout = async () => {
   return { run, id, table, location }
 }
 
-it('[ROT-4] a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
+it('a truncated table is not dropped, because the older tables have the sessions that it ends', async () => {
   const { run, id, table } = await regionWithLogout()
   const bytes = readFileSync(table)
   truncateSync(table, bytes.length - 100)
@@ -85,36 +85,30 @@ it('[ROT-4] a truncated table is not dropped, because the older tables have the 
   expect(await run((region) => region.get(id))).toBeUndefined()
 })
 
-it.each([/^CURRENT/, /^MANIFEST/])(
-  '[ROT-4] a truncated table is not dropped if %s is missing, too',
-  async (pattern) => {
-    const { run, id, table, location } = await regionWithLogout()
-    const bytes = readFileSync(table)
-    truncateSync(table, bytes.length - 100)
-    rmSync(newestFile(location, pattern))
-    await expect(run((region) => region.get(id))).rejects.toThrow(`${table} is truncated`)
-    writeFileSync(table, bytes)
-    expect(await run((region) => region.get(id))).toBeUndefined()
-  },
-)
+it.each([/^CURRENT/, /^MANIFEST/])('a truncated table is not dropped if %s is missing, too', async (pattern) => {
+  const { run, id, table, location } = await regionWithLogout()
+  const bytes = readFileSync(table)
+  truncateSync(table, bytes.length - 100)
+  rmSync(newestFile(location, pattern))
+  await expect(run((region) => region.get(id))).rejects.toThrow(`${table} is truncated`)
+  writeFileSync(table, bytes)
+  expect(await run((region) => region.get(id))).toBeUndefined()
+})
 
-it.each(['missing', 'truncated'])(
-  '[ROT-3] a repair without a %s table reports that logouts may be lost',
-  async (damage) => {
-    const { run, table, location } = await regionWithLogout()
-    if (damage === 'missing') rmSync(table)
-    else for (const file of [table, newestFile(location, /^MANIFEST/)]) truncateSync(file)
-    const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
-    expect(losses).toEqual([
-      expect.stringMatching(/^a file of the store is missing or truncated\. Sessions and logouts may/),
-      // The session's earlier head is back, but the sweep has deleted its body.
-      ...(SPLITS_EVERY_ROW ? [expect.stringMatching(/^1 records cannot be read/)] : []),
-    ])
-  },
-)
+it.each(['missing', 'truncated'])('a repair without a %s table reports that logouts may be lost', async (damage) => {
+  const { run, table, location } = await regionWithLogout()
+  if (damage === 'missing') rmSync(table)
+  else for (const file of [table, newestFile(location, /^MANIFEST/)]) truncateSync(file)
+  const losses = await run(async (region) => region.status().shards[0]?.replica?.losses)
+  expect(losses).toEqual([
+    expect.stringMatching(/^a file of the store is missing or truncated\. Sessions and logouts may/),
+    // The session's earlier head is back, but the sweep has deleted its body.
+    ...(SPLITS_EVERY_ROW ? [expect.stringMatching(/^1 records cannot be read/)] : []),
+  ])
+})
 
 it.each(['a whole', 'an interrupted'])(
-  '[ROT-4] after %s repair, a row has its latest value, even if an older one is in a newer file',
+  'after %s repair, a row has its latest value, even if an older one is in a newer file',
   async (repair) => {
     const location = await temporary()
     const level = new Level(join(location, 'rows')) as Level & { compactRange(from: string, to: string): Promise<void> }
@@ -142,7 +136,7 @@ it.each(['a whole', 'an interrupted'])(
   },
 )
 
-it('[ROT-4] a repair that is interrupted before it replaces a truncated manifest loses no table', async () => {
+it('a repair that is interrupted before it replaces a truncated manifest loses no table', async () => {
   const location = await temporary()
   const store = await closedStore(location)
   const manifest = newestFile(location, /^MANIFEST/)
@@ -157,7 +151,7 @@ it('[ROT-4] a repair that is interrupted before it replaces a truncated manifest
 })
 
 it.each([false, true])(
-  '[ROT-5] the next start reports the repair of a running store (during a refill: %s)',
+  'the next start reports the repair of a running store (during a refill: %s)',
   async (isRefilling) => {
     const location = await temporary()
     const store = await closedStore(location)
@@ -176,7 +170,7 @@ it.each([false, true])(
   },
 )
 
-it('[ROT-3] a changed digit in the number of shards is refused with the remedy', async () => {
+it('a changed digit in the number of shards is refused with the remedy', async () => {
   const { run, location } = await regionWithLogout()
   writeFileSync(join(location, 'shards'), '3')
   await expect(run((region) => region.count())).rejects.toThrow('or 1 if there are none')
@@ -184,7 +178,7 @@ it('[ROT-3] a changed digit in the number of shards is refused with the remedy',
   expect(await run((region) => region.count())).toBe(2)
 })
 
-it('[ROT-3] a number of shards that would hide some of them is refused with the remedy', async () => {
+it('a number of shards that would hide some of them is refused with the remedy', async () => {
   const location = await temporary()
   const open = () => openRegion({ region: 'eu', location, shards: 4 })
   await (await open()).close()
@@ -194,7 +188,7 @@ it('[ROT-3] a number of shards that would hide some of them is refused with the 
   }
 })
 
-it('[ROT-4] the empty table of an interrupted compaction starts no repair', async () => {
+it('the empty table of an interrupted compaction starts no repair', async () => {
   const store = await closedStore(await temporary())
   writeFileSync(join(store.file(/^CURRENT/), '../000099.ldb'), '')
   expect([await store.read(), store.wasRepaired()]).toEqual([INTACT, false])
@@ -203,7 +197,7 @@ it('[ROT-4] the empty table of an interrupted compaction starts no repair', asyn
 it.each([
   ['the manifest', /^MANIFEST/, false],
   ['a table of a damaged store', /\.ldb$/, true],
-])('[ROT-4] no repair starts while %s cannot be read', async (_, pattern, isDamaged) => {
+])('no repair starts while %s cannot be read', async (_, pattern, isDamaged) => {
   const store = await closedStore(await temporary())
   const path = store.file(pattern)
   if (isDamaged) rmSync(store.file(/^CURRENT/))
@@ -216,7 +210,7 @@ it.each([
   expect(await store.read()).toEqual(INTACT)
 })
 
-it.skipIf(small === undefined)('[ROT-4] no repair starts on a full disk', async () => {
+it.skipIf(small === undefined)('no repair starts on a full disk', async () => {
   const store = await closedStore(join(small!.directory, 'eu'))
   rmSync(store.file(/^CURRENT/))
   small!.fill(16)

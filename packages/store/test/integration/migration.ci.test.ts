@@ -54,7 +54,7 @@ const EVERYTHING = {
   list: [1, { two: new Date(2), $odd: Uint8Array.of(3) }, []],
 }
 
-describe('[STORE-7] conversion from version 0.1.0', () => {
+describe('conversion from version 0.1.0', () => {
   test('a store of version 0.1.0 is converted with all its data when it is opened, and its old files are deleted', async () => {
     reports.length = 0
     const location = await copyOfOldStore('eu')

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { lockDirectory } from '@sojourn/store'
 import { expect, it, onTestFinished } from 'vitest'
 
-it("[FAULT-2] releasing a lock leaves another owner's file alone, even if it has the same inode number", async (test) => {
+it("releasing a lock leaves another owner's file alone, even if it has the same inode number", async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-owner-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const lock = lockDirectory(directory)

@@ -44,7 +44,7 @@ const logIn = async (sweeper: Sweeper, paddings: number): Promise<number> => {
   return figures().liveBytes
 }
 
-it('[BODY-3] padding ends each write buffer, so that no table has both bodies and other rows', async () => {
+it('padding ends each write buffer, so that no table has both bodies and other rows', async () => {
   const location = await emptyPlace()
   const sweeper = await openGrown(location, 1e12)
   const bytes = await logIn(sweeper, 2)
@@ -61,7 +61,7 @@ it('[BODY-3] padding ends each write buffer, so that no table has both bodies an
   expect(withBodies.filter((table) => !table.includes(" .. 'b"))).toEqual([])
 })
 
-it('[BODY-3] a disk with little free space gets no padding', async () => {
+it('a disk with little free space gets no padding', async () => {
   const sweeper = await openGrown(await emptyPlace(), 4 * MB)
   await logIn(sweeper, 1)
   await sweeper.storage.close()

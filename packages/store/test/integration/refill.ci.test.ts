@@ -22,7 +22,7 @@ const newestTable = (location: string): string =>
   )
 
 it.each([1, 2])(
-  '[ROT-5] a region of %i shards stays unhealthy until its lost rows are back, also after a restart',
+  'a region of %i shards stays unhealthy until its lost rows are back, also after a restart',
   async (shards) => {
     const location = await temporary()
     const common = { secret: SECRET, shards, links: { digestInterval: '1h', timeout: 500, heartbeat: 100 } } as const
@@ -67,7 +67,7 @@ it.each([1, 2])(
   },
 )
 
-it('[ROT-5] a peer refills a region whose data keys were in a lost table', async () => {
+it('a peer refills a region whose data keys were in a lost table', async () => {
   await using regions = await openRegions(['eu', 'us'], { disk: true, encryption: ringOf('a') })
   await make(regions.eu, 10)
   await regions.settled()
@@ -78,7 +78,7 @@ it('[ROT-5] a peer refills a region whose data keys were in a lost table', async
   expect((await contents(regions.eu)).sessions).toHaveLength(10)
 })
 
-it('[ROT-5] two regions that have lost different rows fill each other', async () => {
+it('two regions that have lost different rows fill each other', async () => {
   const names = ['eu', 'us'] as const
   await using regions = await openRegions(names, { disk: true, links: { digestInterval: '1h' } })
   const tables = []
@@ -127,7 +127,7 @@ const refusalAt = (region: Region) => linkOf(region, 'eu')?.lastError?.why.match
 const untilStanding = (region: Region, peer: string, standing: string) =>
   until(() => linkOf(region, peer)?.standing === standing, `${peer} to be ${standing}`)
 
-it('[ROT-5] a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
+it('a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
   const { table, openEu, openPeer, ended, live } = await afterLogout()
   truncateSync(table, 100)
   await (await openEu()).close()
@@ -152,7 +152,7 @@ it('[ROT-5] a region that has dropped its index with a truncated table serves no
     expect([await region.get(ended), (await region.get(live))?.id]).toEqual([undefined, live])
 })
 
-it('[ROT-5] a region that has lost its state row with its index takes the refill of one peer', async () => {
+it('a region that has lost its state row with its index takes the refill of one peer', async () => {
   const { location, table, openEu, openPeer, ended, live } = await afterLogout()
   const level = new Level<Uint8Array>(rowsAt(location), { keyEncoding: 'view' })
   await level.del(STATE_KEY)
@@ -166,7 +166,7 @@ it('[ROT-5] a region that has lost its state row with its index takes the refill
   expect([refusalAt(us), await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, undefined, live])
 })
 
-it('[ROT-5] a region that has dropped its index stops waiting if all its peers are empty', async () => {
+it('a region that has dropped its index stops waiting if all its peers are empty', async () => {
   const { location, table, openEu, openPeer, live } = await afterLogout()
   truncateSync(table, 100)
   rmSync(join(location, '../us'), { recursive: true })
@@ -177,7 +177,7 @@ it('[ROT-5] a region that has dropped its index stops waiting if all its peers a
   expect(await ap.get(live)).toBeDefined()
 })
 
-it('[ROT-5] two regions that have dropped their indexes wait for the third, until it is removed', async () => {
+it('two regions that have dropped their indexes wait for the third, until it is removed', async () => {
   const { table, tableOfUs, openEu, openPeer, live } = await afterLogout()
   for (const each of [table, tableOfUs]) truncateSync(each, 100)
   await using eu = await openEu()
@@ -189,7 +189,7 @@ it('[ROT-5] two regions that have dropped their indexes wait for the third, unti
   expect(await us.get(live)).toBeDefined()
 })
 
-it('[ROT-5] a start without peers accepts the loss of a dropped table', async () => {
+it('a start without peers accepts the loss of a dropped table', async () => {
   const { table, openEu, live } = await afterLogout()
   truncateSync(table, 100)
   await (await openEu()).close()
@@ -197,7 +197,7 @@ it('[ROT-5] a start without peers accepts the loss of a dropped table', async ()
   expect(await eu.get(live)).toBeDefined()
 })
 
-it('[ROT-5] a region whose index has survived a truncated table serves while its peers are silent', async () => {
+it('a region whose index has survived a truncated table serves while its peers are silent', async () => {
   const { location, openEu, ended, live } = await afterLogout()
   const level = new Level(rowsAt(location))
   await level.del('unused')

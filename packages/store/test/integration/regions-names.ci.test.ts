@@ -13,7 +13,7 @@ const FAST = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInter
 const linked = (more: Partial<ReplicaOptions>): Promise<Replica> => open({ secret: SECRET, links: FAST, ...more })
 const urlOf = ({ address }: Replica): string => `ws://127.0.0.1:${address!.port}`
 
-describe('[REGION-1] the region of a directory', () => {
+describe('the region of a directory', () => {
   it('a directory cannot be opened as another region, and the error explains how to restore it there', async () => {
     const location = await temporary()
     const eu = await open({ location })
@@ -54,7 +54,7 @@ describe('[REGION-1] the region of a directory', () => {
   })
 })
 
-describe('[REGION-2] duplicate region names', () => {
+describe('duplicate region names', () => {
   const twins = async () => {
     const us = await linked({ region: 'us', listen: { port: 0 }, peers: { eu: null } })
     const emitted = listen(us, 'link')

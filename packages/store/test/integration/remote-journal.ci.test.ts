@@ -16,7 +16,7 @@ const listed = async <T>(values: AsyncIterable<T>): Promise<T[]> => {
 
 const refusal = () => new SojournError('STORE_FAILED', 'the database is read-only')
 
-it("[STORE-9] a read waits for its session's pending append, and never returns a write that the journal rejects", async () => {
+it("a read waits for its session's pending append, and never returns a write that the journal rejects", async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu'], {
     disk: true,
@@ -64,7 +64,7 @@ it("[STORE-9] a read waits for its session's pending append, and never returns a
   expect((await eu.get(id))!.data).toEqual({ n: 1, late: true })
 })
 
-it('[STORE-9] a replica that has lost its store to another owner fails its pending calls, and answers nobody', async () => {
+it('a replica that has lost its store to another owner fails its pending calls, and answers nobody', async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu', 'us'], { disk: true, each: { eu: { ports: { storage } } } })
   const { eu, us } = regions
@@ -89,7 +89,7 @@ it('[STORE-9] a replica that has lost its store to another owner fails its pendi
   expect((await regions.eu.get(id))!.data).toEqual({ n: 1 })
 })
 
-it('[STORE-9] a failed commit is marked mayHaveApplied only if its journal append got no response', async () => {
+it('a failed commit is marked mayHaveApplied only if its journal append got no response', async () => {
   const storage = remoteEngine()
   await using regions = await openRegions(['eu', 'us'], { disk: true, each: { eu: { ports: { storage } } } })
   const { id } = await regions.eu.create({ n: 1 })
@@ -114,7 +114,7 @@ it('[STORE-9] a failed commit is marked mayHaveApplied only if its journal appen
   expect((await regions.us.get(id))!.data).toEqual({ n: 102 })
 })
 
-it('[STORE-9] concurrent calls share one round trip to a remote store, and scans of many records need only a few', async () => {
+it('concurrent calls share one round trip to a remote store, and scans of many records need only a few', async () => {
   const storage = remoteEngine(new Database())
   await using regions = await openRegions(['eu', 'us'], {
     subjectKey: 'a key for subjects, of the tests',
@@ -158,7 +158,7 @@ it('[STORE-9] concurrent calls share one round trip to a remote store, and scans
   expect(storage.trips().read).toBeLessThan(15)
 })
 
-it('[STORE-9] a replica that fails to start closes its store, so that the next one can open it', async () => {
+it('a replica that fails to start closes its store, so that the next one can open it', async () => {
   const database = new Database()
   let failure: SojournError | undefined
   let closed = 0

@@ -8,7 +8,7 @@ afterEach(closeOpened)
 
 const subjectKey = 'a key for subjects, of the tests'
 
-it('[ALL-1] calls during endAll fail without an unhandled rejection when rows cannot be read', async () => {
+it('calls during endAll fail without an unhandled rejection when rows cannot be read', async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey })
   const { id } = await before.create({}, { subject: 'ada' })

@@ -29,11 +29,11 @@ test.each([
   { current: 64, rows: 40, max: 160, next: 16 },
   { current: 64, rows: 400, max: 40, next: 40 },
   { current: 8, rows: 0, max: 1, next: 1 },
-])('[BOUND-5] a write buffer of $current MB becomes $next MB with $rows MB of rows and a limit of $max MB', (sizes) => {
+])('a write buffer of $current MB becomes $next MB with $rows MB of rows and a limit of $max MB', (sizes) => {
   expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
 })
 
-test('[BOUND-5] the rows that the write buffer grows with leave out bodies, and level 0', () => {
+test('the rows that the write buffer grows with leave out bodies, and level 0', () => {
   const table = (bytes: number, key: string) => ` 7:${bytes}['${key}' @ 1 : 1 .. 'w' @ 2 : 1]`
   const listingOf = (...levels: string[][]) =>
     levels.flatMap((tables, level) => [`--- level ${level} ---`, ...tables]).join('\n')
@@ -42,7 +42,7 @@ test('[BOUND-5] the rows that the write buffer grows with leave out bodies, and 
   expect(rewrittenBytesIn(listingOf([], [], [table(1_000, 'b'), ...whole]))).toBe(200)
 })
 
-test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads continue, and a crash loses no buffered row', async () => {
+test('[STORE-4] the write buffer grows with the rows while reads continue, and a crash loses no buffered row', async () => {
   const [location, crashed] = [await emptyPlace(), await emptyPlace()]
   const storage = await levelEngine.open(location)
   const { rows } = storage
@@ -81,7 +81,7 @@ test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads conti
 test.each([
   { hasBodies: true, isDoubled: true },
   { hasBodies: false, isDoubled: false },
-])('[BOUND-5] lent memory raises the limit of the write buffer only beside bodies: %j', async (layout) => {
+])('lent memory raises the limit of the write buffer only beside bodies: %j', async (layout) => {
   const location = await emptyPlace()
   const storage = await levelEngine.open(location)
   const { rows } = storage
@@ -101,7 +101,7 @@ test.each([
   }
 })
 
-test.runIf(small)('[ROOM-2] the write buffer keeps its size if its flush takes the space for reopening', async () => {
+test.runIf(small)('the write buffer keeps its size if its flush takes the space for reopening', async () => {
   const { rows, close } = await levelEngine.open(join(small!.directory, 'store'))
   onTestFinished(close)
   const flush = vi
@@ -115,7 +115,7 @@ test.runIf(small)('[ROOM-2] the write buffer keeps its size if its flush takes t
   expect((await rows.get(key))?.[0]).toBe(7)
 })
 
-test('[BOUND-5] maxWriteBufferBytes is applied to LevelDB, also in an encrypted store', async () => {
+test('maxWriteBufferBytes is applied to LevelDB, also in an encrypted store', async () => {
   const location = await emptyPlace()
   const limits = { maxWriteBufferBytes: 64 * KB, checkpointBytes: 1, checkpointRows: 1 }
   await using region = await openRegion({ region: 'eu', location, limits, encryption: ringOf('a') })

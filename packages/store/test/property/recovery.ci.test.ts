@@ -161,26 +161,23 @@ describe('[STORE-4] recovery', () => {
   test.each([
     ['after its purge', 10],
     ['while its purge was on the way to the journal', 0],
-  ])(
-    '[UNIQ-1] no change number is reused when a peer restores a record without its last change, %s',
-    async (_when, purgeMs) => {
-      const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 2, isRemote: false })
-      const set = (value: string): Edit[] => [{ kind: 'set', path: '/a', value }]
-      await world.open()
-      await world.create(keyOf(0), 1)
-      await world.time.advance(10)
-      await world.peerLearns(keyOf(0))
-      await world.change(keyOf(0), set('the peer never hears of it'))
-      await world.time.advance(10)
-      world.purge(keyOf(0))
-      await world.time.advance(purgeMs)
-      await world.peerChanges(keyOf(0), 'renewed', 'record')
-      await world.time.advance(10)
-      await restart(world, 'close')
-      await world.change(keyOf(0), set('another one'))
-      await restart(world, 'close')
-    },
-  )
+  ])('no change number is reused when a peer restores a record without its last change, %s', async (_when, purgeMs) => {
+    const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 2, isRemote: false })
+    const set = (value: string): Edit[] => [{ kind: 'set', path: '/a', value }]
+    await world.open()
+    await world.create(keyOf(0), 1)
+    await world.time.advance(10)
+    await world.peerLearns(keyOf(0))
+    await world.change(keyOf(0), set('the peer never hears of it'))
+    await world.time.advance(10)
+    world.purge(keyOf(0))
+    await world.time.advance(purgeMs)
+    await world.peerChanges(keyOf(0), 'renewed', 'record')
+    await world.time.advance(10)
+    await restart(world, 'close')
+    await world.change(keyOf(0), set('another one'))
+    await restart(world, 'close')
+  })
 
   test('a power loss during a checkpoint leaves no row that is ahead of the journal', async () => {
     const few = fc.constantFrom(keyOf(0), keyOf(1))
@@ -413,7 +410,7 @@ describe('[KEEP-2] a disk that refuses to sync the journal', () => {
   })
 })
 
-describe('[CRYPT-4] recovery with key rotation', () => {
+describe('recovery with key rotation', () => {
   test('a repeatedly rekeyed store recovers like an unencrypted one, with no key older than its last completed rekey', async () => {
     const rekeys = { begun: 0, done: 0 }
     // Another owner of the journal has no keys, so its entries cannot be read.

@@ -34,7 +34,7 @@ const checkpoint = async (world: StoreWorld): Promise<void> => {
 
 const rowsOf = (world: StoreWorld): Rows => world.store.parts.storage.rows
 
-describe('[STORE-12] the saved index', () => {
+describe('the saved index', () => {
   test('a store opens without a scan after a crash or a power loss at any point', async () => {
     const call = fc.tuple(fc.constantFrom('create', 'touch', 'end', 'purge', 'peer'), fc.nat(KEYS).map(keyOf))
     const run = fc.record({

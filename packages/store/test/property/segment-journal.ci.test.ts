@@ -126,7 +126,7 @@ const flips = fc.array(fc.record({ entry: fc.nat(), bit: fc.nat(), mayBeHeader: 
   maxLength: 4,
 })
 
-describe('[STORE-2] torn writes', () => {
+describe('torn writes', () => {
   test('a torn journal ends at its last complete entry wherever it is torn, and accepts further appends', async () => {
     await fc.assert(
       fc.asyncProperty(entries, async (list) => {
@@ -207,7 +207,7 @@ describe('[STORE-2] torn writes', () => {
   })
 })
 
-describe('[STORE-2] damaged entries', () => {
+describe('damaged entries', () => {
   test('the journal reports damaged entries by number, and no other entry is lost or altered', async () => {
     await fc.assert(
       fc.asyncProperty(entries, flips, async (list, places) => {
@@ -288,7 +288,7 @@ describe('[STORE-2] damaged entries', () => {
   })
 })
 
-describe('[STORE-2] journal segments', () => {
+describe('journal segments', () => {
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ do: fc.constant('append' as const), bytes: entry }) },
     { weight: 1, arbitrary: fc.record({ do: fc.constant('drop' as const), share: fc.integer({ min: 0, max: 10 }) }) },
@@ -429,7 +429,7 @@ describe('[STORE-2] journal segments', () => {
 
 const small = mountSmall(256 * 1024)
 
-describe('[STORE-2] a journal on a full disk', () => {
+describe('a journal on a full disk', () => {
   test.skipIf(small === undefined)(
     'a journal on a full disk rejects appends without leaving a partial entry, and recovers once there is space',
     async () => {

@@ -302,7 +302,7 @@ class Pair {
   }
 }
 
-describe('[STORE-3] the session index', () => {
+describe('the session index', () => {
   test('the index answers every query like a plain map of the records, after any sequence of operations', () => {
     fc.assert(
       fc.property(

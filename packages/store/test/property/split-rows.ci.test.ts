@@ -407,7 +407,7 @@ class World {
   }
 }
 
-it('[BODY-1] [BODY-4] split rows behave like a plain map under failed writes, crashes and reads during a sweep, and damage affects only its own record', async () => {
+it('split rows behave like a plain map under failed writes, crashes and reads during a sweep, and damage affects only its own record', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (seed, steps) => {
       const world = new World(seed)
@@ -421,7 +421,7 @@ it('[BODY-1] [BODY-4] split rows behave like a plain map under failed writes, cr
 })
 
 it.each([1, 16])(
-  '[BODY-3] the sweeps of %i shards together write less than the free space before they free any',
+  'the sweeps of %i shards together write less than the free space before they free any',
   async (sharedBy) => {
     const MB = 1024 * 1024
     const engine = new FaultyEngine(seeded(1))
@@ -453,7 +453,7 @@ it.each([1, 16])(
   },
 )
 
-it('[BODY-1] a patch restores its row, and takes little more than the bytes that have changed', () => {
+it('a patch restores its row, and takes little more than the bytes that have changed', () => {
   const edit = fc.record({ at: fc.nat(4_500), removed: fc.nat(80), added: fc.nat(40) })
   fc.assert(
     fc.property(fc.nat(), fc.array(edit, { maxLength: 4 }), (seed, edits) => {

@@ -177,8 +177,8 @@ describe('[CRYPT-1] encryption at rest', () => {
   })
 })
 
-describe('[CRYPT-2] opening a store', () => {
-  test('[CRYPT-2] an encrypted store does not open if the key ring is absent, lacks its key or has a wrong key', async () => {
+describe('opening a store', () => {
+  test('an encrypted store does not open if the key ring is absent, lacks its key or has a wrong key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     await within(sealedEngine({ ...ring, active: 'old' }), location, (storage) => put(storage, { row: 'value' }))
@@ -207,14 +207,14 @@ describe('[CRYPT-2] opening a store', () => {
     )
   })
 
-  test('[CRYPT-2] even a new store does not open if the active key is unavailable', async () => {
+  test('even a new store does not open if the active key is unavailable', async () => {
     const location = await emptyPlace()
     const provider = { active: 'gone', key: async () => Promise.reject(new Error('unreachable')) }
     expect(await refusal(sealedEngine(provider).open(location))).toContain('"gone"')
   })
 
   test.each(['rows', 'journal'] as const)(
-    '[CRYPT-2] a store with unencrypted data in its %s does not open with a key ring',
+    'a store with unencrypted data in its %s does not open with a key ring',
     async (part) => {
       const location = await emptyPlace()
       await raw(location, (storage) => (part === 'rows' ? put(storage, { row: 'value' }) : append(storage, 'entry')))
@@ -225,7 +225,7 @@ describe('[CRYPT-2] opening a store', () => {
     },
   )
 
-  test('[CRYPT-2] an unencrypted store opens without a key ring, and an encrypted one with one corrupt copy of its keys', async () => {
+  test('an unencrypted store opens without a key ring, and an encrypted one with one corrupt copy of its keys', async () => {
     const location = await emptyPlace()
     await within(sealedEngine(undefined), location, (storage) => put(storage, { row: 'value' }))
     await within(sealedEngine(undefined), location, async ({ rows }) =>
@@ -248,7 +248,7 @@ describe('[CRYPT-2] opening a store', () => {
     await expect(sealedEngine(ring).open(sealed)).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  test('[CRYPT-2] opening a store asks the key provider once for each key that it needs', async () => {
+  test('opening a store asks the key provider once for each key that it needs', async () => {
     const location = await emptyPlace()
     const { keys } = ringOf('first', 'second')
     const asked: string[] = []
@@ -268,14 +268,14 @@ describe('[CRYPT-2] opening a store', () => {
   })
 })
 
-describe('[CRYPT-3] data keys', () => {
+describe('data keys', () => {
   /** The numbers of the rows' data keys, and the recorded ones. */
   const numbersOf = async (location: string): Promise<number[]> => {
     const rows = await raw(location, rowsOf)
     return [...rows].filter(([key]) => !key.startsWith('d')).map(([, value]) => value.readUInt32BE())
   }
 
-  test('[CRYPT-3] a data key is replaced when it reaches its limit of encryptions', async () => {
+  test('a data key is replaced when it reaches its limit of encryptions', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxUses: 10, reservedUses: 4 })
     await within(engine, location, async (storage) => {
@@ -289,7 +289,7 @@ describe('[CRYPT-3] data keys', () => {
     await within(engine, location, async (storage) => expect((await rowsOf(storage)).size).toBe(40))
   })
 
-  test('[CRYPT-3] the encryptions of a data key are counted in advance, so that a crash can only overcount', async () => {
+  test('the encryptions of a data key are counted in advance, so that a crash can only overcount', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxUses: 100, reservedUses: 40 })
     for (let opening = 0; opening < 5; opening++)
@@ -298,7 +298,7 @@ describe('[CRYPT-3] data keys', () => {
     expect(await numbersOf(location)).toEqual([1, 1, 2, 2, 3])
   })
 
-  test('[CRYPT-3] the data key is replaced before the first write after the active ring key changes', async () => {
+  test('the data key is replaced before the first write after the active ring key changes', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a', 'b')
     for (const active of ['a', 'b', 'b'])
@@ -310,8 +310,8 @@ describe('[CRYPT-3] data keys', () => {
   })
 })
 
-describe('[CRYPT-4] re-encryption', () => {
-  test('[CRYPT-4] re-encrypting a row never overwrites a concurrent write or delete', async () => {
+describe('re-encryption', () => {
+  test('re-encrypting a row never overwrites a concurrent write or delete', async () => {
     const engine = sealedEngine(ringOf('a'))
     await within(engine, await emptyPlace(), async (storage) => {
       const { keys, rows } = engine.encryption!

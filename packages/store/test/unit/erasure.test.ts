@@ -6,7 +6,7 @@ import { Erasure, type ErasureContext } from '../../src/records/erasure.js'
 
 const HOUR = 3_600_000
 
-it('[ERASE-1] setting the clock back during an erasure of deleted data does not postpone the next erasure', async () => {
+it('setting the clock back during an erasure of deleted data does not postpone the next erasure', async () => {
   const time = new WorldTime()
   let ahead = 240 * HOUR
   let erased = 0

@@ -17,7 +17,7 @@ const headAfter = (...growths: number[]) => {
   return head
 }
 
-it('[BODY-1] a row that has grown in steps keeps its body for longer than one that grows at once', () => {
+it('a row that has grown in steps keeps its body for longer than one that grows at once', () => {
   expect(headAfter(400)).toBeDefined()
   expect(headAfter(450)).toBeUndefined()
   expect(headAfter(200, 450)).toBeDefined()

@@ -15,7 +15,7 @@ const progressAfterKill = async (world: StoreWorld) => {
   return world.store.recovered.progress.expiredThrough
 }
 
-it('[SYNC-1] replication progress that becomes due during another append still reaches the journal', async () => {
+it('replication progress that becomes due during another append still reaches the journal', async () => {
   // One of these appends is under way at the end of the second.
   for (let startMs = 0; startMs < 1_000; startMs += 50) {
     const world = await opened(200)
@@ -26,7 +26,7 @@ it('[SYNC-1] replication progress that becomes due during another append still r
   }
 })
 
-it('[SYNC-1] replication progress that cannot be written to a full disk is written once there is space again', async () => {
+it('replication progress that cannot be written to a full disk is written once there is space again', async () => {
   const world = await opened(0)
   world.disk.fullParts.add('journal')
   world.store.setExpiredThrough(7)

@@ -42,7 +42,7 @@ const keysOf = (parts: readonly JournalPart[]): SessionKey[] =>
 const follow = async (world: StoreWorld, name = 'events'): Promise<JournalReader> =>
   (await world.settled(world.store.readers.follow(name)))!
 
-describe('[STORE-8] named journal readers', () => {
+describe('named journal readers', () => {
   it.each(['close', 'kill', 'power'] as const)(
     'a journal reader gets every commit once and in order, across checkpoints and a restart (%s)',
     async (how) => {

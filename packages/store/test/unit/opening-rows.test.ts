@@ -4,7 +4,7 @@ import { openMemory } from '../../src/engines/memory.js'
 import { withOpeningRows } from '../../src/opening/opening-rows.js'
 import { FORMAT_KEY, HANDOVER_KEY, STATE_KEY } from '../../src/records/row.js'
 
-it('[RANK-5] an opening needs no further request for its rows, and never gets an outdated one', async () => {
+it('an opening needs no further request for its rows, and never gets an outdated one', async () => {
   const storage = await openMemory()
   const value = Uint8Array.of(1)
   await storage.rows.write(

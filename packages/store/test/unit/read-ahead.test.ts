@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest'
 import { ReadAhead } from '../../src/records/read-ahead.js'
 
-it('[STORE-9] a row that failed to load in advance does not fail a later read', async () => {
+it('a row that failed to load in advance does not fail a later read', async () => {
   const [lost, loaded] = ['a'.repeat(32), 'b'.repeat(32)]
   const row = Uint8Array.of(1)
   const failure = Promise.reject(new Error('the database is away'))

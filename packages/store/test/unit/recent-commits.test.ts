@@ -16,12 +16,12 @@ const isKnownAfter = (count: number, fieldOf: (sequence: number) => string): boo
   return commits.between(1, 2).isComplete
 }
 
-it('[ORDER-9] an owner remembers 16,384 commits, and fewer if the names of their fields are all different', () => {
+it('an owner remembers 16,384 commits, and fewer if the names of their fields are all different', () => {
   expect([16_383, 16_384].map((count) => isKnownAfter(count, () => 'theme'))).toEqual([true, false])
   expect([10_000, 13_000].map((count) => isKnownAfter(count, (at) => `${at}`.padEnd(200)))).toEqual([true, false])
 })
 
-it('[ORDER-9] the commits of a session leave out renewals and other sessions, and are incomplete before this run', () => {
+it('the commits of a session leave out renewals and other sessions, and are incomplete before this run', () => {
   const commits = new RecentCommits(10)
   commits.add(11, 7, UNCHANGED)
   commits.add(12, 0, saveOf('theme'))

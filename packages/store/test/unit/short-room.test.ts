@@ -8,7 +8,7 @@ it.each([
   [true, [1_000, 250]],
   [false, [1_000, 250, 600]],
   [true, [1_000, 0, 1_000]],
-])('[EVENT-10] space is short (%s) after these free bytes: %j', (isShort, measurements) => {
+])('space is short (%s) after these free bytes: %j', (isShort, measurements) => {
   const remaining = [...measurements]
   const rows = { freeBytes: () => remaining.shift() }
   const room = new Room({ rows, journal: { bytes: 0 }, clock: { monotonic: () => 0 }, failed() {} } as never)

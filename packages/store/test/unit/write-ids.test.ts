@@ -53,7 +53,7 @@ describe('[PROC-6] write ids', () => {
   it.each([
     ['callers', 1_024, 1],
     ['ids', 5, 60_000],
-  ])('[NET-21] the retry of a caller that too many %s have evicted is refused', (_, callers, writes) => {
+  ])('the retry of a caller that too many %s have evicted is refused', (_, callers, writes) => {
     const ids = new WriteIds(clock)
     ids.add(idOf(1), true)
     crowd(ids, callers, writes)
@@ -61,7 +61,7 @@ describe('[PROC-6] write ids', () => {
     expect(ids.has({ ...idOf(2), isRepeated: false })).toBe(false)
   })
 
-  it('[NET-21] evicting an idle caller gets no retry refused, even at the next owner', () => {
+  it('evicting an idle caller gets no retry refused, even at the next owner', () => {
     const ids = new WriteIds(clock)
     crowd(ids, 1_024)
     now += 60_000

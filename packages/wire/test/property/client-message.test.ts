@@ -220,7 +220,7 @@ describe.each(ways)('client protocol: messages from %s', (_who, arbitrary, write
     return out.finish()
   }
 
-  it('[NET-1] a frame with any number of messages decodes to the messages that were encoded', () => {
+  it('a frame with any number of messages decodes to the messages that were encoded', () => {
     fc.assert(
       fc.property(fc.array(arbitrary, { maxLength: 5 }), (messages) => {
         expect([...read(encode(messages), 1_000_000)]).toEqual(messages)
@@ -229,7 +229,7 @@ describe.each(ways)('client protocol: messages from %s', (_who, arbitrary, write
     )
   })
 
-  it('[NET-7] a frame with changed, missing or extra bytes decodes to valid messages or fails with FRAME_INVALID', () => {
+  it('a frame with changed, missing or extra bytes decodes to valid messages or fails with FRAME_INVALID', () => {
     fc.assert(
       fc.property(spoiled(arbitrary.map((said) => encode([said]))), (bad) => {
         try {
@@ -266,7 +266,7 @@ describe('encoding of session data', () => {
   }))
   const data = fc.dictionary(key, value, { maxKeys: 6, noNullPrototype: true })
 
-  it('[NET-1] encoded session data decodes to the same values', () => {
+  it('encoded session data decodes to the same values', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(decodeData(encodeData(value))).toStrictEqual(value)
@@ -275,7 +275,7 @@ describe('encoding of session data', () => {
     )
   })
 
-  it('[NET-1] encoded session data keeps the order of its keys', () => {
+  it('encoded session data keeps the order of its keys', () => {
     fc.assert(
       fc.property(data, (value) => {
         expect(JSON.stringify(decodeData(encodeData(value)))).toBe(JSON.stringify(value))
@@ -284,7 +284,7 @@ describe('encoding of session data', () => {
     )
   })
 
-  it('[NET-1] decoded session data consists of plain values that share no memory with the input', () => {
+  it('decoded session data consists of plain values that share no memory with the input', () => {
     const encoded = encodeData({ bytes: Uint8Array.of(1, 2), date: new Date(5) })
     const decoded = decodeData(encoded)
     encoded.fill(0)
@@ -293,13 +293,13 @@ describe('encoding of session data', () => {
   })
 
   it.each(HOSTILE_DATA)(
-    '[NET-7] decoding session data fails with FRAME_INVALID if the input is $what',
+    'decoding session data fails with FRAME_INVALID if the input is $what',
     ({ bytes: hostile }) => {
       expect(() => decodeData(hostile)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
     },
   )
 
-  it('[NET-7] arbitrary bytes decode to valid session data or fail with FRAME_INVALID', () => {
+  it('arbitrary bytes decode to valid session data or fail with FRAME_INVALID', () => {
     const changed = fc.tuple(data, fc.nat(), fc.nat(255)).map(([some, at, byte]) => {
       const good = encodeData(some)
       return good.with(at % good.length, byte)

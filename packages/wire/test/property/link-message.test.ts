@@ -119,7 +119,7 @@ const any = fc.oneof(...Object.values(MESSAGES))
 const read = (frame: Uint8Array) => decodeMessage(frame, 1_000_000)
 
 describe('messages between regions', () => {
-  it('[WIRE-3] a message between regions decodes to what was encoded', () => {
+  it('a message between regions decodes to what was encoded', () => {
     fc.assert(
       fc.property(any, (said) => {
         expect(read(encodeMessage(said))).toEqual(said)
@@ -128,7 +128,7 @@ describe('messages between regions', () => {
     )
   })
 
-  it('[WIRE-3] a damaged message either is the exact encoding of another message, or fails with FRAME_INVALID', () => {
+  it('a damaged message either is the exact encoding of another message, or fails with FRAME_INVALID', () => {
     fc.assert(
       fc.property(spoiled(any.map(encodeMessage)), (bad) => {
         try {
@@ -141,7 +141,7 @@ describe('messages between regions', () => {
     )
   })
 
-  it('[WIRE-3] decoding random bytes as a message fails with FRAME_INVALID', () => {
+  it('decoding random bytes as a message fails with FRAME_INVALID', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
@@ -155,7 +155,7 @@ describe('messages between regions', () => {
   })
 
   it.each(HOSTILE_VALUES)(
-    '[WIRE-3] a message fails with FRAME_INVALID if a number, name, id or list in it is $what',
+    'a message fails with FRAME_INVALID if a number, name, id or list in it is $what',
     ({ bytes: hostile }) => {
       const [key, proofs] = [bin(...Buffer.alloc(32)), bin(...Buffer.alloc(65, 97))]
       const frames = [
@@ -175,7 +175,7 @@ describe('messages between regions', () => {
     },
   )
 
-  it('[WIRE-3] a message fails with FRAME_INVALID if a list or byte string differs from its announced length', () => {
+  it('a message fails with FRAME_INVALID if a list or byte string differs from its announced length', () => {
     const [one, two] = [bin(...Buffer.alloc(16)), bin(...Buffer.alloc(32))]
     const segment = (items: Uint8Array, tail: Uint8Array) => array(5, 0, 0, 1, 0, array(), array(), items, tail)
     const seek = (count: number | Uint8Array, ...feeds: Uint8Array[]) => array(26, 1, 1, 0, count, false, ...feeds)
@@ -199,7 +199,7 @@ describe('messages between regions', () => {
     for (const frame of bad) expect(() => read(frame)).toThrow(expect.objectContaining({ code: 'FRAME_INVALID' }))
   })
 
-  it('[WIRE-3] a message above the size limit fails with FRAME_TOO_LARGE before it is parsed', () => {
+  it('a message above the size limit fails with FRAME_TOO_LARGE before it is parsed', () => {
     expect(() => decodeMessage(new Uint8Array(11), 10)).toThrow(expect.objectContaining({ code: 'FRAME_TOO_LARGE' }))
   })
 })

@@ -14,7 +14,7 @@ const messageOf = (refused: () => unknown): string => {
   }
 }
 
-describe('[ADM-6] requests to the admin API', () => {
+describe('requests to the admin API', () => {
   const id = 'a-secret-id'
   const handle = '0123456789abcdef'.repeat(2)
 
@@ -99,7 +99,7 @@ describe('[ADM-6] requests to the admin API', () => {
   })
 })
 
-it('[ADM-7] the admin API takes user names (subjects) in the body, never in the URL', () => {
+it('the admin API takes user names (subjects) in the body, never in the URL', () => {
   for (const name of ['sessions', 'end', 'endAll'] as const) {
     expect(ADMIN_ROUTES[name]).toMatchObject({ method: 'POST', scope: 'admin' })
     const { path } = ADMIN_ROUTES[name]
@@ -107,7 +107,7 @@ it('[ADM-7] the admin API takes user names (subjects) in the body, never in the 
   }
 })
 
-describe('[ADM-6] answers of the admin API', () => {
+describe('answers of the admin API', () => {
   const faultOf = (name: AdminCall, answer: unknown) => (ADMIN_ROUTES[name].answer as JsonShape<unknown>).fault(answer)
   const slice = { records: 1, digest: 'aa' }
 

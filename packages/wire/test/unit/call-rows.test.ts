@@ -43,12 +43,12 @@ const throughFrame = (request: ClientRequest): ClientRequest => {
 }
 
 describe('the rows of calls', () => {
-  it.each(Object.entries(RELEASED_FIELDS))('[WIRE-6] %s keeps its fields in their places', (name, released) => {
+  it.each(Object.entries(RELEASED_FIELDS))('%s keeps its fields in their places', (name, released) => {
     const paths = released.split(' ')
     expect(pathsOf(CALLS[name as CallName].fields).slice(0, paths.length)).toEqual(paths)
   })
 
-  it('[WIRE-6] each part of the context is declared by a call, and arrives with every call that declares it', () => {
+  it('each part of the context is declared by a call, and arrives with every call that declares it', () => {
     const declared = new Set<string>()
     for (const name of CALL_NAMES) {
       const parts = Object.keys(CALLS[name].fields).filter((field) => CALLS[name].fields[field]!.role === 'context')

@@ -14,7 +14,7 @@ const setCookie = (id: string, options = {}) =>
   sessionCookie({ keys: ['k'.repeat(32)] }).serialize({ id, expiresAt: Date.now() + 60_000 }, options)
 const pair = (id: string, options = {}) => setCookie(id, options).split(';')[0]!
 
-describe('[CON-9] text pasted into the session search', () => {
+describe('text pasted into the session search', () => {
   it.each([
     ['an id', MADE, MADE],
     ['an id in quotes and spaces', ` "${MADE}"\n`, MADE],

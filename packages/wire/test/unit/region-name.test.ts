@@ -7,7 +7,7 @@ import { expect, it } from 'vitest'
 const BAD = ['', '__proto__', 'constructor', 'toString', 'hasOwnProperty', '__defineGetter__']
 const WORSE = ['a\nb', 'a\u001b[2J', '\ud800', 'x'.repeat(65), 'é'.repeat(33), '\u2028']
 
-it('[SRV-6] a region name is refused if it is empty, too long, unprintable, or a property of every object', async () => {
+it('a region name is refused if it is empty, too long, unprintable, or a property of every object', async () => {
   for (const name of [...BAD, ...WORSE]) expect(isRegionName(name), JSON.stringify(name)).toBe(false)
   for (const name of ['eu', 'eu-west-1', 'Zürich', '東京', 'a b', 'proto', 'x'.repeat(64)])
     expect(isRegionName(name), name).toBe(true)

@@ -155,7 +155,7 @@ export class Crowd {
       get wall() {
         return clock.span
       },
-      // A region that has just started, and whose only peer has a wrong clock, cannot know which is right ([CLOCK-4]).
+      // A region that has just started, and whose only peer has a wrong clock, cannot know which is right.
       get hasWrongClock() {
         return regions.some((each) => each.clock.isWrong)
       },
