@@ -20,11 +20,13 @@ import {
   inspecting,
   isReauthenticated,
   isUnchanged,
+  isUntouched,
   NO_DATA,
   type OpenSessions,
   SaveQueue,
   Saver,
   type SaverContext,
+  type Snapshot,
   VISITOR,
   watchFields,
 } from '@sojourn/middleware'
@@ -49,8 +51,6 @@ export interface Tracker {
 export class TrackedRequest implements SaverContext {
   readonly owner: Tracker
   readonly settings: StoreSettings
-  readonly queue: SaveQueue
-  readonly saver: Saver
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
@@ -66,15 +66,40 @@ export class TrackedRequest implements SaverContext {
   /** The id that the app has read for a login that is not saved yet. */
   #promisedId: string | undefined
   #device: string | undefined
+  readonly #read: Snapshot
+  readonly #stored: Session | undefined
+  /** Both are made at their first use, because express-session only copies a result of `get`, and saves the copy. */
+  #saver: Saver | undefined
+  #queue: SaveQueue | undefined
 
   /** @param stored the session that the request has read, if any, with its data in `base` */
   constructor(owner: Tracker, sid: string, base = NO_DATA, stored?: Session) {
     this.owner = owner
     this.settings = owner.settings
-    this.queue = new SaveQueue(owner.settings.source.get)
-    this.saver = new Saver(this, stored ? { name: 'live', stored } : VISITOR)
-    this.saver.startFrom(base)
+    this.#read = base
+    this.#stored = stored
     this.sid = sid
+  }
+
+  get saver(): Saver {
+    if (this.#saver) return this.#saver
+    this.#saver = new Saver(this, this.#stored ? { name: 'live', stored: this.#stored } : VISITOR)
+    this.#saver.startFrom(this.#read)
+    // Until `watch` is called, a save counts as having read only the fields that it changes, as in the session API.
+    this.#saver.uses.isWatched = this.#stored !== undefined
+    return this.#saver
+  }
+
+  get queue(): SaveQueue {
+    this.#queue ??= new SaveQueue(this.settings.source.get)
+    return this.#queue
+  }
+
+  /** Returns the tracked request for a copy of the session that has these fields. A save of it deletes no other field. */
+  forCopy(fields: object): TrackedRequest {
+    const saver = this.#saver
+    const base = restrictTo(saver?.base ?? this.#read, fields)
+    return new TrackedRequest(this.owner, this.sid, base, saver ? saver.live : this.#stored)
   }
 
   get sessions(): OpenSessions {
@@ -215,6 +240,15 @@ export class TrackedRequest implements SaverContext {
   }
 }
 
+/** Restricts a base to the keys that the object has. Returns the base itself if none is missing. */
+const restrictTo = (base: Snapshot, sessionObject: object): Snapshot =>
+  Object.keys(base.data).every((key) => Object.hasOwn(sessionObject, key))
+    ? base
+    : {
+        ...base,
+        data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(sessionObject, key))),
+      }
+
 /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
 export const hasUnsavedChanges = (session: object, tracked: TrackedRequest | undefined): boolean => {
   const saved = tracked?.latestSaveData ?? tracked?.data ?? {}
@@ -230,10 +264,11 @@ const plainlyDiffers = (session: Data, saved: Data): boolean | undefined => {
   for (const key of Object.keys(session)) {
     if (key === 'cookie') continue
     const value = session[key]
+    count++
+    if (typeof value === 'object' && isUntouched(session, key, value)) continue
     const savedValue = saved[key]
     if (value === undefined || !isUnchanged(savedValue, value))
       return (typeof value === 'string' && typeof savedValue !== 'object') || undefined
-    count++
   }
   return count !== Object.keys(saved).length
 }

@@ -6,7 +6,7 @@
  */
 
 import { ReturnedObject, type Session } from '@sojourn/core/internal'
-import { fillWatched, inspecting, type Snapshot, withMissingFields } from '@sojourn/middleware'
+import { fillWatched, inspecting, withMissingFields } from '@sojourn/middleware'
 import type { StoreSettings } from '../options.js'
 import { PendingIds } from './id-changes.js'
 import { requestOf } from './requests.js'
@@ -156,7 +156,7 @@ export class RequestTracker implements Tracker {
   transfer(result: object, fields: object, sessionObject: object): void {
     const tracked = this.#trackedOf(result)
     if (!tracked) return void Object.assign(sessionObject, fields)
-    const own = new TrackedRequest(this, tracked.sid, restrictTo(tracked.saver.base, fields), tracked.saver.live)
+    const own = tracked.forCopy(fields)
     fillWatched(sessionObject, fields, own.saver.uses, 'cookie')
     this.linkResult(sessionObject, own)
   }
@@ -180,12 +180,3 @@ export class RequestTracker implements Tracker {
     this.#byKoaContext.set(koaContext, byId.set(tracked.sid, tracked))
   }
 }
-
-/** Restricts a base to the keys that the object has. Returns the base itself if none is missing. */
-const restrictTo = (base: Snapshot, sessionObject: object): Snapshot =>
-  Object.keys(base.data).every((key) => Object.hasOwn(sessionObject, key))
-    ? base
-    : {
-        ...base,
-        data: Object.fromEntries(Object.entries(base.data).filter(([key]) => Object.hasOwn(sessionObject, key))),
-      }

@@ -147,6 +147,12 @@ export const isUnread = (object: object, key: string, base: Data): boolean => {
   return slot === slotsOf(origin.stored)[key] && !origin.copies?.has(key) && getters.has(getterOf(object, key)!)
 }
 
+/** Returns true if a field still has the object that the session was filled with, and the app has never had that. */
+export const isUntouched = (session: object, key: string, value: unknown): boolean => {
+  const origin = originOf(session)
+  return origin !== undefined && !origin.uses.mayHaveSeen(key) && origin.copies?.get(key) === value
+}
+
 /** True for an object that inherits from a result of {@link withMissingFields}. */
 const HAS_TRAPS = Symbol('sojourn.hasTraps')
 
@@ -258,7 +264,7 @@ export class RequestUses {
   #isStale = false
   #isDetached = false
   readonly #reads = new Set<string>()
-  readonly #assigns = new Set<string>()
+  #assigns: Set<string> | undefined
   /** The assignments that the latest save has carried. */
   #sentAssigns = NONE
   /** The number of saves since `#readAt`, and the fields that they have written. */
@@ -266,6 +272,7 @@ export class RequestUses {
   #ownWrites = NONE
   /** The fields that a serialization is about to visit. Those that it has visited come first. */
   #toShow: string[] = []
+  #wasSerialized = false
   #shownCount = 0
 
   /** @param readAt the write position of the session that the request has read, if any */
@@ -275,7 +282,12 @@ export class RequestUses {
   }
 
   #isUsed(key: string): boolean {
-    return this.#reads.has(key) || this.#assigns.has(key)
+    return this.#reads.has(key) || this.#assigns?.has(key) === true
+  }
+
+  /** False if the app has neither used the field nor serialized the session. */
+  mayHaveSeen(key: string): boolean {
+    return this.#wasSerialized || this.#isUsed(key)
   }
 
   /** Notes a read. Returns false if it belongs to a serialization, which is no use of the field. */
@@ -293,7 +305,7 @@ export class RequestUses {
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
   assign(key: string): void {
-    if (!this.#reads.has(key)) this.#assigns.add(key)
+    if (!this.#reads.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
   }
 
   /**
@@ -302,6 +314,7 @@ export class RequestUses {
    */
   willShow(keys: readonly string[]): void {
     this.#endShowing()
+    this.#wasSerialized = true
     this.#toShow = keys.filter((key) => !this.#isUsed(key))
   }
 
@@ -341,7 +354,7 @@ export class RequestUses {
     const written = [...edited, ...this.#sentAssigns]
     // These are ordinary properties by now, which report no reads.
     for (const key of written) this.#reads.add(key)
-    for (const key of this.#sentAssigns) this.#assigns.delete(key)
+    for (const key of this.#sentAssigns) this.#assigns?.delete(key)
     this.#sentAssigns = NONE
     this.#isStale = !isInSync
     if (isInSync) this.#readAt = position
@@ -353,7 +366,7 @@ export class RequestUses {
   /** Returns the uses for a save, unless that has no place in the order. */
   forSave(prevails: boolean): FieldUses | undefined {
     this.#endShowing()
-    this.#sentAssigns = [...this.#assigns]
+    this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
     // Thirty bits, which V8 keeps as a small integer.
     this.#request ??= this.#random.bytes(4).reduce((number, byte) => (number << 8) | byte) >>> 2
