@@ -19,7 +19,7 @@ const WRITE_LOADS: readonly LoadName[] = [
   'writes',
   'cart edits',
 ]
-const HEADLINE_LOADS: readonly LoadName[] = ['reads', 'mixed requests']
+const HEADLINE_LOADS: readonly LoadName[] = ['reads', 'mixed requests', 'cart edits']
 
 const appRows = async (run: Run): Promise<Row[]> => {
   const apps = {

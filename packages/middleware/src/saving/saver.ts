@@ -157,7 +157,7 @@ export class Saver {
   /** Starts from the data that the app's session object is built from, at the first read or at a reload. */
   startFrom(read: Snapshot): void {
     this.#tracked.base = read
-    this.#tracked.uses = new RequestUses(this.#context.settings.random, this.live?.written)
+    this.#tracked.uses = new RequestUses(this.#context.settings.random, this.live)
   }
 
   /**

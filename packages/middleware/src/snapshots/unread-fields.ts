@@ -9,7 +9,7 @@
  * request would keep that in memory until a full collection (ADR 80).
  */
 import { types } from 'node:util'
-import type { Random } from '@sojourn/core'
+import type { Random, Session } from '@sojourn/core'
 import {
   type Data,
   type FieldUses,
@@ -260,14 +260,15 @@ export class RequestUses {
   isWatched = false
   readonly #random: Random
   #request: number | undefined
-  #readAt: string | undefined
+  /** The session as the request has read it. Its position is formatted only for a save. */
+  #read: Pick<Session, 'written'> | undefined
   #isStale = false
   #isDetached = false
-  readonly #reads = new Set<string>()
+  #reads: Set<string> | undefined
   #assigns: Set<string> | undefined
   /** The assignments that the latest save has carried. */
   #sentAssigns = NONE
-  /** The number of saves since `#readAt`, and the fields that they have written. */
+  /** The number of saves since `#read`, and the fields that they have written. */
   #staleSaves = 0
   #ownWrites = NONE
   /** The fields that a serialization is about to visit. Those that it has visited come first. */
@@ -275,14 +276,17 @@ export class RequestUses {
   #wasSerialized = false
   #shownCount = 0
 
-  /** @param readAt the write position of the session that the request has read, if any */
-  constructor(random: Random, readAt?: string) {
+  constructor(random: Random, read?: Pick<Session, 'written'>) {
     this.#random = random
-    this.#readAt = readAt
+    this.#read = read
+  }
+
+  #addRead(key: string): void {
+    this.#reads = (this.#reads ?? new Set<string>()).add(key)
   }
 
   #isUsed(key: string): boolean {
-    return this.#reads.has(key) || this.#assigns?.has(key) === true
+    return this.#reads?.has(key) === true || this.#assigns?.has(key) === true
   }
 
   /** False if the app has neither used the field nor serialized the session. */
@@ -299,13 +303,13 @@ export class RequestUses {
       this.#toShow[this.#shownCount++] = key
       return false
     }
-    this.#reads.add(key)
+    this.#addRead(key)
     return true
   }
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
   assign(key: string): void {
-    if (!this.#reads.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
+    if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
   }
 
   /**
@@ -322,7 +326,7 @@ export class RequestUses {
   #endShowing(): void {
     if (this.#toShow.length === 0) return
     if (this.#shownCount < this.#toShow.length)
-      for (const key of this.#toShow.slice(0, this.#shownCount)) this.#reads.add(key)
+      for (const key of this.#toShow.slice(0, this.#shownCount)) this.#addRead(key)
     this.#toShow = []
     this.#shownCount = 0
   }
@@ -342,7 +346,7 @@ export class RequestUses {
 
   /** Says that the next save goes to a copy of the session, which has the changes of other requests. */
   moveToCopy(): void {
-    this.#readAt = undefined
+    this.#read = undefined
   }
 
   /**
@@ -353,11 +357,11 @@ export class RequestUses {
   afterWrite(position: string | undefined, edited: readonly string[], isInSync: boolean): void {
     const written = [...edited, ...this.#sentAssigns]
     // These are ordinary properties by now, which report no reads.
-    for (const key of written) this.#reads.add(key)
+    for (const key of written) this.#addRead(key)
     for (const key of this.#sentAssigns) this.#assigns?.delete(key)
     this.#sentAssigns = NONE
     this.#isStale = !isInSync
-    if (isInSync) this.#readAt = position
+    if (isInSync) this.#read = { written: position }
     this.#staleSaves = isInSync ? 0 : this.#staleSaves + 1
     if (this.#staleSaves > MAX_STALE_SAVES) this.detach()
     this.#ownWrites = isInSync || this.#isDetached ? NONE : [...new Set([...this.#ownWrites, ...written])]
@@ -370,11 +374,11 @@ export class RequestUses {
     if (this.#isDetached) return undefined
     // Thirty bits, which V8 keeps as a small integer.
     this.#request ??= this.#random.bytes(4).reduce((number, byte) => (number << 8) | byte) >>> 2
-    const reads = [...this.#reads]
-    const assigns = [...this.#sentAssigns, ...this.#ownWrites]
+    const reads = this.#reads ? [...this.#reads] : NONE
+    const assigns = this.#ownWrites === NONE ? this.#sentAssigns : [...this.#sentAssigns, ...this.#ownWrites]
     const namesAll = this.isWatched && fits(reads) && fits(assigns)
     return {
-      readAt: this.#readAt,
+      readAt: this.#read?.written,
       reads: namesAll ? reads : undefined,
       assigns: namesAll ? assigns : assigns.filter(isUsedFieldName).slice(0, MAX_USED_FIELDS),
       request: this.#request,
