@@ -32,8 +32,8 @@ export type {
   Update,
 } from './api/session.js'
 export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './base/errors/errors.js'
+export type { Duration } from './base/options/duration.js'
 export type { Size } from './base/options/memory.js'
-export type { Duration } from './base/options/options.js'
 export type {
   Clock,
   Connection,

@@ -28,6 +28,7 @@ export * from './api/sink-options.js'
 export * from './api/subject-use.js'
 export * from './api/tracing.js'
 export * from './api/write-id.js'
+export * from './api/write-position.js'
 export * from './base/build.js'
 export * from './base/cache.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter, nibble } from './base/encoding/bytes.js'
@@ -36,10 +37,12 @@ export * from './base/errors/invariant.js'
 export * from './base/errors/unsafe-settings.js'
 export * from './base/errors/warning.js'
 export * from './base/errors/wording.js'
+export * from './base/options/duration.js'
 export * from './base/options/memory.js'
 export * from './base/options/option-rules.js'
 export * from './base/options/option-table.js'
 export * from './base/options/options.js'
+export * from './base/ports/async-context.js'
 export * from './base/ports/available-memory.js'
 export * from './base/ports/blame-clock.js'
 export * from './base/ports/open-files.js'
@@ -47,6 +50,7 @@ export * from './base/ports/platform.js'
 export * from './base/ports/ports.js'
 export type * from './base/ports/shared-storage.js'
 export * from './base/ports/system.js'
+export * from './base/promises.js'
 export * from './base/returned-object.js'
 export * from './base/task.js'
 export { createIndexFinder, idsOf } from './crdt/document/arrays/list.js'
@@ -75,22 +79,24 @@ export type { Edit } from './crdt/document/edit.js'
 export { createDocument } from './crdt/document/encoded/creation.js'
 export { readView, viewAfterConversion } from './crdt/document/encoded/view-reader.js'
 export { type ActorProgress, EMPTY_FOLD, type FoldedDocument, MAX_MAP_DEPTH } from './crdt/document/fold.js'
-export { incrementEdits } from './crdt/document/increment.js'
 export {
-  assignedBy,
   copyIdentity,
   elementIdOf,
   elementIdsOf,
-  type IsAssigned,
   identifyElements,
-  isContainer,
   isSameObject,
+  TOKEN_BYTES,
+  tokenFor,
+} from './crdt/document/identity.js'
+export { incrementEdits } from './crdt/document/increment.js'
+export {
+  assignedBy,
+  type IsAssigned,
+  isContainer,
   itemIdOf,
   type Lineage,
   matchElements,
   NEW,
-  TOKEN_BYTES,
-  tokenFor,
 } from './crdt/document/lineage.js'
 export { isMap, type LiveOp, MapNode, type Register, type Registers } from './crdt/document/live.js'
 export { type ChangeDelta, mutate } from './crdt/document/mutate.js'
@@ -131,12 +137,15 @@ export * from './crdt/record/login-limits.js'
 export * from './crdt/record/merge.js'
 export * from './crdt/record/merge-log.js'
 export { hashMergeLog, mergeLogOf, withMergedEntries } from './crdt/record/merge-log-part.js'
+export * from './crdt/record/order-part.js'
 export * from './crdt/record/prolong.js'
 export * from './crdt/record/provider-session.js'
 export * from './crdt/record/record.js'
 export * from './crdt/record/reopen.js'
 export * from './crdt/record/session-id.js'
+export * from './crdt/record/timestamp.js'
 export * from './crdt/record/vector.js'
+export * from './crdt/record/version-hash.js'
 export * from './edge.js'
 export * from './index.js'
 export * from './previous-release.js'

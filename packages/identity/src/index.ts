@@ -1,5 +1,6 @@
 /** The entry point of `@sojourn/identity`: session cookies, CSRF protection and JWTs. */
 
+export { isHttpLocalhost } from './cookie-checks.js'
 export { type CookiePlace, findCookieValues, formatSetCookie, headerOf, type RequestHeaders } from './cookie-header.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export {
@@ -42,7 +43,6 @@ export {
   type CookieValue,
   type FindableSessions,
   type FrameworkCookie,
-  isHttpLocalhost,
   type SessionCookie,
   SPARE_SUFFIX,
   sessionCookie,

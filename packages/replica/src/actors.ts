@@ -4,7 +4,8 @@
  *
  * If an actor used one number for two changes, the regions would differ for ever. So one actor for each region is not
  * enough: a restored disk has forgotten its last numbers. No actor is ever dropped from a record, because the
- * overwritten values of an old replica would then look new.
+ * overwritten values of an old replica would then look new. {@link Succession} decides when an incarnation may go on
+ * with the actors of the previous one.
  */
 import {
   type ActorId,

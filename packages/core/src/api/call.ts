@@ -3,7 +3,7 @@
  * wrappers handle all calls with one function instead of implementing every method.
  */
 
-import { type MaybePromise, rejection } from '../base/task.js'
+import { type MaybePromise, rejection } from '../base/promises.js'
 import type { IsAssigned } from '../crdt/document/lineage.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
@@ -126,7 +126,8 @@ export class Call {
 
 /**
  * Variants of `get`, `touch` and `replace` that an implementation of the session API may offer to adapters.
- * They return a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
+ * They return a value instead of a promise if the answer is in memory, and then throw instead of rejecting. Adapters
+ * use them to avoid the cost of promises on every request.
  * @internal
  */
 export interface SyncSessionCalls {

@@ -151,7 +151,7 @@ export const warnCachedRoute = (): void =>
     'a cached route uses the session. All users get its result, so it sees an empty session, whose changes are not saved. Use the session only in uncached routes',
   )
 
-// Says why a request offers a list of `Set-Cookie` headers to its response, which `shared-caches.ts` needs to know.
+// Says why a request offers a list of `Set-Cookie` headers to its response, which the rules above need to know.
 // Adapters pass these lists on as plain arrays, so the purpose is kept beside the array, and a copy loses it.
 
 type CookiePurpose =

@@ -26,7 +26,7 @@ import {
   setOrigin,
   unreadField,
   withMissingFields,
-} from '../snapshots/unread-fields.js'
+} from '../snapshots/watched-fields.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import { methodOptions, type ReloadOptions } from './method-options.js'

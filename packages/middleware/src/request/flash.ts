@@ -4,7 +4,7 @@
  */
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
-import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
+import { type Fields, ordinaryField } from '../snapshots/watched-fields.js'
 
 const FLASH_FIELD = '_flash'
 /**

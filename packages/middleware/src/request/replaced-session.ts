@@ -13,7 +13,7 @@ import { types } from 'node:util'
 import { type Data, sameValue } from '@sojourn/core/internal'
 import { appCopy } from '../snapshots/plain.js'
 import { snapshotOf } from '../snapshots/snapshot.js'
-import { type Fields, ordinaryField } from '../snapshots/unread-fields.js'
+import { type Fields, ordinaryField } from '../snapshots/watched-fields.js'
 
 /** The session that has taken the old object's place. */
 export interface NextSession {

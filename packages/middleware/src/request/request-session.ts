@@ -39,7 +39,7 @@ import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { refusingLosses } from '../snapshots/plain.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
-import { keepsSessionOpen, type RequestUses } from '../snapshots/unread-fields.js'
+import { keepsSessionOpen, type RequestUses } from '../snapshots/watched-fields.js'
 import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
 import {
   type AppSession,

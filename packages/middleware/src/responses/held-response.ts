@@ -2,8 +2,8 @@
  * Holds back a Node.js response until its session is saved, so the browser's next request sees the changes.
  *
  * The response's sending methods are replaced. The app's first call of one starts the save, and all calls are queued
- * until it finishes. Then the cookies are added and the calls replayed. A streamed response is held a second time, at
- * its end. If a save fails, the queued calls are dropped so that an error handler can respond instead.
+ * ({@link CallQueue}) until it finishes. Then the cookies are added and the calls replayed. A streamed response is held a
+ * second time, at its end. If a save fails, the queued calls are dropped so that an error handler can respond instead.
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'

@@ -8,7 +8,7 @@
 import { isBytes, isDate, mutableCopy, type OnCopy, sameInOrder } from '@sojourn/core/internal'
 import { asJson } from './plain.js'
 import { type Snapshot, snapshotOf } from './snapshot.js'
-import type { Fields } from './unread-fields.js'
+import type { Fields } from './watched-fields.js'
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null
 

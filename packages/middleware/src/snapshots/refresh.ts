@@ -20,7 +20,7 @@ import { jsonCopy } from './json-form.js'
 import { appCopy, asJson, toPlain } from './plain.js'
 import { fieldOf, type Snapshot, Sources } from './snapshot.js'
 import { asStored } from './stored-identities.js'
-import type { Fields } from './unread-fields.js'
+import type { Fields } from './watched-fields.js'
 
 /** The sources of the old base, and those of the new one. */
 interface SourcesPair {

@@ -19,7 +19,7 @@ import {
   slotsOf,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { type Fields, inspecting, isUnread } from './unread-fields.js'
+import { type Fields, inspecting, isUnread } from './watched-fields.js'
 
 /** Maps each object and array of a snapshot to its *source*: the corresponding one in the app's session object. */
 export class Sources {

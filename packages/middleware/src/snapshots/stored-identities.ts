@@ -17,7 +17,7 @@ import {
   tokenFor,
 } from '@sojourn/core/internal'
 import { assignedBetween, fieldOf, type Snapshot, Sources } from './snapshot.js'
-import type { Fields } from './unread-fields.js'
+import type { Fields } from './watched-fields.js'
 
 /**
  * Returns a snapshot with the same values, whose objects and arrays have the identities under which they are stored.

@@ -1,6 +1,7 @@
 /**
  * Connects each shard to the same shard in other regions. All shards share one listener and one transport. The URL of a
  * *link* names its shard, and a link for a shard that runs in another process is relayed there.
+ * {@link IncomingLink} does that relaying.
  */
 import { createHmac } from 'node:crypto'
 import type {

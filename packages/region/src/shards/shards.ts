@@ -1,7 +1,8 @@
 /**
  * The loop that keeps a region's shards running. A *lease* is the right to run a shard, and the *roster* lists the live
- * processes and the owner of each shard. Each round renews this process's leases, applies the roster to the state of
- * each shard (`shard-state.ts`), and opens or closes the shards that `shares.ts` picks. The rounds also drive moves.
+ * processes and the owner of each shard. Each round renews this process's leases ({@link OwnLeases}), applies the
+ * roster to the state of each shard (`shard-state.ts`), and opens or closes the shards that `shares.ts` picks. The
+ * rounds also drive moves.
  *
  * Other files answer its questions. `non-owners.ts` says which processes may run shards, and `ranking.ts` which of them
  * should, by their taints. `candidacy.ts` finds the taints of this process, and `contacts.ts` learns those of the

@@ -9,7 +9,7 @@ import type { RecordReply, Records, VersionQuery, VersionReply } from '@sojourn/
 import type { ReplicaContext } from '../context.js'
 import type { Peer } from '../peering/peer.js'
 import type { Intake } from '../peering/receiving/intake.js'
-import { recordItem } from '../peering/sending/lanes.js'
+import { recordItem } from '../peering/sending/segments.js'
 
 export interface ReadRepairContext extends ReplicaContext {
   readonly intake: Intake

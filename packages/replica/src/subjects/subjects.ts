@@ -7,6 +7,8 @@
  *
  * The *end of an id* (`id-end.ts` of core) is applied in the same way. To check a single session, its key
  * stands in for a scope.
+ *
+ * {@link Subjects} ends the sessions, and {@link Cutoffs} finds the records that apply to one.
  */
 import {
   type Authentication,

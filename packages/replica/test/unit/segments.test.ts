@@ -1,7 +1,7 @@
 /** Checks that links at the same position share one encoded frame. */
 import { encodeMessage, type Segment } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
-import { FrameCache } from '../../src/peering/sending/lanes.js'
+import { FrameCache } from '../../src/peering/sending/segments.js'
 
 const items = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)]
 const segment: Segment = { type: 'segment', epoch: 0, from: 3, through: 5, mode: 'live', needs: [], holds: [], items }

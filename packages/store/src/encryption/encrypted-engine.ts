@@ -6,7 +6,7 @@
  * code for encryption. An unencrypted store is refused, and not converted, because its data would stay in old files.
  */
 import type { Random, StorageEngine, StorageOpenOptions } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage, hasRows } from '../engines/wrappers.js'
+import { type CompleteStorage, completeStorage, hasRows } from '../engines/complete.js'
 import { readDataKeys, type WrappedKey } from './data-key-row.js'
 import { DataKeys, type KeyUseLimits } from './data-keys.js'
 import { encryptedJournal } from './encrypted-journal.js'

@@ -1,6 +1,6 @@
 /** Encrypts an engine's journal. Each entry is bound to its number, so none can be moved, repeated or altered. */
 import type { Journal } from '@sojourn/core/internal'
-import { forwardJournal } from '../engines/wrappers.js'
+import { forwardJournal } from '../engines/complete.js'
 import type { DataKeys } from './data-keys.js'
 
 /** The first byte of an entry's associated data. Rows use a different one. */

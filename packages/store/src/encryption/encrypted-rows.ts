@@ -3,7 +3,7 @@
  * altered unnoticed.
  */
 import { isThenable, type LocalRows, type Row, type RowWrite, SerialQueue, SojournError } from '@sojourn/core/internal'
-import type { CompleteStorage } from '../engines/wrappers.js'
+import type { CompleteStorage } from '../engines/complete.js'
 import { isDataKeyRow, UNREADABLE_ROW } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
 

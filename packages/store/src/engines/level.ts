@@ -9,10 +9,10 @@ import { makeFilesPrivate, makePrivateDirectory } from '../directory/private-dir
 import { assignRegion } from '../directory/region-marker.js'
 import { refuseRestored } from '../directory/restore-marker.js'
 import { type Migration, migrateDirectory, warnOfMigration } from '../migration/flat-directory.js'
+import type { CompleteStorage } from './complete.js'
 import { LevelRows } from './level-rows.js'
 import { openMemory } from './memory.js'
 import { SegmentJournal } from './segment-journal.js'
-import type { CompleteStorage } from './wrappers.js'
 
 /** The location of a store that keeps everything in memory. */
 export const IN_MEMORY = ':memory:'

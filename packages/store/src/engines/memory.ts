@@ -7,7 +7,7 @@ import {
   type RowWrite,
   SojournError,
 } from '@sojourn/core/internal'
-import type { CompleteStorage } from './wrappers.js'
+import type { CompleteStorage } from './complete.js'
 
 const ENTRIES_PER_CHUNK = 256
 

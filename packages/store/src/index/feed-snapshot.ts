@@ -4,7 +4,7 @@
  * one. The list has only the *slots* of the records, their positions in the index, and takes 12 bytes for each.
  */
 import type { SessionKey } from '@sojourn/core/internal'
-import type { Columns } from './columns.js'
+import type { Columns } from './slots.js'
 
 export class FeedSnapshot {
   readonly #columns: Columns

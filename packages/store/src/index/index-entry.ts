@@ -1,6 +1,6 @@
 /** The data that the in-memory index keeps about one record, so that most queries need not read the record. */
 import type { SubjectHash } from '@sojourn/core/internal'
-import type { Origin, VersionDigest } from './columns.js'
+import type { Origin, VersionDigest } from './slots.js'
 
 export interface IndexEntry {
   /** The sequence number of the record's latest commit. */

@@ -3,7 +3,7 @@
  * the keys in binary form, so that only one slice at a time has to be converted to strings and sorted.
  */
 import type { SessionKey } from '@sojourn/core/internal'
-import { type Columns, KEY_WORDS, keyOfWords } from './columns.js'
+import { type Columns, KEY_WORDS, keyOfWords } from './slots.js'
 
 /**
  * Yields the keys that exist when the iteration starts, one sorted slice at a time.

@@ -10,8 +10,8 @@
  */
 import { ByteReader, ByteWriter, isSojournError, type Rows, type RowWrite } from '@sojourn/core/internal'
 import { checkedWrite, indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
-import { SLOT_BYTES } from './columns.js'
 import type { SessionIndex } from './session-index.js'
+import { SLOT_BYTES } from './slots.js'
 
 /**
  * A stored directory may have a whole copy of the index in these rows, instead of a log. The header's checksum has its

@@ -6,6 +6,9 @@
  * - What is the sum of the version hashes in a range of keys? Regions compare these *digests* to find differences.
  */
 import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
+import { FeedSnapshot } from './feed-snapshot.js'
+import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
+import { keysInOrder } from './key-slices.js'
 import {
   Columns,
   DUE_AT,
@@ -24,10 +27,7 @@ import {
   sortedBySequence,
   type VersionDigest,
   writeKeyWords,
-} from './columns.js'
-import { FeedSnapshot } from './feed-snapshot.js'
-import { FLAG, type IndexChange, type IndexEntry } from './index-entry.js'
-import { keysInOrder } from './key-slices.js'
+} from './slots.js'
 
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */

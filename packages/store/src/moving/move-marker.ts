@@ -4,7 +4,7 @@
  * The marker wraps the state row and looks like an unknown format, so that a reader which misses it refuses the shard.
  */
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
-import type { CompleteStorage } from '../engines/wrappers.js'
+import type { CompleteStorage } from '../engines/complete.js'
 import type { SessionIndex } from '../index/session-index.js'
 import { checkedWrite, STATE_KEY, verifyChecksum } from '../records/row.js'
 

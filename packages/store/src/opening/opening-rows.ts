@@ -3,7 +3,7 @@
  * would take a dozen round trips to a database, while the calls of a shard that is being handed over wait.
  */
 import type { Rows, Storage } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage, withOverrides } from '../engines/wrappers.js'
+import { type CompleteStorage, completeStorage, withOverrides } from '../engines/complete.js'
 import {
   DATA_KEY_ROWS,
   ERASED_KEY,

@@ -4,9 +4,9 @@ import { type Clock, DEFAULT_LIMITS, type RowWrite } from '@sojourn/core/interna
 import { expect, it } from 'vitest'
 import { emptyPlace } from '#support/stores/encrypted.js'
 import { Sweeper } from '../../src/bodies/sweeper.js'
+import type { CompleteStorage } from '../../src/engines/complete.js'
 import { openLevel, TABLE_BYTES } from '../../src/engines/level-opening.js'
 import { LevelRows } from '../../src/engines/level-rows.js'
-import type { CompleteStorage } from '../../src/engines/wrappers.js'
 import { checkedWrite, recordRowKey } from '../../src/records/row.js'
 
 const MB = 1024 * 1024

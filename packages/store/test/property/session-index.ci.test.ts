@@ -3,9 +3,9 @@ import type { SessionKey } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
-import type { FeedCursor } from '../../src/index/columns.js'
 import type { IndexChange } from '../../src/index/index-entry.js'
 import { type Origin, RANGE_BITS, SessionIndex } from '../../src/index/session-index.js'
+import type { FeedCursor } from '../../src/index/slots.js'
 
 const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, '0')
 

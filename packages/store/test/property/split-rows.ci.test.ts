@@ -14,7 +14,7 @@ import { type Seeded, seeded } from '#support/seeded.js'
 import { decodeHead } from '../../src/bodies/head.js'
 import { applyPatch, writePatch } from '../../src/bodies/patch.js'
 import { Sweeper } from '../../src/bodies/sweeper.js'
-import type { CompleteStorage } from '../../src/engines/wrappers.js'
+import type { CompleteStorage } from '../../src/engines/complete.js'
 import {
   BODY_LOG_KEY,
   bodyKey,

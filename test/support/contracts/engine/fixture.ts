@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { type ErrorCode, isSojournError, type RowWrite, type StorageEngine } from '@sojourn/core/internal'
-import { type CompleteStorage, completeStorage } from '../../../../packages/store/src/engines/wrappers.js'
+import { type CompleteStorage, completeStorage } from '../../../../packages/store/src/engines/complete.js'
 import { requireOrSkip } from './runner.js'
 
 /** An engine and an empty location, new for each test. */

@@ -4,6 +4,8 @@
  * The encodings are LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
  * each length against the remaining input and the caller's limit before it copies anything, and accepts only the
  * shortest encoding of an integer.
+ *
+ * Ids are hex strings in memory and bytes in those formats, so the conversions between the two are here as well.
  */
 import { type ErrorCode, SojournError } from '../errors/errors.js'
 import { isUtf8 } from '../ports/platform.js'

@@ -38,8 +38,8 @@ import {
   scopeOf,
 } from './field-slot.js'
 import { FoldDraft } from './fold-draft.js'
+import { elementIdOf, tokenOf } from './identity.js'
 import { checkIncrementable, notIncrementable } from './increment.js'
-import { elementIdOf, tokenOf } from './lineage.js'
 import { clampCount, formatOpId, idOf, isList, type LiveMap, type Register, type Registers, TAG_KEY } from './live.js'
 import { childOf, keysOf, type Pointer, parentOf } from './pointer.js'
 import {

@@ -4,7 +4,7 @@
  */
 
 import type { Scalar } from './automerge/op.js'
-import type { ObjectIdentity } from './lineage.js'
+import type { ObjectIdentity } from './identity.js'
 import type { Pointer } from './pointer.js'
 import { asScalar, type Content, type Value } from './value.js'
 

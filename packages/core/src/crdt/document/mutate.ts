@@ -22,7 +22,7 @@ import {
 } from './field-slot.js'
 import { counterCreationFor } from './first-increment.js'
 import { applyChange, type ChangeContext, type FoldedDocument, maxOpOf } from './fold.js'
-import { identityOf } from './lineage.js'
+import { identityOf } from './identity.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf, type Pointer } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, isInteger, type Value } from './value.js'

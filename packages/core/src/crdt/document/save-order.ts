@@ -17,12 +17,13 @@
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
-import { type IsAssigned, tokenFor } from './lineage.js'
+import { tokenFor } from './identity.js'
+import type { IsAssigned } from './lineage.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 
 // Divides the top-level fields of a request's session in two (ADR 143). A field that `merge` or `counters` names, or
-// leads into, always merges, and so do the fields of session middleware. All others are *ordered*: save-order.ts decides
+// leads into, always merges, and so do the fields of session middleware. All others are *ordered*: the order decides
 // whose value they get, and each is written as one value.
 
 type IsOrdered = (key: string) => boolean

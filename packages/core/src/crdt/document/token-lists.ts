@@ -1,5 +1,5 @@
 /**
- * Carries the identities of objects and arrays (lineage.ts) to another process. Encoded data has no identities, so the
+ * Carries the identities of objects and arrays (identity.ts) to another process. Encoded data has no identities, so the
  * sender lists their tokens beside it. The receiver walks its copy in the same order, and gives each object its token.
  *
  *   tokens of            sender           receiver
@@ -15,7 +15,7 @@ import {
   setReceivedToken,
   TOKEN_DIGITS,
   tokenFor,
-} from './lineage.js'
+} from './identity.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 

@@ -8,7 +8,7 @@ import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arr
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import { DeferredValue, slotsOf, withFields, withoutGetters } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
-import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './lineage.js'
+import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
 import { type KeyOrder, SORTED } from './order/key-order.js'
 import { inOrder } from './order/shown-order.js'

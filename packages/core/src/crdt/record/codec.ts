@@ -2,21 +2,9 @@
  * Encodes and decodes records, which hold everything that a region stores about one session. Disk and network use the
  * same format (formats.md).
  *
- * In memory, a live record usually stays in that form, as a {@link CompactRecord}. The file ends with two more
- * encodings: the part that holds the order of a record's keys, and the hash by which regions compare their records.
+ * In memory, a live record usually stays in that form, as a {@link CompactRecord}.
  */
-
-import { hash } from 'node:crypto'
-import {
-  afterUint,
-  ByteReader,
-  ByteWriter,
-  textOfBytes,
-  uintAt,
-  WORD_DIGITS,
-  wordAt,
-  wordOf,
-} from '../../base/encoding/bytes.js'
+import { afterUint, ByteReader, ByteWriter, uintAt, WORD_DIGITS, wordOf } from '../../base/encoding/bytes.js'
 import type { ErrorCode } from '../../base/errors/errors.js'
 import {
   checkDocument,
@@ -27,8 +15,7 @@ import {
   writeDocument,
 } from '../document/encoded/codec.js'
 import type { FoldedDocument, Frontier } from '../document/fold.js'
-import { type KeyOrder, keyOrderOf, SORTED } from '../document/order/key-order.js'
-import { type Cutoff, cutoffText, readCutoff, writeCutoff } from './cutoff.js'
+import { type Cutoff, readCutoff, writeCutoff } from './cutoff.js'
 import {
   type Authentication,
   type Credentials,
@@ -39,26 +26,17 @@ import {
   splitCredentials,
   writeAuthentication,
 } from './identity.js'
-import {
-  END_REASONS,
-  type End,
-  type IdleDeadline,
-  type LifetimeLimit,
-  MAX_TIME,
-  readTimestamp,
-  type Timestamp,
-  writeTimestamp,
-} from './lifetime.js'
+import { END_REASONS, type End, type IdleDeadline, type LifetimeLimit } from './lifetime.js'
+import { joinOrderPart, sharedParts } from './order-part.js'
 import {
   type LiveRecord,
   liveRecord,
-  otherPartsText,
   type RecordParts,
   type SessionRecord,
   type UnknownParts,
   withPart,
 } from './record.js'
-import type { SessionKey } from './session-id.js'
+import { MAX_TIME, readTimestamp, writeTimestamp } from './timestamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
@@ -326,7 +304,7 @@ const HEAD_DIGITS = 16
 const headBytes = Buffer.alloc(HEAD_DIGITS / 2)
 
 /** Visits the first two 32-bit words of each head's hash. It leaves an encoded document undecoded. */
-const visitHeadWords = (record: LiveRecord, visit: (word: number) => void): void => {
+export const visitHeadWords = (record: LiveRecord, visit: (word: number) => void): void => {
   if (record instanceof CompactRecord) forEachHeadWord(record.bytes, visit)
   else
     for (const { hash } of record.document.heads) {
@@ -354,158 +332,4 @@ export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
     heads.push(headBytes.toString('hex'))
   }
   return heads
-}
-
-// The part of a record that holds the order of its keys (document/order): the time of the write that last changed the
-// order, and then the order. The time is big endian and comes first. So the later write has the larger bytes, and wins
-// like any other optional part.
-
-const ORDER_TAG = 12
-const TIME_BYTES = 6
-const MAX_ORDER_TIME = 2 ** (8 * TIME_BYTES) - 1
-
-type Parts = Pick<RecordParts, 'others'>
-
-export const orderPartOf = ({ others }: Parts): Uint8Array | undefined => others?.get(ORDER_TAG)
-
-/** Returns the order of a record's keys. Without this part, they are sorted. */
-export const orderOf = (record: Parts): KeyOrder => {
-  const part = orderPartOf(record)
-  if (part === undefined) return SORTED
-  return ordersByParts.get(record.others!) ?? keyOrderOf(textOfBytes(part, TIME_BYTES))
-}
-
-/** The parts that {@link partsOfCreation} has made. They live as long as their order is in use. */
-const partsByOrder = new WeakMap<KeyOrder, UnknownParts>()
-const ordersByParts = new WeakMap<UnknownParts, KeyOrder>()
-
-/**
- * Returns the optional parts of a new session. Their time is 0, so that the order of any write wins, also over a
- * creation in another region. All sessions with this order can therefore share them, in memory and in caches of hashes.
- */
-export const partsOfCreation = (order: KeyOrder): UnknownParts => {
-  const shared = partsByOrder.get(order)
-  if (shared) return shared
-  const parts = withPart(undefined, ORDER_TAG, orderPartAfter(undefined, order, 0))
-  partsByOrder.set(order, parts)
-  ordersByParts.set(parts, order)
-  return parts
-}
-
-/** Replaces decoded parts with the equal ones that sessions share, if there are such. */
-const sharedParts = (others: UnknownParts | undefined): UnknownParts | undefined => {
-  const part = others?.size === 1 && !ordersByParts.has(others) ? others.get(ORDER_TAG) : undefined
-  return part && part.length > TIME_BYTES && timeIn(part) === 0 ? partsOfCreation(orderOf({ others })) : others
-}
-
-const timeIn = (part: Uint8Array): number => {
-  let time = 0
-  for (let at = 0; at < TIME_BYTES; at++) time = time * 256 + (part[at] ?? 0)
-  return time
-}
-
-/** Encodes an order that is written at `now`, and that wins over the part `previous` even if this clock is slow. */
-export const orderPartAfter = (previous: Uint8Array | undefined, { text }: KeyOrder, now: number): Uint8Array => {
-  const part = new Uint8Array(TIME_BYTES + text.length)
-  let time = Math.min(MAX_ORDER_TIME, Math.max(Math.floor(now), previous ? timeIn(previous) + 1 : 0))
-  for (let at = TIME_BYTES - 1; at >= 0; at--) {
-    part[at] = time % 256
-    time = Math.floor(time / 256)
-  }
-  for (let at = 0; at < text.length; at++) part[TIME_BYTES + at] = text.charCodeAt(at)
-  return part
-}
-
-/** Merges an order into a record's parts. Returns the same parts if theirs is the later one. */
-const joinOrderPart = (others: UnknownParts | undefined, part: Uint8Array): UnknownParts => {
-  const existing = others?.get(ORDER_TAG)
-  return existing && Buffer.compare(existing, part) >= 0 ? others! : withPart(others, ORDER_TAG, part)
-}
-
-/** Returns the bytes from which a client reads a session's data: the document, and then its order, without the time. */
-export const documentWithOrder = (document: Uint8Array, record: Parts): Uint8Array => {
-  const part = orderPartOf(record)
-  return part ? Buffer.concat([document, part.subarray(TIME_BYTES)]) : document
-}
-
-// A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ.
-
-/**
- * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.
- * It detects only accidental differences, which is enough because peers are authenticated.
- */
-export const versionHash = (
-  key: SessionKey,
-  record: SessionRecord,
-): { readonly high: number; readonly low: number } => {
-  // The seeds of the two hash states (see below), which `mix` updates.
-  high = 0x9e3779b1
-  low = 0x85ebca6b
-  for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
-  const timestamped = record.kind === 'ended' ? record.end : record.idle
-  mixTimestamp(timestamped.timestamp)
-  mixNumber(timestamped.retainUntil)
-  if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
-  else {
-    const { idle, limit } = record
-    visitHeadWords(record, mix)
-    mixNumber(idle.idleTimeoutMs)
-    mixNumber(idle.deadline)
-    mixNumber(limit.createdAt)
-    mixNumber(limit.deadline)
-    mixNumber(limit.retainUntil)
-    if (record.identity) mixIdentity(record.identity)
-  }
-  if (record.kind === 'ended' && record.cutoff) mix(wordOf(hash('sha256', cutoffText(record.cutoff), 'hex'), 0))
-  if (record.others) mix(wordOfParts(record.others))
-  return { high: finalizeHash(high), low: finalizeHash(low) }
-}
-
-/** Most records have an order of keys among their optional parts, and most commits leave those as they are. */
-const wordsByParts = new WeakMap<UnknownParts, number>()
-
-const wordOfParts = (others: UnknownParts): number => {
-  let word = wordsByParts.get(others)
-  if (word === undefined) {
-    word = wordOf(hash('sha256', otherPartsText(others), 'hex'), 0)
-    wordsByParts.set(others, word)
-  }
-  return word
-}
-
-const mixTimestamp = ({ time, count, actor }: Timestamp): void => {
-  for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
-  mix(count)
-  mixNumber(time)
-}
-
-/** Mixes in the login and the credentials. The timestamp alone identifies a login, so its details are skipped. */
-const mixIdentity = ({ authentication, credentials }: Identity): void => {
-  if (authentication) mixTimestamp(authentication.timestamp)
-  if (credentials) for (let at = 0; at < credentials.length; at += 4) mix(wordAt(credentials, at))
-}
-
-// Two 32-bit MurmurHash3 states (Appleby, 2011) with different seeds. They are module variables, so that hashing
-// allocates nothing.
-let high = 0
-let low = 0
-
-const mix = (word: number): void => {
-  const scrambled = Math.imul(word, 0xcc9e2d51)
-  const mixed = Math.imul((scrambled << 15) | (scrambled >>> 17), 0x1b873593)
-  high ^= mixed
-  high = (Math.imul((high << 13) | (high >>> 19), 5) + 0xe6546b64) | 0
-  low ^= mixed
-  low = (Math.imul((low << 13) | (low >>> 19), 5) + 0x38b34ae5) | 0
-}
-
-const mixNumber = (value: number): void => {
-  mix(value | 0)
-  mix(Math.floor(value / 2 ** 32))
-}
-
-const finalizeHash = (state: number): number => {
-  let hash = Math.imul(state ^ (state >>> 16), 0x85ebca6b)
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
-  return (hash ^ (hash >>> 16)) >>> 0
 }

@@ -9,8 +9,8 @@
 import { hash } from 'node:crypto'
 import type { Cutoff, CutoffEntry } from './cutoff.js'
 import { type Identity, matchSecret } from './identity.js'
-import { compareTimestamps } from './lifetime.js'
 import { KEY_BYTES, type SecretHash, type SessionKey } from './session-id.js'
+import { compareTimestamps } from './timestamp.js'
 
 /** The key of the record with the end of an id. No session or other cutoff can have it. */
 export const idEndKey = (session: SessionKey, secret: SecretHash): SessionKey =>

@@ -7,14 +7,7 @@ import { covers, joinFolds } from '../document/fold.js'
 import { withParts } from './codec.js'
 import { joinCutoffs } from './cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from './identity.js'
-import {
-  compareTimestamps,
-  type End,
-  type IdleDeadline,
-  joinEnds,
-  joinIdleDeadlines,
-  type LifetimeLimit,
-} from './lifetime.js'
+import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, type LifetimeLimit } from './lifetime.js'
 import { joinMergeLogParts, MERGE_LOG_TAG } from './merge-log-part.js'
 import {
   frontierOf,
@@ -26,6 +19,7 @@ import {
   sameOtherParts,
   type UnknownParts,
 } from './record.js'
+import { compareTimestamps } from './timestamp.js'
 
 /**
  * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later `retainUntil` (the

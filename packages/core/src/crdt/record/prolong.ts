@@ -10,9 +10,9 @@
 import type { ActorId } from '../document/automerge/op.js'
 import { withParts } from './codec.js'
 import { compareAuthentications, encodeDetails } from './identity.js'
-import { nextTimestamp } from './lifetime.js'
 import { providerSessionOf } from './provider-session.js'
 import type { LiveRecord } from './record.js'
+import { nextTimestamp } from './timestamp.js'
 
 const loginTimeOf = ({ identity, limit }: LiveRecord): number =>
   identity?.authentication?.timestamp.time ?? limit.createdAt

@@ -8,9 +8,9 @@
 
 import { withParts } from './codec.js'
 import type { ProviderLink, SubjectHash } from './identity.js'
-import type { Timestamp } from './lifetime.js'
 import { type EndedRecord, type LiveRecord, type SessionRecord, withPart } from './record.js'
 import { KEY_BYTES, sessionKey } from './session-id.js'
+import type { Timestamp } from './timestamp.js'
 
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash

@@ -6,7 +6,8 @@ import { hash } from 'node:crypto'
 import type { FoldedDocument, Frontier } from '../document/fold.js'
 import { type Cutoff, cutoffText, sameCutoff } from './cutoff.js'
 import { type Identity, identityText, sameIdentity } from './identity.js'
-import { compareTimestamps, type End, type IdleDeadline, type LifetimeLimit, timestampText } from './lifetime.js'
+import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
+import { compareTimestamps, timestampText } from './timestamp.js'
 
 /**
  * The optional parts, ordered by tag: the order of keys, a provider's session, and parts that a newer version wrote. In

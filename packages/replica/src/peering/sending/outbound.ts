@@ -18,7 +18,8 @@ import type { Segment } from '@sojourn/wire'
 import type { LinkContext } from '../link-host.js'
 import type { Peer } from '../peer.js'
 import type { Backlog, Scan } from './backlogs.js'
-import { type FrameCache, type Lanes, NeedList, RECEIVED_ITEM_BYTES, recordItem } from './lanes.js'
+import type { Lanes } from './lanes.js'
+import { type FrameCache, NeedList, RECEIVED_ITEM_BYTES, recordItem } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,

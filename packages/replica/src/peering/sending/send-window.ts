@@ -1,7 +1,8 @@
 /**
  * Paces the data that a process sends to one region (ADR 82). Bytes in a socket or a router cannot be reordered, so a
  * logout can only overtake a backlog that is still in this process. The window therefore allows just enough bytes in
- * flight to fill the network. `WindowSize` works out how many that is.
+ * flight to fill the network. {@link WindowSize} works out how many that is, and {@link Spacing} spreads
+ * them over a round trip.
  *
  * The links of all shards share one window, because they share the network. Whenever there is room, the *lane* (the
  * kind of data) that has sent the least goes next, and within a lane the links take turns.

@@ -11,7 +11,7 @@
  */
 
 import { type Change, NO_PREDS, type Op, type OpId } from '../automerge/op.js'
-import { elementIdsOf } from '../lineage.js'
+import { elementIdsOf } from '../identity.js'
 import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../live.js'
 import { SORTED, sortedKeysOf } from '../order/key-order.js'
 import { inOrder } from '../order/shown-order.js'

@@ -3,14 +3,15 @@
  * and patches for the bytes (splice.ts). `list-splice.ts` takes the steps from a local edit, and `peer-list-splice.ts`
  * from a peer's change.
  *
- * Any step may throw `NOT_IN_PLACE` (codec.ts), which leaves the write to the general path.
+ * Any step may throw `NOT_IN_PLACE` (cursor.ts), which leaves the write to the general path.
  */
 import { afterUint } from '../../../base/encoding/bytes.js'
 import { isConversion } from '../arrays/conversion.js'
 import type { ActorId, Op, OpId } from '../automerge/op.js'
 import { type LiveOp, liveOp, MapNode, summarize, type ValueSummary } from '../live.js'
 import { type Content, isContentMap } from '../value.js'
-import { decodeMapAt, orGiveUp, writeInitialValues, writeOp } from './codec.js'
+import { decodeMapAt, writeInitialValues, writeOp } from './codec.js'
+import { orGiveUp } from './cursor.js'
 import { TYPE_CODE } from './layout.js'
 import { keyEquals, type Patch, type Preamble, patchBytes } from './splice.js'
 

@@ -6,7 +6,7 @@
  * needless if no other write has changed the array since the caller read it: the cached view then has the ids of the
  * elements, in their order. The result is the same, byte for byte.
  *
- * Any step may throw `NOT_IN_PLACE` (codec.ts), after which {@link spliceList} leaves the edit to the general path.
+ * Any step may throw `NOT_IN_PLACE` (cursor.ts), after which {@link spliceList} leaves the edit to the general path.
  */
 import { ByteReader } from '../../../base/encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
@@ -15,12 +15,12 @@ import { idsByValue, seedOf } from '../arrays/list-order.js'
 import { fillPositions } from '../arrays/position.js'
 import { type ActorId, MAX_COUNTER } from '../automerge/op.js'
 import type { ListEdit } from '../edit.js'
-import { copyIdentity, elementIdOf, elementIdsOf, identifyElements, tokenOf } from '../lineage.js'
+import { copyIdentity, elementIdOf, elementIdsOf, identifyElements, tokenOf } from '../identity.js'
 import { type LiveMap, type LiveOp, TAG_KEY } from '../live.js'
 import { keysOf } from '../pointer.js'
 import type { Content, Data, Value } from '../value.js'
 import { valueIn } from '../view.js'
-import { NOT_IN_PLACE, orGiveUp } from './codec.js'
+import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { TYPE_CODE } from './layout.js'
 import { EncodedMap, type EncodedOp, ListChange, MAX_CHANGED_ITEMS, readOp } from './list-change.js'
 import {

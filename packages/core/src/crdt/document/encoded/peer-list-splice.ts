@@ -13,7 +13,7 @@ import { type Change, type ChangeHash, NO_TIME, type Op, type OpId } from '../au
 import { type ChangeContext, MAX_MAP_DEPTH } from '../fold.js'
 import { TAG_KEY } from '../live.js'
 import type { Content } from '../value.js'
-import { NOT_IN_PLACE, orGiveUp } from './codec.js'
+import { NOT_IN_PLACE, orGiveUp } from './cursor.js'
 import { TYPE_CODE } from './layout.js'
 import { EncodedMap, type EncodedOp, ListChange, MAX_CHANGED_ITEMS, readOp } from './list-change.js'
 import { followsAllHeads, isAscii, type Preamble, readPreamble, splice } from './splice.js'

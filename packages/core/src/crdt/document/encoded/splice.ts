@@ -32,7 +32,8 @@ import type { ChangeDelta, MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
 import { isArrayScalar, isContentMap, isInteger, isListOrWholeMarker, TAG_LIST, TAG_WHOLE } from '../value.js'
 import type { FieldAssignment, ScalarAssignment } from '../view.js'
-import { DocumentCursor, writeScalar } from './codec.js'
+import { writeScalar } from './codec.js'
+import { DocumentCursor } from './cursor.js'
 import { HASH_BYTES, TIME_PREFIX, TYPE_CODE } from './layout.js'
 
 /**
@@ -118,7 +119,7 @@ const newFieldValues = (
   return sets
 }
 
-/** Adds the operation's id to each assignment of an array, because lineage.ts identifies an array by that id. */
+/** Adds the operation's id to each assignment of an array, because identity.ts identifies an array by that id. */
 const withArrayIds = (sets: ScalarAssignment[], { actor, startOp }: Operations): ScalarAssignment[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
@@ -339,7 +340,7 @@ const patchIncrements = ({ increments, incrementsAt }: EncodedInteger, actorInde
 }
 
 // Finds the *targets* of a change, the fields that it sets or increments, in an encoded document (layout.ts). It also
-// decides whether they can be changed in place. `splice.ts` and `list-splice.ts` then build the new bytes.
+// decides whether they can be changed in place. The code above, or `list-splice.ts`, then builds the new bytes.
 //
 // A document has no index, so the search is one pass over its bytes for all targets together. It compares keys as bytes
 // and decodes none, which is why the fast paths take only keys in ASCII.

@@ -3,7 +3,7 @@
  * *shown* value is the result. The *earlier* value is the one that the previous view showed at the same place.
  */
 import { DeferredValue, dataOfSlots, slotsOf } from '../deferred.js'
-import { copyIdentity, elementIdsOf, identifyElements } from '../lineage.js'
+import { copyIdentity, elementIdsOf, identifyElements } from '../identity.js'
 import { type Data, isPlainObject, type Value } from '../value.js'
 import { type KeyOrder, SORTED, sameKeys } from './key-order.js'
 
