@@ -9,7 +9,7 @@ import {
   flagName,
   type Invocation,
   isGroup,
-} from './commands/command.js'
+} from './command.js'
 import { EXIT } from './exit-codes.js'
 import { invalidFlagError } from './flags/flags.js'
 import { outputFor, type ProcessOutput } from './terminal/output.js'

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import { hasShell, offersOf, type Shell } from '#support/processes/completion.js'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { ROOT } from '#support/sources.js'
-import { commandPaths, flagName } from '../../../packages/cli/src/commands/command.js'
+import { commandPaths, flagName } from '../../../packages/cli/src/command.js'
 import { COMMANDS } from '../../../packages/cli/src/commands/table.js'
 
 const SHELLS: readonly Shell[] = ['bash', 'zsh', 'fish']

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { AdminClient } from '@sojourn/server/parts'
-import type { Invocation } from '../commands/command.js'
+import type { Invocation } from '../command.js'
 import { fileFlag, invalidFlagError, JSON_FLAG, repeatedTextFlag } from '../flags/flags.js'
 
 export type { AdminClient }

@@ -5,9 +5,9 @@
 import { ADMIN_FLAGS, type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { rethrowWithUserHint } from '../admin/directory-owner.js'
 import type { LocationClient, LocationInvocation } from '../admin/location-client.js'
+import { type CliCommand, type CommandResult, command, type Flags, type Invocation } from '../command.js'
 import { EXIT, exitCodeOfSignal } from '../exit-codes.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
-import { type CliCommand, type CommandResult, command, type Flags, type Invocation } from './command.js'
 
 const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const

@@ -4,10 +4,10 @@ import { loadStoreSettings } from '@sojourn/server/parts'
 import { loadIdentities, loadRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
 import { openBackupSource } from '../backup/backup-source.js'
+import { command } from '../command.js'
 import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { adminCommand } from './admin-command.js'
-import { command } from './command.js'
 
 export const backup = adminCommand({
   name: 'backup',

@@ -2,6 +2,7 @@
 import { isSojournError, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { ADMIN_FLAGS, CERTIFICATE_FLAGS, readCredentials } from '../admin/admin-client.js'
 import { type BenchFigures, Benchmark, type BenchPlan, lifetimeMsOf, SESSIONS_PER_CALLER } from '../bench/benchmark.js'
+import { command, type Invocation } from '../command.js'
 import { EXIT, exitCodeOfSignal } from '../exit-codes.js'
 import {
   countFlag,
@@ -16,7 +17,6 @@ import {
 import { formatMegabytes } from '../terminal/counted.js'
 import { type Output, printable } from '../terminal/output.js'
 import { formatDuration, formatTable } from '../terminal/table.js'
-import { command, type Invocation } from './command.js'
 
 const MAX_CALLERS = 1_000
 const MIN_DURATION_MS = 1_000

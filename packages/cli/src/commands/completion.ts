@@ -11,7 +11,7 @@ import {
   type Flag,
   flagName,
   isGroup,
-} from './command.js'
+} from '../command.js'
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]

@@ -4,12 +4,12 @@
  */
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { ADMIN_FLAGS, CERTIFICATE_FLAGS, createAdminClients } from '../admin/admin-client.js'
+import { command } from '../command.js'
 import { countFlag, invalidFlagError, textFlag } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
 import { activityText, historyText } from '../status/activity.js'
 import { adminCommand, withLocationClients } from './admin-command.js'
-import { command } from './command.js'
 
 /** How long to wait for the first samples. An app only starts sampling its calls when it is first asked. */
 const FIRST_SAMPLES_WAIT_MS = 3_500

@@ -15,11 +15,11 @@ import { parseJson, readLines } from '@sojourn/net'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
 import type { AdminClient } from '../admin/admin-client.js'
 import { rethrowBackupFailure } from '../backup/backup.js'
+import type { CommandGroup } from '../command.js'
 import { EXIT } from '../exit-codes.js'
 import { QUIET_FLAG, textFlag, usageError } from '../flags/flags.js'
 import { type Output, printable } from '../terminal/output.js'
 import { adminCommand } from './admin-command.js'
-import type { CommandGroup } from './command.js'
 
 const RECONNECT_MS = 1_000
 const PERMANENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE']

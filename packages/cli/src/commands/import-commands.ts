@@ -1,5 +1,6 @@
 /** Declares `sojourn import` for Redis, PostgreSQL, MongoDB and JSON lines. The folder import/ implements it. */
 import { keysOf, pointerFault, systemClock } from '@sojourn/core/internal'
+import { command, type Invocation } from '../command.js'
 import {
   durationFlag,
   invalidFlagError,
@@ -21,7 +22,6 @@ import type { ImportSource } from '../import/source.js'
 import { openTarget, readAppLimits, TARGET_FLAGS } from '../import/target.js'
 import { isStream } from '../terminal/counted.js'
 import { argumentOrStdin } from '../terminal/standard-input.js'
-import { command, type Invocation } from './command.js'
 
 const FLAGS = {
   ...TARGET_FLAGS,

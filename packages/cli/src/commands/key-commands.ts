@@ -2,10 +2,10 @@
 import { parseError, SojournError, systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
 import { isKeyId, KEY_BYTES, KEY_IDS } from '@sojourn/store/keys'
 import { ADMIN_FLAGS, type AdminClient, createAdminClients } from '../admin/admin-client.js'
+import { command } from '../command.js'
 import { EXIT } from '../exit-codes.js'
 import { invalidFlagError, QUIET_FLAG, textFlag } from '../flags/flags.js'
 import type { ProgressReporter } from '../terminal/progress.js'
-import { command } from './command.js'
 
 export const keygen = command({
   name: 'keygen',

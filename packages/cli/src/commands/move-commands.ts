@@ -5,10 +5,10 @@
 import { refuseOption } from '@sojourn/core/internal'
 import { dataPathsIn, loadStoreSettings } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
+import { type CommandGroup, command, type Invocation } from '../command.js'
 import { switchFlag, textFlag } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
-import { type CommandGroup, command, type Invocation } from './command.js'
 
 const CURRENT_LOCATION_FLAGS = {
   ...CONFIG_FLAG,

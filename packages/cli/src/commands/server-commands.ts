@@ -1,11 +1,11 @@
 /** Declares the commands that run servers or show their settings: `serve`, `dev`, `settings` and `config check`. */
 import { refuseOption } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
+import { command } from '../command.js'
 import { parseRegions } from '../dev/plan.js'
 import { countFlag, directoryFlag, JSON_FLAG, switchFlag, valueFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SECRETS_HELP, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { checkConfig } from '../serve/config-check.js'
-import { command } from './command.js'
 
 const SERVE_FOOTER = `
 Each setting comes from a flag, an environment variable (in brackets), or sojourn.yaml, in that order of precedence (--clients-port

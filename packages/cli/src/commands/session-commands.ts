@@ -4,6 +4,7 @@
  */
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
+import { type CliCommand, flagName, type Invocation } from '../command.js'
 import { EXIT } from '../exit-codes.js'
 import {
   choiceFlag,
@@ -22,7 +23,6 @@ import { endAll, endSessions } from '../sessions/ends.js'
 import { callSession, listRecent, listSessions } from '../sessions/session.js'
 import { argumentOrStdin, readLine } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
-import { type CliCommand, flagName, type Invocation } from './command.js'
 
 const ID_FOOTER = `
 The id is a bearer secret, and any user of this machine can see command arguments: pass - and send the id on standard input.

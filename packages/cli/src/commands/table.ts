@@ -2,10 +2,11 @@
  * The table of all CLI commands, from which the parser, the help and shell completion are built. Commands with heavy
  * dependencies import them only when they run.
  */
+
+import { type CommandEntry, command } from '../command.js'
 import { archive } from './archive-commands.js'
 import { backup, restoreCommand } from './backup-commands.js'
 import { bench } from './bench-command.js'
-import { type CommandEntry, command } from './command.js'
 import { completionScript, SHELLS, type Shell } from './completion.js'
 import { activity, history, inspect, webConsole } from './console-commands.js'
 import { events } from './event-commands.js'

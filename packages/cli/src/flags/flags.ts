@@ -10,7 +10,7 @@ import {
   parseDuration,
   SojournError,
 } from '@sojourn/core/internal'
-import type { Completions, Flag } from '../commands/command.js'
+import type { Completions, Flag } from '../command.js'
 
 type FlagHelp = Completions & Pick<Flag, 'about' | 'default' | 'short' | 'group'>
 /** A flag with a default always has a value. */

@@ -1,6 +1,6 @@
 /** Generates a flag for each setting of the server, and turns parsed flags back into input for the config loader. */
 import { type ConfigInput, SETTINGS, type Setting } from '@sojourn/server/parts'
-import type { Flag, Flags } from '../commands/command.js'
+import type { Flag, Flags } from '../command.js'
 import { fileFlag } from './flags.js'
 
 /** The variable that `sojourn dev` sets to make a server stop when its parent process ends. */

@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { headerOf, isHttpLocalhost, type SessionCookie } from '@sojourn/identity'
-import { withStatus } from '../responses/error-status.js'
+import { withStatus } from '../error-status.js'
 import type { IncomingRequest } from './other-sites.js'
 
 type RawRequest = IncomingRequest & { readonly url?: string; readonly socket?: { readonly encrypted?: boolean } }

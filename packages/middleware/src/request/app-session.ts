@@ -15,9 +15,9 @@ import {
   unitWarning,
   type WriteOptions,
 } from '@sojourn/core/internal'
+import { withOutageStatus, withStatus } from '../error-status.js'
 import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
-import { withOutageStatus, withStatus } from '../responses/error-status.js'
 import { appCopy } from '../snapshots/plain.js'
 import {
   type Fields,

@@ -16,7 +16,7 @@ import {
   purposeOf,
   type ResponseHeaders,
 } from '../cookies/shared-caches.js'
-import { withStatus } from './error-status.js'
+import { withStatus } from '../error-status.js'
 import { abortResponse, saveAfterAbort } from './late-saves.js'
 
 /** The methods that send the headers, directly or implicitly. */

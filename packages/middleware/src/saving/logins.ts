@@ -36,7 +36,7 @@ import {
   withNewSecret,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
-import { withStatus } from '../responses/error-status.js'
+import { withStatus } from '../error-status.js'
 import { NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
 import { RecentIds } from '../store/recent-ids.js'
 import type { RequestSessionState } from './session-state.js'

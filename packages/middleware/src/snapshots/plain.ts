@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util'
 import { childOf, mutableCopy, type OnCopy, SojournError } from '@sojourn/core/internal'
-import { withStatus } from '../responses/error-status.js'
+import { withStatus } from '../error-status.js'
 
 /** A key that is never copied, because it would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'

@@ -15,7 +15,7 @@
 import type { Limits, SessionKey } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import type { Origin } from '../index/session-index.js'
-import type { FeedOffset, StoredFeedLog } from '../opening/state.js'
+import type { FeedOffset, StoredFeedLog } from '../records/state.js'
 import { decodeCommits, type JournalCommit } from './entry.js'
 import { entriesBetween } from './readers.js'
 

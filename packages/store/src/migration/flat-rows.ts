@@ -12,8 +12,8 @@ import {
   readIdleDeadline,
   SojournError,
 } from '@sojourn/core/internal'
-import { encodeState, readFeedPositions, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, verifyChecksum } from '../records/row.js'
+import { encodeState, readFeedPositions, type StoreState } from '../records/state.js'
 import { nestedDocument } from './flat-document.js'
 
 const FLAT_FORMAT = 1

@@ -74,4 +74,4 @@ export const documentWithOrder = (document: Uint8Array, record: Parts): Uint8Arr
   return part ? Buffer.concat([document, part.subarray(TIME_BYTES)]) : document
 }
 
-export const MAX_ORDER_TIME = 2 ** (8 * TIME_BYTES) - 1
+const MAX_ORDER_TIME = 2 ** (8 * TIME_BYTES) - 1

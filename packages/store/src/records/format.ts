@@ -1,6 +1,6 @@
 /** The format version of a store, which keeps out versions of Sojourn that cannot read its records. */
 import { type Row, SojournError, SPLIT_FORMAT, STORE_FORMAT, VERSION } from '@sojourn/core/internal'
-import { FORMAT_KEY, verifyChecksum, withChecksum } from '../records/row.js'
+import { FORMAT_KEY, verifyChecksum, withChecksum } from './row.js'
 
 /**
  * Format 3, without subjects, is read as it is. Format 1 is converted when a directory is opened (see `migration/`).

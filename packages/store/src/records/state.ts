@@ -7,8 +7,8 @@
  */
 import type { ActorId, Ancestor, FeedId, VectorEntry } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, STORE_FORMAT } from '@sojourn/core/internal'
-import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import { checkFormat } from './format.js'
+import { STATE_KEY, verifyChecksum, withChecksum } from './row.js'
 
 /** @internal The maximum length of the lineage. A peer that was offline for more restarts receives the whole feed. */
 export const MAX_ANCESTORS = 32

@@ -2,7 +2,7 @@
  * The types with which CLI commands are declared. A command is declared once, with its arguments, flags and an example.
  * The parser, the help and the shell completion are all derived from these declarations.
  */
-import type { Output } from '../terminal/output.js'
+import type { Output } from './terminal/output.js'
 
 /** The values that shell completion suggests for a flag or argument. */
 export interface Completions {
