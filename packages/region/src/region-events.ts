@@ -2,6 +2,7 @@
 import {
   checkOption,
   choiceRule,
+  errorMessage,
   FUNCTION_RULE,
   isSojournError,
   printWarning,
@@ -110,7 +111,7 @@ export class RegionEvents {
 
   readonly emitFault = (error: unknown): void => {
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
-    const fault = { code, message: error instanceof Error ? error.message : String(error) }
+    const fault = { code, message: errorMessage(error) }
     this.#recordFault(fault)
     this.#emit('fault', fault)
   }

@@ -1,5 +1,5 @@
 /** Collects the status of each region for commands such as `sojourn status`, or the reason why it is missing. */
-import { SojournError } from '@sojourn/core/internal'
+import { errorMessage, SojournError } from '@sojourn/core/internal'
 import { type AdminStatus, withRelayedAs } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
 import type { LocationClient } from './location-client.js'
@@ -16,15 +16,13 @@ export interface RegionReport {
   readonly isUnidentified?: boolean
 }
 
-const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
 const fetchStatus = async (client: AdminClient): Promise<RegionReport & { readonly error?: unknown }> => {
   try {
     const answer = await client.ask('status', {})
     const status = { ...answer, replica: withRelayedAs('relayed', answer.replica) }
     return { region: status.region, client, status, why: undefined }
   } catch (error) {
-    return { region: client.name, client, status: undefined, why: errorText(error), error }
+    return { region: client.name, client, status: undefined, why: errorMessage(error), error }
   }
 }
 

@@ -7,9 +7,8 @@
  */
 
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
-import { rejection } from '@sojourn/core/internal'
+import { rejection, toHex } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
-import { toHex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,

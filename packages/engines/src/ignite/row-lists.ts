@@ -2,8 +2,9 @@
  * An index of each shard's row keys, which scans need because an Ignite cache can be iterated neither by prefix nor in
  * order. The keys are hashed into lists, and each list is one cache value.
  */
+
 import type { RowWrite } from '@sojourn/core/internal'
-import { toHex } from '../shared/bytes.js'
+import { toHex } from '@sojourn/core/internal'
 import { groupBy } from '../shared/group-by.js'
 import { hashCode } from './binary.js'
 import type { ReadValues, ValueChanges } from './values.js'

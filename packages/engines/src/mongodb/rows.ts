@@ -7,8 +7,9 @@
  *
  * If a new owner's fence has taken the position of that record, the versions stay uncommitted and are never read.
  */
+
 import type { Row, RowWrite } from '@sojourn/core/internal'
-import { toHex } from '../shared/bytes.js'
+import { toHex } from '@sojourn/core/internal'
 import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'

@@ -1,5 +1,5 @@
 /** Classifies errors of PostgreSQL and its driver, and converts them to errors that tell the operator what to do. */
-import { isSojournError, SojournError } from '@sojourn/core/internal'
+import { errorMessage, isSojournError, SojournError } from '@sojourn/core/internal'
 import { codeOf, isTransientFailure, NETWORK_ERROR } from '../shared/failure.js'
 
 /** Advice by SQLSTATE code. */
@@ -47,7 +47,7 @@ export const mayNeedOtherTransport = (error: unknown): boolean =>
 /** Converts a driver error to STORE_FAILED. @param name the server, such as `PostgreSQL at db.example.net:5432` */
 export const toStoreError = (error: unknown, name: string): SojournError => {
   if (isSojournError(error)) return error
-  const message = error instanceof Error ? error.message : String(error)
+  const message = errorMessage(error)
   const advice = ADVICE[codeOf(error)]
   // Copy only the message and code, because the details of the driver's error may contain ids.
   const cause = Object.assign(new Error(message), { code: codeOf(error) })

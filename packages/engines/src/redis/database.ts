@@ -3,9 +3,8 @@
  * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
  */
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
-import { asUncertain, rejection } from '@sojourn/core/internal'
+import { asBuffer, asUncertain, rejection } from '@sojourn/core/internal'
 import { formatHosts } from '../shared/address.js'
-import { asBuffer } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,

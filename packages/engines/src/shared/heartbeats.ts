@@ -16,9 +16,8 @@
  */
 
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
-import { FOR_PREVIOUS_RELEASE } from '@sojourn/core/internal'
+import { FOR_PREVIOUS_RELEASE, toHex } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
-import { toHex } from './bytes.js'
 import type { ConfirmedShard, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './database.js'
 import type { EngineSettings } from './options.js'
 

@@ -3,10 +3,9 @@
  * creates or validates the stored region, renews leases, and opens shards.
  */
 import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
-import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { refuseOption, SojournError, toHex } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'
-import { toHex } from './bytes.js'
 import type { Database, RegionDescription } from './database.js'
 import { TIMED_OUT, withTimeout } from './deadline.js'
 import { type DatabaseContext, type DatabaseLogin, databaseContextOf } from './login.js'

@@ -3,9 +3,8 @@
  * all shards in a process are batched into common requests.
  */
 import type { Journal, JournalEntry, OpenedStorage, Rows, RowWrite, SharedStorageOptions } from '@sojourn/core/internal'
-import { SerialQueue, SojournError } from '@sojourn/core/internal'
+import { SerialQueue, SojournError, toHex } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
-import { toHex } from './bytes.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
 import { isFullFailure } from './failure.js'
 import { lostWritesMessage, TAKEN_OVER_MESSAGE } from './fencing.js'

@@ -3,6 +3,7 @@
  * *link* names its shard, and a link for a shard that runs in another process is relayed there.
  * {@link IncomingLink} does that relaying.
  */
+
 import { createHmac } from 'node:crypto'
 import type {
   Clock,
@@ -13,6 +14,7 @@ import type {
   Timer,
   Transport,
 } from '@sojourn/core/internal'
+import { asBuffer } from '@sojourn/core/internal'
 import { interceptClose, tryParseJson } from '@sojourn/net'
 import { type ReplicaOptions, SendWindows } from '@sojourn/replica'
 import {
@@ -208,7 +210,7 @@ const encodeHeader = (header: RelayHeader): Uint8Array => Buffer.concat([MAGIC, 
 
 /** Returns undefined if the frame is no relay header. */
 export const decodeHeader = (frame: Uint8Array): RelayHeader | undefined => {
-  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
+  const bytes = asBuffer(frame)
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined
   const { token, shard, refusal } = (tryParseJson(bytes.toString('utf8', MAGIC.length)) ?? {}) as Partial<RelayHeader>
   const isHeader =

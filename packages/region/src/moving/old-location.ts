@@ -3,7 +3,7 @@
  * after a move to one, the old location is kept as a fallback. It is *released* for erasure after some time, or by an
  * operator. It is erased only while all shards run in the new location, and none of them has lost data.
  */
-import { backoffMs, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { backoffMs, errorMessage, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import type { MoveMarker } from '@sojourn/store'
 import type { MoveStatus } from '@sojourn/wire'
 import type { Membership, RegionContext } from '../membership.js'
@@ -12,7 +12,6 @@ import type { StorageLocation } from '../storage-location.js'
 import { eraseShard } from './copies.js'
 import { type FoundLocation, isOriginUnerased, readHistory, type UsedLocation } from './locate.js'
 import { type Departure, METADATA_KEY, MoveMetadata, UNDO_ADVICE } from './move-metadata.js'
-import { errorMessage } from './retry-state.js'
 import { withMetadata, withStorage } from './storage-visits.js'
 
 /** Names the metadata entry which says that a shard in the new location has lost data. */

@@ -2,13 +2,11 @@
  * Tracks the consecutive failures of a step that a move retries. A move never gives up, because the region serves on in
  * its old location. So a failure shows in the move's status, is reported once, and delays the next attempt.
  */
-import { backoffMs } from '@sojourn/core/internal'
+import { backoffMs, errorMessage } from '@sojourn/core/internal'
 import type { MoveContext } from './target.js'
 
 const MIN_RETRY_MS = 1_000
 const MAX_RETRY_MS = 60_000
-
-export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 export class RetryState {
   /** The message of the last error. The caller resets it to undefined after a success. */

@@ -13,7 +13,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { SessionKey } from '@sojourn/core/internal'
-import { invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { asBuffer, invisibleEverywhereAt, recordVersion, SojournError, sleep, Task } from '@sojourn/core/internal'
 import { RANGE_BITS, type VersionDigest } from '@sojourn/store'
 import type { Digest, Versions } from '@sojourn/wire'
 import type { ReplicaContext } from '../context.js'
@@ -287,7 +287,7 @@ export const encodeDigests = (sums: Uint32Array): Uint8Array => {
 }
 
 export const decodeDigests = (bytes: Uint8Array): Uint32Array => {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const buffer = asBuffer(bytes)
   return Uint32Array.from({ length: bytes.length / 4 }, (_, index) => buffer.readUInt32LE(4 * index))
 }
 

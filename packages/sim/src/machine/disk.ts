@@ -12,7 +12,7 @@ import type {
   Storage,
   StorageEngine,
 } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, toHex } from '@sojourn/core/internal'
 import type { Endpoint } from './network.js'
 import type { Prng } from './prng.js'
 import type { WorldTime } from './time.js'
@@ -48,7 +48,6 @@ export type LostFrom = number | undefined
 /** The two parts of a store. A fault can fill each one separately. */
 export type DiskPart = 'journal' | 'rows'
 
-const toHex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
 const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The key of the row that holds the store's state: the letter `s`, in hexadecimal. */

@@ -3,11 +3,11 @@
  * region register as members, and each takes a time-limited lease on the shards that it runs.
  */
 import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, toHex } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { ConnectionLost, DatabaseClient } from './database-client.js'
-import { SimulatedShardStorage, toHex } from './shard-storage.js'
+import { SimulatedShardStorage } from './shard-storage.js'
 import { createMetadataApi, headOf, journalBytesOf, newShard, type SimulatedTables, splitOf } from './tables.js'
 
 const DEFAULT_SHARDS = 4

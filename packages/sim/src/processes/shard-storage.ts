@@ -4,7 +4,7 @@
  * former owners.
  */
 import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage } from '@sojourn/core/internal'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, toHex } from '@sojourn/core/internal'
 import type { SimulatedStatement } from './database.js'
 import { ConnectionLost, type DatabaseClient } from './database-client.js'
 import { headOf, journalBytesOf, type ShardTable } from './tables.js'
@@ -28,8 +28,6 @@ export interface ShardStorageOptions {
   readonly onWriteAccepted: () => void
 }
 
-export const toHex = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
 const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The most journal entries or rows in one answer. */

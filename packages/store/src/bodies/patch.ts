@@ -6,7 +6,7 @@
  * A write changes a few short stretches of a row, and may shift the bytes after them. So the search is greedy, and gives
  * up early: a patch that is not the shortest possible only costs a few bytes.
  */
-import { ByteReader, type ByteWriter } from '@sojourn/core/internal'
+import { asBuffer, ByteReader, type ByteWriter } from '@sojourn/core/internal'
 
 /** A shorter match is not worth a piece, and may be a coincidence. */
 const MIN_MATCH_BYTES = 12
@@ -14,8 +14,6 @@ const MIN_MATCH_BYTES = 12
 const NEAR_BYTES = 24
 /** A match of this length often lasts to the end of the row, which one native comparison confirms faster than a loop. */
 const LONG_MATCH_BYTES = 256
-
-const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 
@@ -58,7 +56,7 @@ class Matcher {
 
   /** Returns where the base has the row's bytes at `at`, or -1. It prefers the first place from `expected` on. */
   #search(at: number, expected: number): number {
-    const base = bufferOf(this.#base)
+    const base = asBuffer(this.#base)
     const wanted = this.#row.subarray(at, at + MIN_MATCH_BYTES)
     const later = base.indexOf(wanted, expected)
     return later < 0 ? base.lastIndexOf(wanted, expected) : later

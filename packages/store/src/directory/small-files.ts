@@ -1,7 +1,7 @@
 /** Helpers for the small files in a data directory: atomic writes, tolerant reads, and errors that name the remedy. */
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
+import { errorMessage, SojournError, tryOrUndefined } from '@sojourn/core/internal'
 
 /** Matches the system's message as well as its code, because LevelDB's errors carry only the message. */
 const PERMISSION_DENIED = /\bEACCES\b|Permission denied/
@@ -18,7 +18,7 @@ const REPLACE_PAUSE_MS = 10
  */
 export const fileError = (description: string, cause: unknown): SojournError => {
   if (cause instanceof SojournError) return cause
-  const text = cause instanceof Error ? cause.message : String(cause)
+  const text = errorMessage(cause)
   const hint = PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''
   return new SojournError('STORE_FAILED', `${description} (${text})${hint}`, { cause })
 }

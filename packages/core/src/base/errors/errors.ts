@@ -191,6 +191,9 @@ export const isSojournError = (error: unknown, code?: ErrorCode): error is Sojou
 export const messageOf = ({ code, message }: SojournError): string =>
   message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message
 
+/** The message of anything that was thrown, which need not be an `Error`. */
+export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
 /** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
 export const withHttpStatus = (error: SojournError, httpStatus: number): SojournError => {
   const status = { value: httpStatus, configurable: true, writable: true }

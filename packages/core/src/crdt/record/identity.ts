@@ -2,7 +2,7 @@
  * The identity part of a record: who logged in (the authentication), and which secrets open the session (the
  * credentials). This file encodes, compares and merges it. The subject is stored only hashed and encrypted.
  */
-import { afterUint, ByteReader, ByteWriter, nibble, uintAt } from '../../base/encoding/bytes.js'
+import { afterUint, asBuffer, ByteReader, ByteWriter, nibble, uintAt } from '../../base/encoding/bytes.js'
 import type { ActorId } from '../document/automerge/op.js'
 import { isFarAhead } from './lifetime.js'
 import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
@@ -74,7 +74,7 @@ const compareCredentials = (a: Credential, b: Credential): number =>
   a.added - b.added || (a.secret < b.secret ? -1 : a.secret > b.secret ? 1 : 0)
 
 const decode = (credentials: Credentials): Credential[] => {
-  const buffer = Buffer.from(credentials.buffer, credentials.byteOffset, credentials.byteLength)
+  const buffer = asBuffer(credentials)
   const entries: Credential[] = []
   for (let at = 0; at < buffer.length; at += ENTRY_BYTES)
     entries.push({
@@ -102,7 +102,7 @@ export const credentialsFault = (bytes: Uint8Array): string | undefined => {
   const count = bytes.length / ENTRY_BYTES
   if (!Number.isInteger(count) || count === 0 || count > MAX_MERGED_CREDENTIALS)
     return 'credentials have a wrong length'
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const buffer = asBuffer(bytes)
   for (let at = 0; at < buffer.length; at += ENTRY_BYTES) {
     const added = buffer.readDoubleLE(at + ADDED_OFFSET)
     if (!isTime(added) || !isTime(buffer.readDoubleLE(at + UNTIL_OFFSET))) return 'a credential has a wrong time'

@@ -13,7 +13,7 @@
  * `spliceEdits` handles local writes, and `spliceChange` those of peers. For a change that they cannot handle, both
  * return undefined, and the caller takes the general path.
  */
-import { BLOCK_BYTES, ByteWriter } from '../../../base/encoding/bytes.js'
+import { asBuffer, BLOCK_BYTES, ByteWriter } from '../../../base/encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
 import { encodeChange } from '../automerge/change.js'
 import {
@@ -533,7 +533,7 @@ export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: 
 /** Returns the keys that lead from the root to a map. */
 const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[] => {
   const path: string[] = []
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const text = asBuffer(bytes)
   for (let at = map; at; at = at.parent) path.unshift(text.toString('utf8', at.keyAt, at.keyAt + at.keyLength))
   return path
 }

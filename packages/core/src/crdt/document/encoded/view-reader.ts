@@ -9,7 +9,7 @@
  * A client gets the bytes from a socket, so malformed ones must fail quickly. Any failure here leads to the general
  * path, which validates the bytes and names the fault.
  */
-import { ByteReader, textAt, textOfBytes } from '../../../base/encoding/bytes.js'
+import { asBuffer, ByteReader, textAt, textOfBytes } from '../../../base/encoding/bytes.js'
 import type { ErrorCode } from '../../../base/errors/errors.js'
 import { isConversion, isConvertedList } from '../arrays/conversion.js'
 import { compareElements, POSITION, VALUE } from '../arrays/list.js'
@@ -95,7 +95,7 @@ class ViewReader extends DocumentCursor {
 
   constructor(bytes: Uint8Array, code: ErrorCode) {
     super(bytes)
-    this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#buffer = asBuffer(bytes)
     this.#code = code
   }
 
