@@ -145,6 +145,7 @@ const add: Handler = (data) => Object.assign(data, { isPaid: data.cart.push('tel
 const refresh: Handler = (data) => Object.assign(data.tokens, { refresh: 'new' })
 const page: Handler = (data) => Object.assign(data, { path: data.tokens && '/page' })
 const view: Handler = (data) => data.views++
+const dismiss: Handler = (data) => delete data.hint
 const both =
   (...parts: Handler[]): Handler =>
   async (...args) => {
@@ -195,15 +196,57 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     ['sets to false', (data) => Object.assign(data, { user: false }), { user: false }],
   ])('[ORDER-4] a dropped save still logs out the user whom it %s', async (_, logOut, fields) => {
     const app = await shop(mount, await open())
-    const dismiss: Handler = (data) => delete data.hint
     const result = await app.overlap(both(view, dismiss), both(view, pay, logOut))
     expect(result).toEqual({ ...START, views: 2, hint: undefined, ...fields })
   })
 
+  it('[ORDER-4] with subject, a dropped save clears nothing, because a logout would not be a save', async () => {
+    const options = { subject: (data: AnyData) => data.user?.name }
+    const app = await shop(mount, await open({ secret: SECRET }), options)
+    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
+    expect(await app.overlap(both(view, dismiss), both(view, checkOut))).toEqual({
+      ...START,
+      views: 2,
+      hint: undefined,
+    })
+  })
+
+  it.each(['this process', 'a server'])(
+    '[ORDER-1] a field that one request creates does not outlast a rival that has deleted it unseen, in %s',
+    async (way) => {
+      const sessions = await WAYS[way]!()
+      const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
+      const own: Handler = (data) => Object.assign(data, { hint: 'own team', theme: 'owner' })
+      const employer: Handler = (data) => delete Object.assign(data, { hint: 'employer' }).theme
+      const asOwner = { ...START, hint: 'own team', theme: 'owner' }
+      expect(await overlap(own, employer)).toEqual(asOwner)
+      expect(await overlap(employer, own)).toEqual(asOwner)
+      const asGuest = both(employer, (data) => Object.assign(data, { path: '/guest' }))
+      expect(await overlap(own, asGuest)).toEqual({ ...START, hint: 'employer', path: '/guest' })
+    },
+  )
+
+  it('[ORDER-4] a save under a lock that cannot win whole still undoes the changes that it has not read', async () => {
+    const app = await shop(mount, await open())
+    const end = await app.begin(
+      () => {},
+      (data) => withLock(data, async () => both(view, () => app.visit(both(view, add, dismiss)), pay)(data)),
+    )
+    await end()
+    expect(await app.data()).toEqual({ ...START, views: 2, isPaid: true, hint: undefined })
+  })
+
+  it('two equal edits inside an object are reported, because both may have counted', async () => {
+    const sessions = await open()
+    const reported = new Promise((resolve) => sessions.on('conflict', resolve))
+    await (await shop(mount, sessions)).overlap(add, add)
+    expect(await reported).toMatchObject({ pointer: '/cart', option: 'merge' })
+  })
+
   it('[ORDER-4] a dropped save deletes a number only if it has changed nothing else', async () => {
     const sessions = await open()
-    const overlap = async (last: Handler) => (await shop(mount, sessions)).overlap(dismiss, last)
-    const dismiss: Handler = (data) => data.views && data.isPaid === false && delete data.hint
+    const dismissIfUnpaid: Handler = (data) => data.views && data.isPaid === false && delete data.hint
+    const overlap = async (last: Handler) => (await shop(mount, sessions)).overlap(dismissIfUnpaid, last)
     const reset: Handler = (data) => data.hint && delete data.views
     expect(await overlap(reset)).toEqual({ ...START, hint: undefined, views: undefined })
     expect(await overlap(both(reset, pay))).toEqual({ ...START, hint: undefined })
@@ -309,7 +352,6 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await overlap(add, logIn)).toEqual({ ...ADDED, theme: 'dark' })
     const paid = { ...START, views: 2, isPaid: true, theme: 'dark' }
     expect(await overlap(both(view, add), both(view, pay, logIn))).toEqual(paid)
-    const dismiss: Handler = (data) => delete data.hint
     expect(await overlap(both(view, dismiss), both(view, pay, logIn))).toEqual({ ...paid, hint: undefined })
   })
 

@@ -362,7 +362,8 @@ export class Saver {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
-      return changeTracked(sessions, this.#tracked, id, next, options, prevails, this.#context.rebuiltPointer)
+      const rank = { prevails, mayLogOut: this.#context.settings.subject === undefined }
+      return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
     })
     return andThen(changed, (isWritten) => {
       if (!isWritten) this.#onEnded(id, next)

@@ -21,7 +21,7 @@ import {
 } from '@sojourn/core/internal'
 import { assignedBetween, NO_DATA, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import { asStored } from '../snapshots/stored-identities.js'
-import type { RequestUses } from '../snapshots/watched-fields.js'
+import type { RequestUses, SaveRank } from '../snapshots/watched-fields.js'
 import { type ResilientSessions, replaceSession, retryIfResponseLost, withAtomicArrays } from '../store/store-calls.js'
 import type { FirstState } from './successor.js'
 
@@ -86,7 +86,6 @@ const settleBase = (tracked: Tracked): Snapshot => {
 
 /**
  * Writes the differences between the base and `next`.
- * @param prevails true for a save that no overlap may drop or undo
  * @param rebuiltPointer the JSON pointer of an object that is rebuilt for each request, and so never counts as assigned
  * @returns false if nothing was written, because the session has ended or expired, or has another id
  */
@@ -96,11 +95,11 @@ export const changeTracked = (
   id: string,
   next: Snapshot,
   options: ReplaceOptions,
-  prevails: boolean,
+  rank: SaveRank,
   rebuiltPointer?: string,
 ): MaybePromise<boolean> => {
   const base = settleBase(tracked)
-  addContext(options, { uses: tracked.uses.forSave(prevails) })
+  addContext(options, { uses: tracked.uses.forSave(rank) })
   const byReference = assignedBetween(base, next)
   const isAssigned = rebuiltPointer === undefined ? byReference : ignoringPointer(byReference, rebuiltPointer)
   // Not a spread, whose result would get a new V8 hidden class on each write.

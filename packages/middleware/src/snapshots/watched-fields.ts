@@ -255,6 +255,9 @@ export const keepsSessionOpen = (request: object): boolean =>
  * The saves of one request count as one: a later save still depends on all that the request has read, and it is ordered
  * from the position at which the request last had the same data as the store.
  */
+/** What the saver knows of a save, beside its fields. */
+export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
+
 export class RequestUses {
   /** False while the app has a session object that reports nothing. It may then have read any field. */
   isWatched = false
@@ -368,7 +371,7 @@ export class RequestUses {
   }
 
   /** Returns the uses for a save, unless that has no place in the order. */
-  forSave(prevails: boolean): FieldUses | undefined {
+  forSave({ prevails, mayLogOut }: SaveRank): FieldUses | undefined {
     this.#endShowing()
     this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
@@ -384,6 +387,7 @@ export class RequestUses {
       request: this.#request,
       isStale: this.#isStale,
       prevails,
+      mayLogOut,
     }
   }
 }

@@ -38,11 +38,12 @@ const isSameSave = (a: OrderedSave, b: OrderedSave): boolean =>
   sameKeys(a.writes, b.writes) &&
   isSameList(a.reads, b.reads) &&
   sameKeys(a.replaced, b.replaced) &&
+  sameKeys(a.created, b.created) &&
   a.prevails === b.prevails &&
   a.follows === b.follows
 
-const charsOf = ({ reads = [], writes, replaced }: OrderedSave): number =>
-  [...reads, ...writes, ...replaced].reduce((chars, name) => chars + name.length + NAME_CHARS, SAVE_CHARS)
+const charsOf = ({ reads = [], writes, replaced, created }: OrderedSave): number =>
+  [...reads, ...writes, ...replaced, ...created].reduce((chars, name) => chars + name.length + NAME_CHARS, SAVE_CHARS)
 
 export class RecentCommits {
   readonly #previous: number[] = []

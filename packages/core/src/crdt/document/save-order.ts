@@ -12,6 +12,9 @@
  *   instead of them     No order exists, so its whole session wins, as in any other store. If that would bring back
  *                       something that they have removed, they win, and the save is dropped, except for a logout.
  *
+ * One use of a field cannot be seen: deleting it, or testing it with `in`, while it is missing. So if two saves write the
+ * same field, the one that has created another field must come last (see `#mayHaveRemoved`).
+ *
  * All this concerns only the *ordered* fields ({@link orderedFields}). The others always merge.
  */
 import type { Conflict } from './conflict.js'
@@ -62,6 +65,8 @@ export interface FieldUses {
   readonly isStale: boolean
   /** True for a login, and for a save under a lock. No overlap drops such a save, and no later save undoes it. */
   readonly prevails: boolean
+  /** True if the app has no `subject`, so that any field which the save clears may be its login. */
+  readonly mayLogOut: boolean
 }
 
 /** A save as the owner remembers it. */
@@ -71,6 +76,8 @@ export interface OrderedSave {
   readonly writes: readonly string[]
   /** The fields whose object it has replaced, and not just edited. */
   readonly replaced: readonly string[]
+  /** The fields that were missing at its read. */
+  readonly created: readonly string[]
   readonly prevails: boolean
   /** Set if it was put before others: the sequence of the commit that it directly follows in the order. */
   readonly follows: number | undefined
@@ -173,10 +180,37 @@ export class OverlappingSave {
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome {
     const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
-    if (!changed.some((key) => this.#hasRead(key)))
+    const mayHaveRemoved = this.#mayHaveRemoved()
+    if (!mayHaveRemoved && !changed.some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
     const unexplained = changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
-    return this.#beforeOthers(stored, unexplained) ?? this.#insteadOfOthers(stored, changed, unexplained)
+    // If this save has created a field, too, the same doubt rules out the opposite order.
+    const mayComeFirst = !mayHaveRemoved || !this.#mayBeRemoved()
+    const before = mayComeFirst ? this.#beforeOthers(stored, unexplained) : undefined
+    return before ?? this.#insteadOfOthers(stored, changed, unexplained)
+  }
+
+  /** The saves of other requests that write one of this save's fields. */
+  get #rivals(): OrderedSave[] {
+    return this.#since.saves.flatMap(({ save, isOwn }) => (!isOwn && overlaps(save.writes, this.#writes) ? save : []))
+  }
+
+  /**
+   * True if a rival has created a field that this request may have deleted unseen. One request sets `team = 'own'` and
+   * `isOwner = true`, and this one sets `team = 'employer'` and deletes the missing `isOwner`. If it came after the
+   * other, the user would own the employer's team.
+   */
+  #mayHaveRemoved(): boolean {
+    return this.#rivals.some(({ created }) => created.some((key) => !this.#writes.includes(key)))
+  }
+
+  /** The same for a field that this save creates. */
+  #mayBeRemoved(): boolean {
+    return this.#rivals.some(({ writes }) => this.#edited.some((key) => this.#creates(key) && !writes.includes(key)))
+  }
+
+  #creates(key: string): boolean {
+    return this.#edited.includes(key) && !Object.hasOwn(this.#request.base, key)
   }
 
   #hasRead(key: string): boolean {
@@ -234,13 +268,17 @@ export class OverlappingSave {
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     const isBlocked = undone.some(mustStay)
     if (isBlocked && !uses.prevails) {
-      const kept = this.#logout()
+      const kept = uses.mayLogOut ? this.#logout() : []
       const lost = this.#edited.filter((key) => !kept.includes(key))
       return this.#outcome(stored, kept, this.#remembered(kept, kept), lose(lost, 'dropped'))
     }
-    // A save that prevails cannot be dropped. If it must not win whole either, it writes only its own fields.
+    // A save that prevails cannot be dropped. It wins whole, except for what must stay.
     const isGone = (key: string) => isReplaced(key) || (!isEmpty(fieldIn(base, key)) && isEmpty(fieldIn(stored, key)))
-    const written = isBlocked ? writes.filter((key) => !isGone(key)) : union(writes, undone)
+    const own = isBlocked ? writes.filter((key) => !isGone(key)) : writes
+    const written = union(
+      own,
+      undone.filter((key) => !mustStay(key)),
+    )
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
@@ -257,11 +295,12 @@ export class OverlappingSave {
     return cleared.length === this.#writes.length ? cleared : cleared.filter((key) => typeof base[key] !== 'number')
   }
 
-  /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides have counted. */
+  /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
   #conflictAt(key: string, kind: Conflict['kind'], stored: Data, changed: readonly string[]): Conflict[] {
     const own = fieldIn(this.#request.next, key)
     const isContested = this.#edited.includes(key) && changed.includes(key)
-    const isCounted = isContested && Number.isInteger(own) && this.#hasRead(key)
+    const mayCount = typeof own === 'number' || (typeof own === 'object' && own !== null && !this.#creates(key))
+    const isCounted = isContested && mayCount && this.#hasRead(key)
     if (!isCounted && sameValue(own, fieldIn(stored, key))) return []
     // No declaration of a field helps if only one side has changed it.
     return [{ pointer: childOf('', key), kind, ...(!isContested && { option: 'lock' }) }]
@@ -278,7 +317,8 @@ export class OverlappingSave {
 
   #remembered(reads: OrderedSave['reads'], writes: readonly string[], follows?: number): OrderedSave {
     const replaced = writes.filter((key) => this.#replaces(key))
-    return { reads, writes, replaced, prevails: this.#request.uses.prevails, follows }
+    const created = writes.filter((key) => this.#creates(key))
+    return { reads, writes, replaced, created, prevails: this.#request.uses.prevails, follows }
   }
 
   /** Returns the write that gives these fields the request's values, and leaves all other ordered fields alone. */
