@@ -236,6 +236,14 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...START, views: 2, isPaid: true, hint: undefined })
   })
 
+  it('[ORDER-2] a message of connect-flash outlasts a request that has shown all earlier ones', async () => {
+    const app = await shop(mount, await open(), mount === 'middleware' ? { fields: ['flash'] } : {})
+    await app.visit((data) => void Object.assign(data, { flash: { info: ['saved'] } }))
+    const showAll: Handler = (data) => Object.assign(data, { flash: {} })
+    await app.overlap(showAll, (data) => Object.assign(data.flash, { error: ['declined'] }))
+    expect(await app.visit((data) => data.flash)).toEqual({ error: ['declined'] })
+  })
+
   it('two equal edits inside an object are reported, because both may have counted', async () => {
     const sessions = await open()
     const reported = new Promise((resolve) => sessions.on('conflict', resolve))

@@ -24,8 +24,9 @@ import {
   sameInOrder,
   withContext,
 } from '@sojourn/core/internal'
+import { isFlashMessages } from '../request/flash.js'
 import { refreshFields } from '../snapshots/refresh.js'
-import { NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
+import { fieldOf, NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
 import { type Fields, inspecting, RequestUses, watchFields } from '../snapshots/watched-fields.js'
 import {
   getSession,
@@ -361,6 +362,8 @@ export class Saver {
   #writeChanges(id: string, next: Snapshot, prevails: boolean): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
+      // connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message.
+      if (isFlashMessages(fieldOf(next.data, 'flash'))) options.merge = [...(options.merge ?? []), '/flash']
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
       const rank = { prevails, mayLogOut: this.#context.settings.subject === undefined }
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
