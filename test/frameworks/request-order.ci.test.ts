@@ -22,8 +22,9 @@ import { closeOpened, open, temporary } from '#support/regions/replica.js'
 import { Opened } from '#support/regions/serve.js'
 
 const opened = new Opened()
-afterEach(() => opened.close())
+// Hooks run in reverse order, so the regions close before their directories are removed.
 afterEach(closeOpened)
+afterEach(() => opened.close())
 
 const SECRET = 'a secret of more than thirty-two characters'
 const { cookie } = CONTRACT_OPTIONS
@@ -222,7 +223,19 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
       expect(await overlap(own, employer)).toEqual(asOwner)
       expect(await overlap(employer, own)).toEqual(asOwner)
       const asGuest = both(employer, (data) => Object.assign(data, { path: '/guest' }))
-      expect(await overlap(own, asGuest)).toEqual({ ...START, hint: 'employer', path: '/guest' })
+      expect(await overlap(own, asGuest)).toEqual(asOwner)
+    },
+  )
+
+  it.each(['this process', 'a server'])(
+    '[ORDER-1] a new fact about a value does not outlast a request that switches the value, in %s',
+    async (way) => {
+      const sessions = await WAYS[way]!()
+      const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
+      const verify: Handler = (data) => Object.assign(data, { theme: `verified ${data.hint}` })
+      const switchAccount: Handler = (data) => delete Object.assign(data, { hint: 'victim' }).theme
+      expect(await overlap(verify, switchAccount)).toEqual({ ...START, hint: 'victim' })
+      expect(await overlap(switchAccount, verify)).toEqual({ ...START, hint: 'victim' })
     },
   )
 

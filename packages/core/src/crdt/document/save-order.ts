@@ -12,8 +12,9 @@
  *   instead of them     No order exists, so its whole session wins, as in any other store. If that would bring back
  *                       something that they have removed, they win, and the save is dropped, except for a logout.
  *
- * One use of a field cannot be seen: deleting it, or testing it with `in`, while it is missing. So if two saves write the
- * same field, the one that has created another field must come last (see `#mayHaveRemoved`).
+ * One use of a field cannot be seen: deleting it while it is missing. Apps do that when they switch to another team or
+ * account, and reset the facts about the previous one. So where a save looks like such a switch, it must come before a
+ * save that creates a field (see `mayDeleteFrom`).
  *
  * All this concerns only the *ordered* fields ({@link orderedFields}). The others always merge.
  */
@@ -21,7 +22,7 @@ import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
 import { tokenFor } from './identity.js'
-import type { IsAssigned } from './lineage.js'
+import { type IsAssigned, isContainer } from './lineage.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 
@@ -76,6 +77,8 @@ export interface OrderedSave {
   readonly writes: readonly string[]
   /** The fields whose object it has replaced, and not just edited. */
   readonly replaced: readonly string[]
+  /** The fields to which it has assigned another value than they had, of any type. */
+  readonly switched: readonly string[]
   /** The fields that were missing at its read. */
   readonly created: readonly string[]
   readonly prevails: boolean
@@ -143,6 +146,18 @@ const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some
 const union = (a: readonly string[], b: readonly string[]): readonly string[] =>
   b.every((key) => a.includes(key)) ? a : [...new Set([...a, ...b])]
 
+/**
+ * True if `rival` may have deleted a field that `creator` creates, and so must come first. One request checks the code
+ * of `account` and sets `isVerified`, while its rival switches `account` and deletes the missing `isVerified`. A save
+ * under a lock is taken for the refresh of a token, which resets nothing.
+ * @param isCommonWriteEnough true if writing a field of `creator` counts as a switch, too, as when both set `team`
+ */
+const mayDeleteFrom = (rival: OrderedSave, creator: OrderedSave, isCommonWriteEnough: boolean): boolean =>
+  !rival.prevails &&
+  creator.created.some((key) => !rival.writes.includes(key)) &&
+  (rival.switched.some((key) => creator.reads?.includes(key) ?? true) ||
+    (isCommonWriteEnough && overlaps(rival.writes, creator.writes)))
+
 /** One save, with what has happened to its session since its request read it. */
 export class OverlappingSave {
   readonly #request: RequestSave
@@ -174,39 +189,36 @@ export class OverlappingSave {
     const isUsed = (key: string) => this.#hasRead(key) || this.#writes.includes(key)
     if (uses.isStale || hasOtherWrites || !isComplete || saves.some(({ save }) => save.writes.some(isUsed)))
       return undefined
+    if (this.#mustComeFirst()) return undefined
     return { base, next, save: this.#remembered(this.#reads, this.#writes), request: uses.request }
   }
 
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome {
     const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
-    const mayHaveRemoved = this.#mayHaveRemoved()
-    if (!mayHaveRemoved && !changed.some((key) => this.#hasRead(key)))
+    const mustComeFirst = this.#mustComeFirst()
+    if (!mustComeFirst && !changed.some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
     const unexplained = changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
-    // If this save has created a field, too, the same doubt rules out the opposite order.
-    const mayComeFirst = !mayHaveRemoved || !this.#mayBeRemoved()
-    const before = mayComeFirst ? this.#beforeOthers(stored, unexplained) : undefined
-    return before ?? this.#insteadOfOthers(stored, changed, unexplained)
+    const before = this.#beforeOthers(stored, unexplained)
+    // A slow page shares a field such as `lastSeen` with every request, which alone must not cost it its place.
+    if (before && !this.#mustComeLast(/* isCommonWriteEnough */ mustComeFirst)) return before
+    return this.#insteadOfOthers(stored, changed, unexplained, /* mayHaveOrder */ before !== undefined)
   }
 
-  /** The saves of other requests that write one of this save's fields. */
-  get #rivals(): OrderedSave[] {
-    return this.#since.saves.flatMap(({ save, isOwn }) => (!isOwn && overlaps(save.writes, this.#writes) ? save : []))
+  /** True if this request may have deleted, unseen, a field that another has created. */
+  #mustComeFirst(): boolean {
+    if (this.#since.saves.length === 0) return false
+    const own = this.#remembered(this.#reads, this.#writes)
+    return this.#since.saves.some(
+      ({ save, isOwn }) => !isOwn && mayDeleteFrom(own, save, /* isCommonWriteEnough */ true),
+    )
   }
 
-  /**
-   * True if a rival has created a field that this request may have deleted unseen. One request sets `team = 'own'` and
-   * `isOwner = true`, and this one sets `team = 'employer'` and deletes the missing `isOwner`. If it came after the
-   * other, the user would own the employer's team.
-   */
-  #mayHaveRemoved(): boolean {
-    return this.#rivals.some(({ created }) => created.some((key) => !this.#writes.includes(key)))
-  }
-
-  /** The same for a field that this save creates. */
-  #mayBeRemoved(): boolean {
-    return this.#rivals.some(({ writes }) => this.#edited.some((key) => this.#creates(key) && !writes.includes(key)))
+  /** True if another request may have deleted, unseen, a field that this one creates. */
+  #mustComeLast(isCommonWriteEnough: boolean): boolean {
+    const own = this.#remembered(this.#reads, this.#writes)
+    return this.#since.saves.some(({ save, isOwn }) => !isOwn && mayDeleteFrom(save, own, isCommonWriteEnough))
   }
 
   #creates(key: string): boolean {
@@ -243,8 +255,16 @@ export class OverlappingSave {
     return this.#outcome(stored, written, save)
   }
 
-  /** Lets the whole session win, or else drops the save. Writes of the session API and of other regions stay. */
-  #insteadOfOthers(stored: Data, changed: readonly string[], unexplained: readonly string[]): SaveOutcome {
+  /**
+   * Lets the whole session win, or else drops the save. Writes of the session API and of other regions stay.
+   * @param mayHaveOrder true if only a deletion that nobody has seen speaks against an order
+   */
+  #insteadOfOthers(
+    stored: Data,
+    changed: readonly string[],
+    unexplained: readonly string[],
+    mayHaveOrder: boolean,
+  ): SaveOutcome {
     const { base, next, uses } = this.#request
     const { saves, hasOtherWrites, isComplete } = this.#since
     const writes = this.#writes
@@ -262,8 +282,8 @@ export class OverlappingSave {
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
       saves.some(({ save, isOwn }) => !isOwn && save.prevails && save.writes.includes(key)) ||
-      // An order may exist, which only the forgotten saves could show. A field that was merely read must not return.
-      (!isComplete && !uses.prevails && !writes.includes(key))
+      // An order may exist, which the remembered saves cannot show. A field that this save has not written must not return.
+      ((!isComplete || mayHaveOrder) && !uses.prevails && !writes.includes(key))
     const lose = (keys: readonly string[], kind: Conflict['kind']) =>
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     const isBlocked = undone.some(mustStay)
@@ -275,10 +295,8 @@ export class OverlappingSave {
     // A save that prevails cannot be dropped. It wins whole, except for what must stay.
     const isGone = (key: string) => isReplaced(key) || (!isEmpty(fieldIn(base, key)) && isEmpty(fieldIn(stored, key)))
     const own = isBlocked ? writes.filter((key) => !isGone(key)) : writes
-    const written = union(
-      own,
-      undone.filter((key) => !mustStay(key)),
-    )
+    const restored = undone.filter((key) => !mustStay(key))
+    const written = union(own, restored)
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
@@ -315,10 +333,21 @@ export class OverlappingSave {
     return isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
   }
 
+  /** True if the request has put another value in place of the field's value. An edit inside it does not count. */
+  #switches(key: string): boolean {
+    const { base, next, isAssigned } = this.#request
+    if (!this.#edited.includes(key)) return false
+    const was = fieldIn(base, key)
+    const value = fieldIn(next, key)
+    if (isEmpty(was) || isEmpty(value)) return false
+    return !isContainer(was) || !isContainer(value) || isAssigned(value, was, childOf('', key))
+  }
+
   #remembered(reads: OrderedSave['reads'], writes: readonly string[], follows?: number): OrderedSave {
     const replaced = writes.filter((key) => this.#replaces(key))
     const created = writes.filter((key) => this.#creates(key))
-    return { reads, writes, replaced, created, prevails: this.#request.uses.prevails, follows }
+    const switched = writes.filter((key) => this.#switches(key))
+    return { reads, writes, replaced, switched, created, prevails: this.#request.uses.prevails, follows }
   }
 
   /** Returns the write that gives these fields the request's values, and leaves all other ordered fields alone. */
