@@ -12,7 +12,7 @@ const token = 'x'.repeat(4_400)
 const ROW_BYTES = 5_100
 
 /** Opens a region that makes a checkpoint after each write, and decodes a session for each read. */
-const open = async (limits: Partial<Limits>, disk = true) => {
+const open = async (limits: Partial<Limits>, disk = true, freeBytes?: number) => {
   const seen = { reads: 0, largestBatchBytes: 0, bufferLimits: [] as number[], loans: [] as number[] }
   const storage: StorageEngine = {
     async open(location, region) {
@@ -28,6 +28,7 @@ const open = async (limits: Partial<Limits>, disk = true) => {
         seen.largestBatchBytes = Math.max(seen.largestBatchBytes, bytes)
         return write(writes, sync)
       }
+      if (freeBytes !== undefined) rows.freeBytes = () => freeBytes
       rows.limitBuffer = (bytes) => void seen.bufferLimits.push(bytes / MB)
       rows.lendToBuffer = (bytes) => void seen.loans.push(bytes / MB)
       return opened
@@ -143,8 +144,8 @@ describe('the cached rows of a directory', () => {
 describe('the changed rows of a directory', () => {
   /** Without the cache, 8 changed rows would start a checkpoint, and 32 would refuse writes. */
   const limits = { checkpointBytes: 16 * MB, maxUncheckpointedBytes: 32 * ROW_BYTES }
-  const fill = async () => {
-    const opened = await open({ ...limits, maxRowCacheBytes: SESSIONS * ROW_BYTES })
+  const fill = async (freeBytes?: number) => {
+    const opened = await open({ ...limits, maxRowCacheBytes: SESSIONS * ROW_BYTES }, true, freeBytes)
     const ids: string[] = []
     for (let n = 0; n < SESSIONS; n++) {
       await opened.eu.runtime.store.whenWritable()
@@ -160,6 +161,16 @@ describe('the changed rows of a directory', () => {
     for (const round of [1, 2]) for (const id of ids) await eu.update(id, { round })
     expect(store()).toMatchObject({ checkpoints, uncheckpointed: { records: SESSIONS, bytes: 0 } })
     expect(store().rowCacheBytes).toBeLessThanOrEqual(SESSIONS * ROW_BYTES)
+  })
+
+  it('are written early if the free space could not take them all', async () => {
+    const { eu, ids, store } = await fill(8 * ROW_BYTES)
+    const { checkpoints } = store()
+    for (const id of ids) {
+      await eu.runtime.store.whenWritable()
+      await eu.update(id, { n: 1 })
+    }
+    expect(store().checkpoints).not.toEqual(checkpoints)
   })
 
   it('are written when the store outgrows the cache, and refuse no write meanwhile', async () => {

@@ -56,7 +56,7 @@ const slow = () => {
     rowCache.put(key.toString(16).padStart(32, '0'), undefined)
     checkpoint.poll()
   }
-  return { time, writes, journal, checkpoint, rowCache, change }
+  return { time, writes, feedLog: context.feedLog, journal, checkpoint, rowCache, change }
 }
 
 it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is running', async () => {
@@ -100,4 +100,18 @@ it('[PROC-2] a checkpoint syncs the journal once if no commits arrive, however m
   await closed
   expect(checkpoint.totals.rows).toBe(10_000)
   expect(sync).toHaveBeenCalledOnce()
+})
+
+it('checkpoints go on without commits while entries are kept for a lagging peer, and stop when they are dropped', async () => {
+  const { time, feedLog, change } = slow()
+  const dropOld = vi.spyOn(feedLog, 'dropOld')
+  Object.assign(feedLog, { keptBytes: 1 })
+  change(1)
+  await time.advance(30 * MINUTE)
+  expect(dropOld.mock.calls.length).toBeGreaterThan(1)
+  Object.assign(feedLog, { keptBytes: 0 })
+  await time.advance(30 * MINUTE)
+  dropOld.mockClear()
+  await time.advance(30 * MINUTE)
+  expect(dropOld).not.toHaveBeenCalled()
 })
