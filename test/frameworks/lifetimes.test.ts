@@ -33,6 +33,7 @@ const ROUTES: Record<string, Handler> = {
     if (query.days) session.cookie.maxAge = query.days * DAY_MS
   },
   '/logout': ({ session }) => new Promise((resolve) => session.destroy(() => resolve(null))),
+  '/id': (req) => req.sessionID,
   '/items': ({ session }) => session.cart ?? null,
   '/remember': (req) => {
     if (req.query.edit) req.session.remembers = true
@@ -104,6 +105,20 @@ describe.each([
     expect(replica.status()).toMatchObject({ sessions: 1, tombstones: 0 })
     expect(await dayOfLogout(70)).toBeUndefined()
   })
+
+  it.each(['/', '/cart'])(
+    'a long idle timeout that has only the usual lifetime gets a long one at %s',
+    async (path) => {
+      const { get, clock, replica } = await visitor()
+      await get('/login')
+      // A concurrent login, or a region that prolongs nothing, leaves such a session.
+      const id = (await get('/id')) as string
+      await replica.update(id, { cookie: { originalMaxAge: 60 * DAY_MS } }, { idleTimeout: '60d' })
+      clock.advance(DAY_MS)
+      await get(path)
+      expect((await replica.get(id))!.expiresAt).toBeGreaterThanOrEqual(clock.now() + 59 * DAY_MS)
+    },
+  )
 
   it.each([
     ['/remember', '/logout', '/', null],
@@ -246,6 +261,52 @@ describe('a session that is prolonged during a partition', () => {
         expect((await region.get(id, { read: 'local' }))?.data).toEqual({ cart: 1 })
       expect(events).toEqual([])
     })
+  })
+
+  it('keeps a rotation and a correction of the user in other regions, and its lifetime', async () => {
+    const clock = steppedClock()
+    await withRegions(['eu', 'us'], { seed: 1, ports: { clock } }, async (regions) => {
+      const { eu, us } = regions
+      const [user, visitor] = [await eu.create({}, { subject: 'ada' }), await eu.create({})]
+      await regions.settled()
+      await regions.cutAll()
+      const rotated = await us.rotate(user.id)
+      await us.elevate(visitor.id, { subject: 'bob', rebind: true, write: 'local' })
+      await eu.touch(user.id, prolonging)
+      expect((await eu.touch(visitor.id, prolonging))!.auth).toBeUndefined()
+      regions.healAll()
+      await regions.settled()
+      clock.advance(50 * DAY_MS)
+      const found = await Promise.all([rotated, visitor, user].map(({ id }) => us.get(id, { read: 'local' })))
+      expect(found.map((session) => session?.subject)).toEqual(['ada', 'bob', undefined])
+    })
+  })
+
+  it("is listed, and ends with its provider's logout, also after the usual lifetime", async () => {
+    const clock = steppedClock()
+    await withRegions(['eu'], { seed: 1, ports: { clock } }, async (regions) => {
+      const { id } = await regions.eu.create({}, { subject: 'ada', auth: { sid: 'op-1' } })
+      await regions.settled()
+      const { expiresAt } = (await regions.eu.touch(id, prolonging))!
+      await regions.settled()
+      clock.advance(50 * DAY_MS)
+      await regions.reopen('eu')
+      await regions.settled()
+      expect(await Array.fromAsync(regions.eu.sessionsOf('ada'))).toMatchObject([{ expiresAt }])
+      expect(await regions.eu.endSubject(undefined, { sid: 'op-1' })).toMatchObject({ ended: 1 })
+    })
+  })
+
+  it.each(['8h', '30d', '45d'] as const)('never exceeds its own maxLifetime of %s', async (maxLifetime) => {
+    const { sessions } = await regionOfTest(DEFAULTS)
+    const own = { subject: 'ada', maxLifetime, idleTimeout: '60d' } as const
+    const loggedIn = async (options: object) => sessions.elevate((await sessions.create({}, options)).id, own)
+    for (const { id, expiresAt } of [
+      await sessions.create({}, own),
+      await loggedIn({}),
+      await loggedIn({ id: 'x'.repeat(32) }),
+    ])
+      expect((await sessions.touch(id, prolonging))!.expiresAt).toBe(expiresAt)
   })
 
   it.each(['end', 'endSubject'] as const)('ends with an earlier %s in another region', async (call) => {

@@ -4,7 +4,7 @@
  */
 
 import { LONG_LIFETIME_MS } from '../crdt/record/lifetime.js'
-import type { Lifetimes } from './session.js'
+import type { Lifetimes, Session } from './session.js'
 
 /** The time for which connect-redis and connect-pg-simple keep a session whose cookie has no lifetime. */
 const ONE_DAY_MS = 86_400_000
@@ -37,9 +37,18 @@ export const longestLifetimeMs = ({ maxLifetimeMs, hasDefaultLifetime }: Lifetim
 export const lifetimeMsFor = (lifetimes: Lifetimes, idleTimeoutMs = 0): number =>
   idleTimeoutMs > lifetimes.maxLifetimeMs ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
 
-/** True if a session with the stored idle timeout may not last for the requested one, unless it is prolonged. */
-export const needsLongerLife = (lifetimes: Lifetimes, storedMs: number | undefined, requestedMs: number): boolean =>
-  storedMs !== undefined && lifetimeMsFor(lifetimes, requestedMs) > lifetimeMsFor(lifetimes, storedMs)
+/**
+ * True if a session may not last for this idle timeout, unless it is prolonged. The stored timeout cannot tell: a
+ * concurrent login, or a region that prolongs nothing, can leave a long one with the usual lifetime.
+ */
+export const needsLongerLife = (
+  lifetimes: Lifetimes,
+  { expiresAt, lastUsedAt }: Pick<Session, 'expiresAt' | 'lastUsedAt'>,
+  idleTimeoutMs: number,
+  now: number,
+): boolean =>
+  lifetimeMsFor(lifetimes, idleTimeoutMs) > lifetimes.maxLifetimeMs &&
+  expiresAt - Math.max(now, lastUsedAt) <= lifetimes.maxLifetimeMs
 
 /** Returns the idle timeout of a session of express-session or its like, if its cookie has no lifetime. */
 export const storeIdleTimeoutMs = ({ idleTimeoutMs, maxLifetimeMs, hasDefaultIdleTimeout }: Lifetimes): number =>

@@ -8,11 +8,16 @@ import {
   elevateSession,
   encodeRecord,
   endByCutoff,
+  hasUsualLifetime,
   isSojournError,
   isVisible,
   joinRecords,
   type LiveRecord,
+  lifetimeEndOf,
   matchSecret,
+  prolongRecord,
+  providerLinkOf,
+  rebindSession,
   recordVersion,
   rotateSecret,
   type SessionRecord,
@@ -26,7 +31,8 @@ import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents
 import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { joinCutoffs, withCutoff } from '../../src/crdt/record/cutoff.js'
-import { joinCredentials, newCredentials, supersede } from '../../src/crdt/record/identity.js'
+import { encodeDetails, joinCredentials, newCredentials, supersede } from '../../src/crdt/record/identity.js'
+import { nextTimestamp } from '../../src/crdt/record/timestamp.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)
@@ -222,6 +228,75 @@ describe('the secrets of a session id', () => {
     expect(both).toEqual(joinRecords(second, login))
     expect(matchSecret(both.identity!.credentials, secretOf(2), NOW)).toBe('open')
     expect(matchSecret(both.identity!.credentials, secretOf(1), NOW)).toBe('unknown')
+  })
+})
+
+describe('prolongations among logins, corrections of the user and rotations', () => {
+  const USUAL_MS = 1e7
+  const LONG_MS = 1e9
+  const OWN_MS = 1e6
+  const step = fc.record({
+    at: fc.nat(2),
+    from: fc.nat(2),
+    kind: fc.constantFrom('prolong', 'prolong', 'join', 'join', 'rotate', 'rebind', 'login', 'short login'),
+  })
+  type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
+  const join = (a: LiveRecord, b: LiveRecord) => joinRecords(a, b) as LiveRecord
+  const prolonged = (record: LiveRecord, now: number) =>
+    hasUsualLifetime(record, USUAL_MS, 0) ? prolongRecord(record, now, LONG_MS) : record
+  const first: LiveRecord = {
+    ...base(0),
+    idle: { ...base(0).idle, idleTimeoutMs: LONG_MS, deadline: LONG_MS, retainUntil: LONG_MS },
+    limit: { createdAt: 0, deadline: USUAL_MS, retainUntil: 2 * USUAL_MS },
+  }
+
+  const written = (record: LiveRecord, { at, kind }: Step, n: number, now: number): LiveRecord => {
+    if (kind === 'prolong') return prolonged(record, now)
+    const use = { renewal: {}, author: ACTORS[at]! }
+    const secret = secretOf(n + 1)
+    if (kind === 'rotate')
+      return nextOf(rotateSecret(record, now, { shown: secretOf(0), next: secret, graceMs: 0, ...use })) as LiveRecord
+    const previous = record.identity?.authentication?.timestamp
+    const timestamp = nextTimestamp(previous, kind === 'rebind' ? 0 : now, use.author)
+    const labels = { encryptedSubject: undefined, device: undefined, acr: undefined, amr: [], region: 'eu' }
+    const authentication = { timestamp, subject: secret, details: encodeDetails({ ...labels, time: now }) }
+    const identity = { secret, authentication, providerLink: { session: secret, encryptedSid: Uint8Array.of(n) } }
+    if (kind === 'rebind') return nextOf(rebindSession(record, identity)) as LiveRecord
+    const lifetimeMs = kind === 'login' ? USUAL_MS : OWN_MS
+    return nextOf(elevateSession(record, now, { identity, lifetimeMs, ...use })) as LiveRecord
+  }
+
+  /** Returns the records of three regions, whose clocks differ by a few steps. */
+  const play = (steps: readonly Step[], skipsProlongations = false) => {
+    const regions = ACTORS.map(() => first)
+    for (const [n, each] of steps.entries()) {
+      const { at, from, kind } = each
+      if (skipsProlongations && kind === 'prolong') continue
+      const before = regions[at]!
+      const after = kind === 'join' ? join(before, regions[from]!) : written(before, each, n, NOW + 10 * n + 33 * at)
+      // A write that lost against its own predecessor would be undone by the next merge.
+      expect(recordVersion(join(before, after))).toBe(recordVersion(after))
+      regions[at] = after
+    }
+    return regions as [LiveRecord, LiveRecord, LiveRecord]
+  }
+
+  test('[CONV-1] [CRED-2] converge, change no login, and can be repeated if a login has overtaken them', () => {
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 3, maxLength: 30 }), (steps) => {
+        const [a, b, c] = play(steps)
+        const all = join(join(a, b), c)
+        expect(recordVersion(join(join(c, b), a))).toBe(recordVersion(all))
+        const unprolonged = play(steps, true).reduce(join)
+        expect(all.identity).toEqual(unprolonged.identity)
+        expect(providerLinkOf(all)).toEqual(providerLinkOf(unprolonged))
+        const { deadline } = unprolonged.limit
+        const end = lifetimeEndOf(decodeRecord(encodeRecord(prolonged(all, 2 * NOW))) as LiveRecord)
+        if (deadline < USUAL_MS) expect(end).toBe(deadline)
+        else expect(end).toBeGreaterThan(LONG_MS)
+      }),
+      { numRuns: runs(300) },
+    )
   })
 })
 

@@ -193,22 +193,24 @@ export class Saver {
     return this.pinnedId !== undefined && this.pinnedId === this.live?.id
   }
 
-  /** True if the app has asked for an idle timeout that the stored session's lifetime may cut short. */
+  /** True if the session's lifetime may cut short the idle timeout that this request or an earlier one has asked for. */
   get #needsLongerLife(): boolean {
-    const { live, idleTimeout } = this
-    if (typeof idleTimeout !== 'number' || !(live instanceof LazySession) || idleTimeout === live.idleTimeoutMs)
-      return false
+    const { live } = this
+    if (!(live instanceof LazySession)) return false
+    const { deadline, settings } = this.#context
+    const idleTimeout = this.idleTimeout ?? (deadline === undefined ? live.idleTimeoutMs : undefined)
+    if (typeof idleTimeout !== 'number') return false
     const { lifetimes } = this.#context
-    return lifetimes !== undefined && needsLongerLife(lifetimes, live.idleTimeoutMs, idleTimeout)
+    return lifetimes !== undefined && needsLongerLife(lifetimes, live, idleTimeout, settings.clock.now())
   }
 
-  /** Runs a write that stores the requested idle timeout. If the session needs a longer lifetime, it gets that first. */
+  /** Runs a write that renews the session. If the session needs a longer lifetime, it gets that first. */
   withLifetime<T>(write: () => MaybePromise<T>): MaybePromise<T> {
     if (!this.#needsLongerLife) return write()
     const { id } = this.live!
-    const options = withContext({ idleTimeout: this.idleTimeout as number, write: 'local' } as const, {
-      prolongs: true,
-    })
+    // Without a request for it, the stored timeout stays, because another request may have shortened it meanwhile.
+    const idleTimeout = this.idleTimeout as number | undefined
+    const options = withContext({ idleTimeout, write: 'local' } as const, { prolongs: true })
     return andThen(
       andThen(this.#context.sessions(), (sessions) => touchSession(sessions, id, options)),
       write,
@@ -251,9 +253,11 @@ export class Saver {
   /** A new idle timeout is an ordinary write, and any other renewal is local. */
   #touch(sessions: ResilientSessions, stored: Session): MaybePromise<Session | undefined> {
     const idleTimeout = this.#idleTimeoutMs(sessions)
-    return idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
-      ? renewLocally(sessions, stored.id, idleTimeout)
-      : this.withLifetime(() => touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout })))
+    return this.withLifetime(() =>
+      idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
+        ? renewLocally(sessions, stored.id, idleTimeout)
+        : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout })),
+    )
   }
 
   /**

@@ -162,7 +162,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
   /** True if the key's session needs a longer lifetime for this time to live. */
   #outlasts(ttlMs: number | undefined, { session }: SessionEntry): boolean {
     if (ttlMs === undefined || ttlMs === FOREVER) return false
-    return needsLongerLife(this.#keyspace.lifetimes, session.idleTimeoutMs, ttlMs)
+    return needsLongerLife(this.#keyspace.lifetimes, session, ttlMs, this.#keyspace.now())
   }
 
   #renew(entry: SessionEntry, ttlMs: number): MaybePromise<boolean> {

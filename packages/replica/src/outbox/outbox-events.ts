@@ -12,9 +12,10 @@ import type {
   SubjectHash,
 } from '@sojourn/core/internal'
 import {
+  compareAuthentications,
   encryptedSubjectIn,
   expiresAt,
-  hasNewLogin,
+  lifetimeEndOf,
   newHeads,
   newSecrets,
   providerSubjectOf,
@@ -105,7 +106,7 @@ export const eventOf = (
 }
 
 export const causeOfExpiry = (record: LiveRecord): 'idle' | 'absolute' =>
-  expiresAt(record) === record.limit.deadline ? 'absolute' : 'idle'
+  expiresAt(record) === lifetimeEndOf(record) ? 'absolute' : 'idle'
 
 export const expiryEvent = (key: SessionKey, record: LiveRecord): OutboxEvent =>
   eventOf('expired', key, expiresAt(record), record, expiresAt(record), causeOfExpiry(record))
@@ -171,7 +172,7 @@ export const transitionEvents = (
 
 const identityEvents = (key: SessionKey, before: LiveRecord, after: LiveRecord): OutboxEvent[] => {
   const login = after.identity?.authentication
-  if (login && hasNewLogin(before, after)) {
+  if (login && compareAuthentications(before.identity?.authentication, login) !== 0) {
     const { timestamp } = login
     return [withAuthor(eventOf('elevated', key, timestampText(timestamp), after, timestamp.time), timestamp.actor)]
   }

@@ -34,6 +34,7 @@ import {
   type LifetimeLimit,
   type LiveRecord,
   LONG_LIFETIME_MS,
+  lifetimeEndOf,
   type MaybePromise,
   NO_SESSION,
   type ProviderSession,
@@ -73,6 +74,7 @@ const MAX_JUST_CUT_OFF = 256
 export interface SubjectEntry {
   readonly key: SessionKey
   readonly idle: IdleDeadline
+  /** Its deadline includes a prolongation. */
   readonly limit: LifetimeLimit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
@@ -159,22 +161,27 @@ export class Subjects {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
         const subject = isLogin && source === 'local' && entry.record.identity?.authentication?.subject
         if (subject) this.#excess?.onLocalLogin(subject)
-        this.#checkSession(key, entry.record, isLogin)
+        this.#checkSession(key, entry.record, isLogin, event === undefined)
       }
     }
   }
 
   /** Checks a changed session: an earlier cutoff may end it, or it may exceed the limit. */
-  #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
+  #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean, isRenewal: boolean): void {
     this.cutoffs.loadInBackground(key, record)
     const { timestamp, subject } = record.identity?.authentication ?? {}
     if (timestamp === undefined || subject === undefined) return
     // The provider session is stored in `others`, which most records lack.
     const providerSession = record.others && providerSessionOf(record)
-    if (providerSession && isLogin)
-      this.#providerLogins.set(providerSession, { subject, timestamp, retainUntil: record.limit.deadline })
     if (this.#context.settings.maxPerSubject !== undefined) this.scheduleCheck(subject)
-    if (providerSession && isLogin) this.scheduleCheck(providerSession)
+    if (!providerSession) return
+    // The provider's logout must find the session for as long as it lives, also if a renewal has prolonged it.
+    const retainUntil = lifetimeEndOf(record)
+    if (!isLogin && !(isRenewal && retainUntil > record.limit.deadline)) return
+    // Sessions can share a provider session, and the mapping that waits to be stored may be that of a longer one.
+    const waitingUntil = this.#providerLogins.get(providerSession)?.retainUntil ?? 0
+    this.#providerLogins.set(providerSession, { subject, timestamp, retainUntil: Math.max(retainUntil, waitingUntil) })
+    this.scheduleCheck(providerSession)
   }
 
   /**
@@ -269,7 +276,7 @@ export class Subjects {
         liveSessions.push({
           key,
           idle,
-          limit,
+          limit: { ...limit, deadline: lifetimeEndOf(entry.record) },
           authentication,
           providerSession,
           firstHandle: firstHandleOf(entry.record),

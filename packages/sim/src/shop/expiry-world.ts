@@ -2,7 +2,7 @@
  * The simulation behind the demo's topic "Expiry": a session that lives for seconds. The world only reads the record
  * in each region's store. The real replicas renew, expire and collect it.
  */
-import { expiresAt, invisibleEverywhereAt, isVisible, type SessionRecord } from '@sojourn/core/internal'
+import { expiresAt, invisibleEverywhereAt, isVisible, lifetimeEndOf, type SessionRecord } from '@sojourn/core/internal'
 import { type Replica, sessionKey } from '@sojourn/replica'
 import { QUIET_MS, REGIONS, type RegionName } from './clicks.js'
 import { DemoWorld } from './demo-world.js'
@@ -44,7 +44,7 @@ export class ExpiryWorld extends DemoWorld<`${RegionName}.${'login' | 'use' | 'l
     if (record.kind === 'ended') return { name: 'tombstone', leftMs, spanMs: purgeAt - record.end.timestamp.time }
     const deadline = expiresAt(record)
     if (!isVisible(record, wall)) return { name: 'expired', leftMs, spanMs: purgeAt - deadline }
-    return { name: 'live', leftMs: deadline - wall, spanMs: idleTimeout, isAtLimit: deadline === record.limit.deadline }
+    return { name: 'live', leftMs: deadline - wall, spanMs: idleTimeout, isAtLimit: deadline === lifetimeEndOf(record) }
   }
 
   /** The page follows one session, so a new login must wait until no region serves the previous one. */

@@ -32,6 +32,7 @@ import {
   renewIdleDeadline,
 } from './lifetime.js'
 import { orderOf, orderPartAfter, orderPartOf, partsOfCreation } from './order-part.js'
+import { lifetimeEndOf } from './prolongation-part.js'
 import { withProviderLink } from './provider-session.js'
 import { isVisible, type LiveRecord, type SessionRecord } from './record.js'
 import type { SessionKey } from './session-id.js'
@@ -118,7 +119,7 @@ export const createSession = (
 ): DecisionOrRefusal => {
   if (current !== undefined) {
     const state = current.kind === 'ended' ? 'ended' : isVisible(current, now) ? 'live' : 'expired'
-    if (request.renewsExpired && current.kind === 'live' && state === 'expired' && now < current.limit.deadline) {
+    if (request.renewsExpired && current.kind === 'live' && state === 'expired' && now < lifetimeEndOf(current)) {
       const idle = renewIdleDeadline(current.idle, now, request.author, { idleTimeoutMs: request.idleTimeoutMs })
       return { next: withIdleDeadline(current, idle), item: undefined, event: { name: 'updated' }, isRevived: true }
     }

@@ -31,7 +31,7 @@ export interface IdleDeadline {
 export interface LifetimeLimit {
   /** In a merge, the smaller value wins. */
   readonly createdAt: number
-  /** Only a login or prolong.ts extends it. In a merge, that of the later login wins, otherwise the smaller one. */
+  /** Only a login extends it. In a merge, that of the later login wins, otherwise the smaller one. */
   readonly deadline: number
   /**
    * The time after which no region can have a live replica, including those that an unknown login has extended. A

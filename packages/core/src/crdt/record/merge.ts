@@ -17,12 +17,11 @@ import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
 import { CompactRecord, decodeCompactRecord, sharesDocument, withIdleDeadline, withOrderPart } from './codec.js'
 import { type Decision, type Transition, UNCHANGED } from './decide.js'
-import { sameCredentials } from './identity.js'
+import { compareAuthentications, sameCredentials } from './identity.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
 import { orderOf } from './order-part.js'
-import { hasNewLogin } from './prolong.js'
 import { providerSubjectOf } from './provider-session.js'
 import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
 import type { Timestamp } from './timestamp.js'
@@ -104,7 +103,8 @@ const transitionBetween = (before: SessionRecord | undefined, after: SessionReco
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }
-  if (hasNewLogin(before, after)) return { name: 'elevated' }
+  if (compareAuthentications(before.identity?.authentication, after.identity?.authentication) !== 0)
+    return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return UPDATED
   if (!sameCredentials(before.identity, after.identity)) return { name: 'rotated' }
   return before.others === after.others || orderOf(before).text === orderOf(after).text ? undefined : UPDATED

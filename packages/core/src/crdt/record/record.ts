@@ -7,6 +7,7 @@ import type { FoldedDocument, Frontier } from '../document/fold.js'
 import { type Cutoff, cutoffText, sameCutoff } from './cutoff.js'
 import { type Identity, identityText, sameIdentity } from './identity.js'
 import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
+import { lifetimeEndOf } from './prolongation-part.js'
 import { compareTimestamps, timestampText } from './timestamp.js'
 
 /**
@@ -19,7 +20,7 @@ export type UnknownParts = ReadonlyMap<number, Uint8Array>
 export interface RecordParts {
   /** The idle timeout and its deadline, which each use renews. */
   readonly idle: IdleDeadline
-  /** The absolute lifetime, which only a login or a prolongation (prolong.ts) extends. */
+  /** The absolute lifetime, which only a login extends. For its end after a prolongation, see {@link lifetimeEndOf}. */
   readonly limit: LifetimeLimit
   /** Undefined if middleware chose the id and nobody logged in. */
   readonly identity?: Identity | undefined
@@ -71,8 +72,8 @@ export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
   a.createdAt === b.createdAt && a.deadline === b.deadline && a.retainUntil === b.retainUntil
 
 /** The first millisecond at which the session is expired. */
-export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'idle' | 'limit'>): number =>
-  Math.min(idle.deadline, limit.deadline)
+export const expiresAt = (record: Pick<LiveRecord, 'idle' | 'limit' | 'others'>): number =>
+  Math.min(record.idle.deadline, lifetimeEndOf(record))
 
 /** True if the session is live: known, not ended, and before both deadlines. */
 export const isVisible = (record: SessionRecord | undefined, now: number): record is LiveRecord =>
