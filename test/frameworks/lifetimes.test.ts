@@ -292,7 +292,9 @@ describe('a session that is prolonged during a partition', () => {
       clock.advance(50 * DAY_MS)
       await regions.reopen('eu')
       await regions.settled()
-      expect(await Array.fromAsync(regions.eu.sessionsOf('ada'))).toMatchObject([{ expiresAt }])
+      const expiries = []
+      for await (const listed of regions.eu.sessionsOf('ada')) expiries.push(listed.expiresAt)
+      expect(expiries).toEqual([expiresAt])
       expect(await regions.eu.endSubject(undefined, { sid: 'op-1' })).toMatchObject({ ended: 1 })
     })
   })

@@ -266,14 +266,14 @@ describe('prolongations among logins, corrections of the user and rotations', ()
     return nextOf(elevateSession(record, now, { identity, lifetimeMs, ...use })) as LiveRecord
   }
 
-  /** Returns the records of three regions, whose clocks differ by a few steps. */
+  /** Returns the records of three regions, whose clocks differ by more than the run takes. */
   const play = (steps: readonly Step[], skipsProlongations = false) => {
     const regions = ACTORS.map(() => first)
     for (const [n, each] of steps.entries()) {
       const { at, from, kind } = each
       if (skipsProlongations && kind === 'prolong') continue
       const before = regions[at]!
-      const after = kind === 'join' ? join(before, regions[from]!) : written(before, each, n, NOW + 10 * n + 33 * at)
+      const after = kind === 'join' ? join(before, regions[from]!) : written(before, each, n, NOW + 10 * n + 333 * at)
       // A write that lost against its own predecessor would be undone by the next merge.
       expect(recordVersion(join(before, after))).toBe(recordVersion(after))
       regions[at] = after
@@ -283,7 +283,7 @@ describe('prolongations among logins, corrections of the user and rotations', ()
 
   test('[CONV-1] [CRED-2] converge, change no login, and can be repeated if a login has overtaken them', () => {
     fc.assert(
-      fc.property(fc.array(step, { minLength: 3, maxLength: 30 }), (steps) => {
+      fc.property(fc.array(step, { minLength: 15, maxLength: 30 }), (steps) => {
         const [a, b, c] = play(steps)
         const all = join(join(a, b), c)
         expect(recordVersion(join(join(c, b), a))).toBe(recordVersion(all))
