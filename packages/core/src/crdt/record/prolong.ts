@@ -25,7 +25,7 @@ export const hasUsualLifetime = (record: LiveRecord, usualMs: number, maxClockSk
   const { createdAt, deadline } = record.limit
   if (prolongedDeadlineOf(record) !== undefined) return false
   const startedAt = deadline - usualMs
-  const loggedInAt = Math.max(createdAt, record.identity?.authentication?.timestamp.time ?? 0)
+  const loggedInAt = Math.max(createdAt, record.identity?.authentication?.timestamp.time ?? createdAt)
   return startedAt === createdAt || Math.abs(startedAt - loggedInAt) <= LOGIN_DELAY_MS + maxClockSkewMs
 }
 
