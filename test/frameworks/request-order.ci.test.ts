@@ -147,6 +147,7 @@ const refresh: Handler = (data) => Object.assign(data.tokens, { refresh: 'new' }
 const page: Handler = (data) => Object.assign(data, { path: data.tokens && '/page' })
 const view: Handler = (data) => data.views++
 const dismiss: Handler = (data) => delete data.hint
+const readHint: Handler = (data) => data.hint
 const both =
   (...parts: Handler[]): Handler =>
   async (...args) => {
@@ -197,47 +198,27 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     ['sets to false', (data) => Object.assign(data, { user: false }), { user: false }],
   ])('[ORDER-4] a dropped save still logs out the user whom it %s', async (_, logOut, fields) => {
     const app = await shop(mount, await open())
-    const result = await app.overlap(both(view, dismiss), both(view, pay, logOut))
+    const result = await app.overlap(both(view, dismiss), both(view, readHint, pay, logOut))
     expect(result).toEqual({ ...START, views: 2, hint: undefined, ...fields })
   })
 
-  it('[ORDER-4] with subject, a dropped save clears nothing, because a logout would not be a save', async () => {
+  it('[ORDER-4] with subject, a dropped save with other changes clears nothing', async () => {
     const options = { subject: (data: AnyData) => data.user?.name }
     const app = await shop(mount, await open({ secret: SECRET }), options)
     const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
-    expect(await app.overlap(both(view, dismiss), both(view, checkOut))).toEqual({
+    expect(await app.overlap(both(view, dismiss), both(view, readHint, checkOut))).toEqual({
       ...START,
       views: 2,
       hint: undefined,
     })
   })
 
-  it.each(['this process', 'a server'])(
-    '[ORDER-1] a field that one request creates does not outlast a rival that has deleted it unseen, in %s',
-    async (way) => {
-      const sessions = await WAYS[way]!()
-      const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
-      const own: Handler = (data) => Object.assign(data, { hint: 'own team', theme: 'owner' })
-      const employer: Handler = (data) => delete Object.assign(data, { hint: 'employer' }).theme
-      const asOwner = { ...START, hint: 'own team', theme: 'owner' }
-      expect(await overlap(own, employer)).toEqual(asOwner)
-      expect(await overlap(employer, own)).toEqual(asOwner)
-      const asGuest = both(employer, (data) => Object.assign(data, { path: '/guest' }))
-      expect(await overlap(own, asGuest)).toEqual(asOwner)
-    },
-  )
-
-  it.each(['this process', 'a server'])(
-    '[ORDER-1] a new fact about a value does not outlast a request that switches the value, in %s',
-    async (way) => {
-      const sessions = await WAYS[way]!()
-      const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
-      const verify: Handler = (data) => Object.assign(data, { theme: `verified ${data.hint}` })
-      const switchAccount: Handler = (data) => delete Object.assign(data, { hint: 'victim' }).theme
-      expect(await overlap(verify, switchAccount)).toEqual({ ...START, hint: 'victim' })
-      expect(await overlap(switchAccount, verify)).toEqual({ ...START, hint: 'victim' })
-    },
-  )
+  it('[ORDER-4] a save that clears a field still wins if it has not used what the other has removed', async () => {
+    const app = await shop(mount, await open())
+    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
+    const result = await app.overlap(both(add, dismiss), checkOut)
+    expect(result).toEqual({ ...START, cart: null, path: 'tea', hint: undefined })
+  })
 
   it('[ORDER-4] a save under a lock that cannot win whole still undoes the changes that it has not read', async () => {
     const app = await shop(mount, await open())

@@ -38,16 +38,11 @@ const isSameSave = (a: OrderedSave, b: OrderedSave): boolean =>
   sameKeys(a.writes, b.writes) &&
   isSameList(a.reads, b.reads) &&
   sameKeys(a.replaced, b.replaced) &&
-  sameKeys(a.created, b.created) &&
-  sameKeys(a.switched, b.switched) &&
   a.prevails === b.prevails &&
   a.follows === b.follows
 
-const charsOf = ({ reads = [], writes, replaced, switched, created }: OrderedSave): number =>
-  [...reads, ...writes, ...replaced, ...switched, ...created].reduce(
-    (chars, name) => chars + name.length + NAME_CHARS,
-    SAVE_CHARS,
-  )
+const charsOf = ({ reads = [], writes, replaced }: OrderedSave): number =>
+  [...reads, ...writes, ...replaced].reduce((chars, name) => chars + name.length + NAME_CHARS, SAVE_CHARS)
 
 export class RecentCommits {
   readonly #previous: number[] = []

@@ -12,17 +12,13 @@
  *   instead of them     No order exists, so its whole session wins, as in any other store. If that would bring back
  *                       something that they have removed, they win, and the save is dropped, except for a logout.
  *
- * One use of a field cannot be seen: deleting it while it is missing. Apps do that when they switch to another team or
- * account, and reset the facts about the previous one. So where a save looks like such a switch, it must come before a
- * save that creates a field (see `mayDeleteFrom`).
- *
  * All this concerns only the *ordered* fields ({@link orderedFields}). The others always merge.
  */
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
 import { tokenFor } from './identity.js'
-import { type IsAssigned, isContainer } from './lineage.js'
+import type { IsAssigned } from './lineage.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 
@@ -77,10 +73,6 @@ export interface OrderedSave {
   readonly writes: readonly string[]
   /** The fields whose object it has replaced, and not just edited. */
   readonly replaced: readonly string[]
-  /** The fields to which it has assigned another value than they had, of any type. */
-  readonly switched: readonly string[]
-  /** The fields that were missing at its read. */
-  readonly created: readonly string[]
   readonly prevails: boolean
   /** Set if it was put before others: the sequence of the commit that it directly follows in the order. */
   readonly follows: number | undefined
@@ -146,18 +138,6 @@ const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some
 const union = (a: readonly string[], b: readonly string[]): readonly string[] =>
   b.every((key) => a.includes(key)) ? a : [...new Set([...a, ...b])]
 
-/**
- * True if `rival` may have deleted a field that `creator` creates, and so must come first. One request checks the code
- * of `account` and sets `isVerified`, while its rival switches `account` and deletes the missing `isVerified`. A save
- * under a lock is taken for the refresh of a token, which resets nothing.
- * @param isCommonWriteEnough true if writing a field of `creator` counts as a switch, too, as when both set `team`
- */
-const mayDeleteFrom = (rival: OrderedSave, creator: OrderedSave, isCommonWriteEnough: boolean): boolean =>
-  !rival.prevails &&
-  creator.created.some((key) => !rival.writes.includes(key)) &&
-  (rival.switched.some((key) => creator.reads?.includes(key) ?? true) ||
-    (isCommonWriteEnough && overlaps(rival.writes, creator.writes)))
-
 /** One save, with what has happened to its session since its request read it. */
 export class OverlappingSave {
   readonly #request: RequestSave
@@ -186,43 +166,23 @@ export class OverlappingSave {
   ifUndisturbed(): SaveOutcome | undefined {
     const { base, next, uses } = this.#request
     const { saves, hasOtherWrites, isComplete } = this.#since
-    const isUsed = (key: string) => this.#hasRead(key) || this.#writes.includes(key)
+    const isUsed = (key: string) => this.#isUsed(key)
     if (uses.isStale || hasOtherWrites || !isComplete || saves.some(({ save }) => save.writes.some(isUsed)))
       return undefined
-    if (this.#mustComeFirst()) return undefined
     return { base, next, save: this.#remembered(this.#reads, this.#writes), request: uses.request }
   }
 
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome {
     const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
-    const mustComeFirst = this.#mustComeFirst()
-    if (!mustComeFirst && !changed.some((key) => this.#hasRead(key)))
+    if (!changed.some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
     const unexplained = changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
-    const before = this.#beforeOthers(stored, unexplained)
-    // A slow page shares a field such as `lastSeen` with every request, which alone must not cost it its place.
-    if (before && !this.#mustComeLast(/* isCommonWriteEnough */ mustComeFirst)) return before
-    return this.#insteadOfOthers(stored, changed, unexplained, /* mayHaveOrder */ before !== undefined)
+    return this.#beforeOthers(stored, unexplained) ?? this.#insteadOfOthers(stored, changed, unexplained)
   }
 
-  /** True if this request may have deleted, unseen, a field that another has created. */
-  #mustComeFirst(): boolean {
-    if (this.#since.saves.length === 0) return false
-    const own = this.#remembered(this.#reads, this.#writes)
-    return this.#since.saves.some(
-      ({ save, isOwn }) => !isOwn && mayDeleteFrom(own, save, /* isCommonWriteEnough */ true),
-    )
-  }
-
-  /** True if another request may have deleted, unseen, a field that this one creates. */
-  #mustComeLast(isCommonWriteEnough: boolean): boolean {
-    const own = this.#remembered(this.#reads, this.#writes)
-    return this.#since.saves.some(({ save, isOwn }) => !isOwn && mayDeleteFrom(save, own, isCommonWriteEnough))
-  }
-
-  #creates(key: string): boolean {
-    return this.#edited.includes(key) && !Object.hasOwn(this.#request.base, key)
+  #isUsed(key: string): boolean {
+    return this.#hasRead(key) || this.#writes.includes(key)
   }
 
   #hasRead(key: string): boolean {
@@ -255,16 +215,8 @@ export class OverlappingSave {
     return this.#outcome(stored, written, save)
   }
 
-  /**
-   * Lets the whole session win, or else drops the save. Writes of the session API and of other regions stay.
-   * @param mayHaveOrder true if only a deletion that nobody has seen speaks against an order
-   */
-  #insteadOfOthers(
-    stored: Data,
-    changed: readonly string[],
-    unexplained: readonly string[],
-    mayHaveOrder: boolean,
-  ): SaveOutcome {
+  /** Lets the whole session win, or else drops the save. Writes of the session API and of other regions stay. */
+  #insteadOfOthers(stored: Data, changed: readonly string[], unexplained: readonly string[]): SaveOutcome {
     const { base, next, uses } = this.#request
     const { saves, hasOtherWrites, isComplete } = this.#since
     const writes = this.#writes
@@ -282,42 +234,52 @@ export class OverlappingSave {
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
       saves.some(({ save, isOwn }) => !isOwn && save.prevails && save.writes.includes(key)) ||
-      // An order may exist, which the remembered saves cannot show. A field that this save has not written must not return.
-      ((!isComplete || mayHaveOrder) && !uses.prevails && !writes.includes(key))
+      // An order may exist, which only the forgotten saves could show. A field that was merely read must not return.
+      (!isComplete && !uses.prevails && !writes.includes(key))
     const lose = (keys: readonly string[], kind: Conflict['kind']) =>
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     const isBlocked = undone.some(mustStay)
-    if (isBlocked && !uses.prevails) {
-      const kept = uses.mayLogOut ? this.#logout() : []
+    const canRestore = (key: string) => undone.includes(key) && !mustStay(key)
+    // A save that clears a field may be a logout, so it gives way only if what it has used cannot be restored.
+    const mayWinInPart = () => this.#cleared.length > 0 && !changed.some((key) => this.#isUsed(key) && !canRestore(key))
+    if (isBlocked && !uses.prevails && !mayWinInPart()) {
+      const kept = this.#logout()
       const lost = this.#edited.filter((key) => !kept.includes(key))
       return this.#outcome(stored, kept, this.#remembered(kept, kept), lose(lost, 'dropped'))
     }
-    // A save that prevails cannot be dropped. It wins whole, except for what must stay.
+    // The save wins whole, except for what must stay.
     const isGone = (key: string) => isReplaced(key) || (!isEmpty(fieldIn(base, key)) && isEmpty(fieldIn(stored, key)))
     const own = isBlocked ? writes.filter((key) => !isGone(key)) : writes
-    const restored = undone.filter((key) => !mustStay(key))
-    const written = union(own, restored)
+    const written = union(own, undone.filter(canRestore))
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
     return this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
   }
 
+  get #cleared(): readonly string[] {
+    const { base, next } = this.#request
+    return this.#edited.filter((key) => isCleared(fieldIn(base, key), fieldIn(next, key)))
+  }
+
   /**
-   * Returns the fields that even a dropped save clears, because that may be a logout. A number is left alone if the save
-   * has other changes: it may be an amount, such as a debt, that they have moved to another field.
+   * Returns the fields that even a dropped save clears, because that may be a logout. If the save has other changes, the
+   * cleared fields may have moved there, as a cart does into an order. It then clears nothing if `subject` would have
+   * shown a logout, and otherwise no number, which may be an amount.
    */
   #logout(): readonly string[] {
-    const { base, next } = this.#request
-    const cleared = this.#edited.filter((key) => isCleared(fieldIn(base, key), fieldIn(next, key)))
-    return cleared.length === this.#writes.length ? cleared : cleared.filter((key) => typeof base[key] !== 'number')
+    const { base, uses } = this.#request
+    const cleared = this.#cleared
+    if (cleared.length === this.#writes.length) return cleared
+    return uses.mayLogOut ? cleared.filter((key) => typeof base[key] !== 'number') : []
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
   #conflictAt(key: string, kind: Conflict['kind'], stored: Data, changed: readonly string[]): Conflict[] {
     const own = fieldIn(this.#request.next, key)
     const isContested = this.#edited.includes(key) && changed.includes(key)
-    const mayCount = typeof own === 'number' || (typeof own === 'object' && own !== null && !this.#creates(key))
+    const mayCount =
+      typeof own === 'number' || (typeof own === 'object' && own !== null && Object.hasOwn(this.#request.base, key))
     const isCounted = isContested && mayCount && this.#hasRead(key)
     if (!isCounted && sameValue(own, fieldIn(stored, key))) return []
     // No declaration of a field helps if only one side has changed it.
@@ -333,21 +295,9 @@ export class OverlappingSave {
     return isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
   }
 
-  /** True if the request has put another value in place of the field's value. An edit inside it does not count. */
-  #switches(key: string): boolean {
-    const { base, next, isAssigned } = this.#request
-    if (!this.#edited.includes(key)) return false
-    const was = fieldIn(base, key)
-    const value = fieldIn(next, key)
-    if (isEmpty(was) || isEmpty(value)) return false
-    return !isContainer(was) || !isContainer(value) || isAssigned(value, was, childOf('', key))
-  }
-
   #remembered(reads: OrderedSave['reads'], writes: readonly string[], follows?: number): OrderedSave {
     const replaced = writes.filter((key) => this.#replaces(key))
-    const created = writes.filter((key) => this.#creates(key))
-    const switched = writes.filter((key) => this.#switches(key))
-    return { reads, writes, replaced, switched, created, prevails: this.#request.uses.prevails, follows }
+    return { reads, writes, replaced, prevails: this.#request.uses.prevails, follows }
   }
 
   /** Returns the write that gives these fields the request's values, and leaves all other ordered fields alone. */
