@@ -47,11 +47,16 @@ const runOf = (result: Result): string =>
 /** Names the commit and the machine of the first suite, and then the suites that differ in that. */
 export const showOrigin = ([first, ...others]: readonly Result[]): string => {
   if (first === undefined) return ''
-  const exceptions = others.flatMap((result) => {
-    const machine = machineOf(result) === machineOf(first) ? '' : `, ${machineOf(result)}`
-    const isSame = machine === '' && runOf(result) === runOf(first)
-    return isSame ? [] : `Those of \`${result.suite}\` are from ${runOf(result)}${machine}.`
-  })
+  const suitesByOrigin = new Map<string, string[]>()
+  for (const result of others) {
+    const origin = runOf(result) + (machineOf(result) === machineOf(first) ? '' : `, ${machineOf(result)}`)
+    if (origin !== runOf(first))
+      suitesByOrigin.set(origin, [...(suitesByOrigin.get(origin) ?? []), `\`${result.suite}\``])
+  }
+  const list = new Intl.ListFormat('en-GB')
+  const exceptions = [...suitesByOrigin].map(
+    ([origin, suites]) => `Those of ${list.format(suites)} are from ${origin}.`,
+  )
   return [`The figures are from ${runOf(first)}, ${machineOf(first)}.`, ...exceptions].join(' ')
 }
 
