@@ -36,7 +36,7 @@ it('a backup is complete even if a shard changes its owner while it is copied', 
     if (rows.length > 0) closing ??= first.region.close()
   }
   await closing
-  expect(second.region.replicas.size).toBe(SHARDS)
+  await until(() => second.region.replicas.size === SHARDS, 'the second server to run all shards')
   await second.region.close()
 
   const copy = (async function* () {

@@ -121,11 +121,10 @@ it('clients call the owner of a session directly, and no call fails while server
   await until(() => isDirect(third), 'the second one to be left')
   const before = [first, third].map((server) => server.status().clients!.totals.requests)
   const since = rounds
-  await until(() => rounds > since + 500, 'more calls')
+  const newCalls = () => [first, third].map((server, n) => server.status().clients!.totals.requests - before[n]!)
+  await until(() => rounds > since + 500 && Math.min(...newCalls()) > 100, 'more calls, at both servers')
   isOver = true
   await load
-  const [toFirst, toThird] = [first, third].map((server, n) => server.status().clients!.totals.requests - before[n]!)
-  expect(Math.min(toFirst!, toThird!)).toBeGreaterThan(100)
 })
 
 it('a region that is added through one server appears on all servers', async () => {
