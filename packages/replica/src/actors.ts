@@ -149,7 +149,7 @@ export class Actors {
 /** How long a peer may need to persist that it has met this incarnation. It stores its progress every second. */
 const PEER_PERSIST_MS = 5_000
 
-/** What a peer's latest hello said about our feeds and those of other regions. */
+/** The state of our feeds and those of other regions, according to a peer's latest hello. */
 interface PeerReport {
   /** The current feed of the peer. */
   readonly feed: FeedId

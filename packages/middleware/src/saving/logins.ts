@@ -309,7 +309,7 @@ export const decodeUserAgent = (userAgent: string | undefined): string | undefin
 // delete the field that their function `subject` reads.
 
 /**
- * What a save does to the session's user. Everything but `none` calls for a new id. Where the session cannot get one,
+ * The effect of a save on the session's user. Everything but `none` calls for a new id. Where the session cannot get one,
  * {@link chooseWrite} decides whether the save keeps the id, is dropped, or fails.
  */
 export type LoginChange =

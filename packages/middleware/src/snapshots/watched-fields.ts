@@ -255,7 +255,7 @@ export const keepsSessionOpen = (request: object): boolean =>
  * The saves of one request count as one: a later save still depends on all that the request has read, and it is ordered
  * from the position at which the request last had the same data as the store.
  */
-/** What the saver knows of a save, beside its fields. */
+/** The flags that decide whether an overlap may drop a save. */
 export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
 
 export class RequestUses {
