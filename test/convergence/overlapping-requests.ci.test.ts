@@ -33,6 +33,10 @@ const STEPS = {
   edit: (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
     typeof data[to] === 'object' && Object.assign(data[to], { [constant ? 'n' : from]: numberIn(data[from]) + 2 }),
   delete: (data: AnyData, { to, constant }: Omit<Step, 'kind'>) => data[to] === constant && delete data[to],
+  clear: (data: AnyData, { to }: Omit<Step, 'kind'>) => delete data[to],
+  'assign unless there': (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
+    [() => from in data, () => Object.hasOwn(data, from), () => Object.keys(data).includes(from)][constant]!() ||
+    Object.assign(data, { [to]: 8 }),
   serialize: (data: AnyData) => JSON.stringify(data),
 }
 

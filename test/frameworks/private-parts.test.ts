@@ -53,7 +53,7 @@ it("without Fastify's private timer, a guard's reply is sent and saved, and the 
 it('[DOC-2] without the private request of @fastify/session, logins, merges and logouts work, and withLock refuses', async () => {
   const onMiss = hideSymbol('request')
   const { sessions } = await regionOfTest()
-  const store = new SojournStore({ sessions, subject: (data: AnyData) => data.user })
+  const store = new SojournStore({ sessions, subject: (data: AnyData) => data.user, merge: ['/theme'] })
   const app = await fastifyApp(store, { saveUninitialized: false, cookie: { secure: false, maxAge: 600_000 } })
   let cookie = ''
   const visit = (url: string) => app.inject({ url, headers: { cookie } })

@@ -180,6 +180,30 @@ it.each(SET_UPS)(
   },
 )
 
+it.each(SET_UPS)(
+  '[ORDER-1] with %s and %s, a request also deletes a field that it found missing',
+  async (mount, way) => {
+    const darken: Handler = (data) => Object.assign(data, { path: '/night', theme: 'dark' })
+    const reset: Handler = (data) => delete data.theme && Object.assign(data, { path: '/day' })
+    expect(await (await shop(mount, await WAYS[way]!())).overlap(darken, reset)).toEqual({ ...START, path: '/day' })
+  },
+)
+
+describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session'])('with %s', (mount) => {
+  it.each<[string, Handler]>([
+    ['in', (data) => 'theme' in data],
+    ['Object.hasOwn', (data) => Object.hasOwn(data, 'theme')],
+    ['Object.keys', (data) => Object.keys(data).includes('theme')],
+  ])('[ORDER-1] %s reads a missing field', async (_, hasTheme) => {
+    const once =
+      (fields: object): Handler =>
+      (data) =>
+        hasTheme(data) || Object.assign(data, { theme: 'dark' }, fields)
+    const result = await (await shop(mount, await open())).overlap(once({ views: 9 }), once({ path: '/' }))
+    expect(result).toEqual({ ...START, theme: 'dark', path: '/' })
+  })
+})
+
 describe.each(['middleware', 'express-session'])('with %s', (mount) => {
   it.each<[string, Handler, object]>([
     ['a deleted field', (data) => delete data.user, { user: undefined }],

@@ -68,16 +68,6 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request((session) => ({ ...session }))).toEqual({})
   })
 
-  it('a clone that has copied the getters shares no value with the session', async () => {
-    const request = await browser()
-    await request((session) => {
-      const clone = withDescriptorsOf(session)
-      clone.cart.pop()
-      session.profile.name = 'Bo'
-      expect([clone.cart, clone.profile, session.cart]).toEqual([[], stored().profile, stored().cart])
-    })
-  })
-
   it('reading a clone from before a reload changes nothing in the session', async () => {
     const request = await browser()
     await request(async (session, visit) => {
@@ -93,12 +83,6 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     const request = await browser()
     await request((session, visit) => Object.preventExtensions(session) && visit.reload())
     expect(await request((session) => ({ ...session }))).toEqual(stored())
-  })
-
-  it('a getter that was copied without its session names the remedy', async () => {
-    const request = await browser()
-    const getter = await request((session) => Object.getOwnPropertyDescriptor(session, 'cart'))
-    expect(() => (Object.defineProperty({}, 'cart', getter!) as AnyData).cart).toThrow('{ ...session }')
   })
 
   it('a date that a request changes without saving reaches no other request', async () => {
@@ -119,9 +103,10 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     expect(await request(({ cart }) => cart.map(({ sku }: AnyData) => sku))).toEqual(['tea', 'pot', 'cup'])
   })
 
-  it('console.log and structuredClone show the values', async () => {
+  it('console.log, a spread and the descriptors show the values', async () => {
     const request = await browser()
     expect(await request((session) => inspect(session))).toBe(inspect(stored()))
-    expect(await request((session) => structuredClone(session))).toEqual(stored())
+    expect(await request((session) => structuredClone({ ...session }))).toEqual(stored())
+    expect(await request(withDescriptorsOf)).toEqual(stored())
   })
 })

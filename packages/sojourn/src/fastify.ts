@@ -48,7 +48,7 @@ class FastifySession extends BaseSession {
   }
 
   set(key: string, value: unknown) {
-    const isInherited = key in this && !Object.hasOwn(this, key)
+    const isInherited = key in Object.getPrototypeOf(this) && !Object.hasOwn(this, key)
     if (isInherited) Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
     else (this as Fields)[key] = value
   }

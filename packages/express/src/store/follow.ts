@@ -10,6 +10,7 @@ import { type Clock, refuseOption } from '@sojourn/core/internal'
 import {
   type FollowCookieScope,
   formatFollowCookie,
+  inspecting,
   LOGGED_OUT,
   RecentIds,
   readCookieFor,
@@ -148,7 +149,9 @@ export class StoreFollowing {
    */
   #mayHaveChangedUser({ session, sessionID }: SessionRequest): boolean {
     if (!session) return false
-    const values = Object.entries(session).flatMap(([name, value]): unknown[] => (name === 'cookie' ? [] : [value]))
+    const values = inspecting(() => Object.entries(session)).flatMap(([name, value]): unknown[] =>
+      name === 'cookie' ? [] : [value],
+    )
     if (!this.#tracker.settings.subject) return values.length > 0
     const isLoggedIn = this.#tracker.find(sessionID, session)?.saver.live?.subject !== undefined
     return isLoggedIn || values.some((value) => value === null || value === false || value === '')

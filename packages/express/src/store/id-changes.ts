@@ -10,7 +10,7 @@
  * - If the save fails, they must get the previous id back.
  */
 import type { MaybePromise } from '@sojourn/core/internal'
-import { hasSentHeaders, type IncomingRequest, isUpgrade, RecentIds } from '@sojourn/middleware'
+import { hasSentHeaders, type IncomingRequest, isUpgrade, RecentIds, SessionWatcher } from '@sojourn/middleware'
 import type { Session } from 'express-session'
 import type { SessionRequest, SessionWithRequest } from './requests.js'
 
@@ -36,14 +36,15 @@ type ShowId = (session: object, id: string, req: SessionRequest) => void
 const showPresentId: ShowId = (session, id) => Object.defineProperty(session, 'id', { value: id, configurable: true })
 
 /**
- * Replaces a request's session object with an empty one whose id can change. express-session makes its own read-only.
+ * Replaces a request's session object with an empty one that can report its uses, and whose id can change.
+ * express-session makes its own id read-only.
  * @param showId defines `id`. Redefining it later would make the object a slow dictionary
  */
 export const replaceSessionObject = (req: SessionRequest, prototype: object, showId = showPresentId): Session => {
   const changeable = Object.create(prototype)
   Object.defineProperty(changeable, 'req', { value: req })
   showId(changeable, req.session!.id, req)
-  return Object.assign(req, { session: changeable }).session
+  return Object.assign(req, { session: new SessionWatcher(changeable).session }).session
 }
 
 /** Like {@link replaceSessionObject}, but keeps the fields. */

@@ -3,7 +3,7 @@
  * needs the request for locks, cookies, and the device of a login.
  */
 import type { ServerResponse } from 'node:http'
-import { decodeUserAgent } from '@sojourn/middleware'
+import { decodeUserAgent, inspecting } from '@sojourn/middleware'
 import type { Session } from 'express-session'
 
 /** The fields that the requests of all supported frameworks have. */
@@ -33,7 +33,8 @@ export interface SessionWithRequest {
 /** Returns a session's request. express-session keeps it in `req`, and @fastify/session under a symbol. */
 export const requestOf = (session: { readonly req?: AnyRequest }): AnyRequest | undefined => {
   if (session.req !== undefined) return session.req
-  const symbol = Object.getOwnPropertySymbols(session).find(({ description }) => description === 'request')
+  const symbols = inspecting(() => Object.getOwnPropertySymbols(session))
+  const symbol = symbols.find(({ description }) => description === 'request')
   return symbol && Reflect.get(session, symbol)
 }
 

@@ -20,15 +20,14 @@ import {
   inspecting,
   isReauthenticated,
   isUnchanged,
-  isUntouched,
   NO_DATA,
   type OpenSessions,
   SaveQueue,
   Saver,
   type SaverContext,
+  SessionWatcher,
   type Snapshot,
   VISITOR,
-  watchFields,
 } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import type { StoreSettings } from '../options.js'
@@ -37,6 +36,7 @@ import { changeRequestId, generateId, type NewRequestId, type PendingIds } from 
 import { knownLifetimes } from './lifetimes.js'
 import { requestOf, userAgentOf } from './requests.js'
 import { snapshotOf, withoutCookie } from './snapshot.js'
+import { watchCopy } from './watched-copies.js'
 
 /** The store's `RequestTracker`, to which a tracked request belongs. An app may save one object in several stores. */
 export interface Tracker {
@@ -54,6 +54,8 @@ export class TrackedRequest implements SaverContext {
   /** The id that the request shows. A login changes it before the saver has stored it. */
   sid: string
   found: Session | undefined
+  /** The context of a request of koa-session. */
+  koaContext: object | undefined
   /** True once the request has failed because its changes could not be saved. Another save could send a new id. */
   isAbandoned = false
   /** True once the response has begun to wait for the save. No id is promised after that. */
@@ -85,7 +87,7 @@ export class TrackedRequest implements SaverContext {
     if (this.#saver) return this.#saver
     this.#saver = new Saver(this, this.#stored ? { name: 'live', stored: this.#stored } : VISITOR)
     this.#saver.startFrom(this.#read)
-    // Until `watch` is called, a save counts as having read only the fields that it changes, as in the session API.
+    // Unless its object is watched, a save counts as having read only the fields that it changes, as in the session API.
     this.#saver.uses.isWatched = this.#stored !== undefined
     return this.#saver
   }
@@ -129,10 +131,12 @@ export class TrackedRequest implements SaverContext {
     return this.saver.state.name === 'displaced'
   }
 
-  /** Makes the object that the app will use report the uses of its fields. Those of any earlier object are forgotten. */
-  watch(session: object): void {
+  /** Makes the copy that the app will use report its uses. If that fails, its request counts as reading every field. */
+  watch(copy: object): void {
     this.saver.startFrom(this.saver.base)
-    watchFields(session, this.saver.uses, 'cookie')
+    const watcher = watchCopy(copy, this.koaContext)
+    watcher?.reportTo(this.saver.uses)
+    if (watcher) this.owner.link(watcher.session, this)
   }
 
   device(): string | undefined {
@@ -261,11 +265,13 @@ export const hasUnsavedChanges = (session: object, tracked: TrackedRequest | und
 /** Compares the app's fields without a copy. Returns undefined if only their JSON form can tell. */
 const plainlyDiffers = (session: Data, saved: Data): boolean | undefined => {
   let count = Object.hasOwn(saved, 'cookie') ? 1 : 0
-  for (const key of Object.keys(session)) {
+  const watcher = SessionWatcher.of(session)
+  const fields = watcher?.fields ?? session
+  for (const key of Object.keys(fields)) {
     if (key === 'cookie') continue
-    const value = session[key]
+    const value = fields[key]
     count++
-    if (typeof value === 'object' && isUntouched(session, key, value)) continue
+    if (typeof value === 'object' && watcher?.isUntouched(key)) continue
     const savedValue = saved[key]
     if (value === undefined || !isUnchanged(savedValue, value))
       return (typeof value === 'string' && typeof savedValue !== 'object') || undefined

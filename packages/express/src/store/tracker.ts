@@ -6,7 +6,7 @@
  */
 
 import { ReturnedObject, type Session } from '@sojourn/core/internal'
-import { fillWatched, inspecting, withMissingFields } from '@sojourn/middleware'
+import { SessionWatcher } from '@sojourn/middleware'
 import type { StoreSettings } from '../options.js'
 import { PendingIds } from './id-changes.js'
 import { requestOf } from './requests.js'
@@ -58,20 +58,15 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
 /** Returns the temporary `toJSON` that links a copy of `result` to the tracked request at its first call. */
 const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
   function toJSON(this: { toJSON?: () => object }): object {
-    // The caller is about to serialize the object that is returned.
-    const shown = () => {
-      tracked.saver.uses.willShow(Object.keys(this))
-      return this
-    }
-    if (this === result) return shown()
+    if (this === result) return this
     Reflect.deleteProperty(this, 'toJSON')
     tracked.owner.link(this, tracked)
-    const classToJson = this.toJSON
     tracked.watch(this)
-    if (classToJson === undefined) return shown()
+    const classToJson = this.toJSON
+    if (classToJson === undefined) return this
     // koa-session saves this result instead of the session.
     const value = () => {
-      const json = inspecting(() => classToJson.call(this))
+      const json = classToJson.call(this)
       tracked.owner.link(json, tracked)
       return json
     }
@@ -79,15 +74,8 @@ const createLinkingToJson = (result: object, tracked: TrackedRequest) =>
     return value()
   }
 
-/** The same for a result that reports the uses of its fields. `toJSON` comes first, so that a copy still finds it. */
-const WATCHED_RESULT_PROTOTYPE: object = Object.create(
-  withMissingFields(Object.prototype),
-  Object.getOwnPropertyDescriptors(RESULT_PROTOTYPE),
-)
-
 /** Returns an empty object for the store to fill and return. */
-export const newResultObject = (isWatched: boolean): Record<string, unknown> =>
-  Object.create(isWatched ? WATCHED_RESULT_PROTOTYPE : RESULT_PROTOTYPE)
+export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
  * Keeps the tracked requests of one store, and finds the request to which a save belongs. It tries three links in
@@ -154,10 +142,11 @@ export class RequestTracker implements Tracker {
    * @param fields express-session's copy of a result of `get`
    */
   transfer(result: object, fields: object, sessionObject: object): void {
-    const tracked = this.#trackedOf(result)
-    if (!tracked) return void Object.assign(sessionObject, fields)
-    const own = tracked.forCopy(fields)
-    fillWatched(sessionObject, fields, own.saver.uses, 'cookie')
+    const watcher = SessionWatcher.of(sessionObject)!
+    Object.assign(watcher.fields, fields)
+    const own = this.#trackedOf(result)?.forCopy(fields)
+    if (!own) return
+    watcher.reportTo(own.saver.uses)
     this.linkResult(sessionObject, own)
   }
 
@@ -176,6 +165,7 @@ export class RequestTracker implements Tracker {
   #linkWithContext(data: object, tracked: TrackedRequest, koaContext?: object): void {
     this.link(data, tracked)
     if (koaContext === undefined) return
+    tracked.koaContext = koaContext
     const byId = this.#byKoaContext.get(koaContext) ?? new Map<string, TrackedRequest>()
     this.#byKoaContext.set(koaContext, byId.set(tracked.sid, tracked))
   }

@@ -21,11 +21,11 @@ import type { MiddlewareSettings } from '../options.js'
 import { appCopy } from '../snapshots/plain.js'
 import {
   type Fields,
+  inspecting,
   ordinaryField,
   type RequestUses,
-  setOrigin,
-  unreadField,
-  withMissingFields,
+  SessionWatcher,
+  UNREAD,
 } from '../snapshots/watched-fields.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
@@ -236,9 +236,12 @@ export class BaseSession {
     ownerOf(this).remember(duration)
     printShortWarning(unitWarning('remember', duration))
   }
-}
 
-Object.setPrototypeOf(BaseSession.prototype, withMissingFields(Object.prototype))
+  /** Shows the data in `console.log`, which would look behind the proxy. */
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return inspecting(() => ({ ...this }))
+  }
+}
 
 export type SessionClass = typeof BaseSession
 
@@ -369,19 +372,20 @@ export const createAppSession = (
   reused?: object,
   read?: { readonly onCopy: OnCopy; readonly uses: RequestUses },
 ): AppSession => {
-  const session = (reused ?? new Session(owner)) as Fields
-  if (reused) for (const key of Object.keys(reused)) delete session[key]
-  if (read) setOrigin({ session, stored: data as Data, onCopy: read.onCopy, uses: read.uses })
+  const watcher = reused ? SessionWatcher.of(reused)! : new SessionWatcher(new Session(owner))
+  const { fields, session } = watcher
+  if (reused) for (const key of Object.keys(fields)) delete fields[key]
+  watcher.source = read && { stored: data as Data, onCopy: read.onCopy }
   // A slot is a top-level field that may not be decoded yet. Objects stay that way until the app reads them.
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]
-    // The name of a member needs special handling. `key in session` would find it, too, but through the slow proxy.
-    if (Object.hasOwn(Session.prototype, key) || key in Object.prototype) {
-      setMemberField(Session, owner, session, key, read ? appCopy(data[key], read.onCopy) : slot)
-      read?.uses.read(key)
-    } else Object.defineProperty(session, key, read ? unreadField(key) : ordinaryField(slot))
+    if (key in Session.prototype) {
+      const value = read ? appCopy(data[key], read.onCopy) : slot
+      inspecting(() => setMemberField(Session, owner, session, key, value))
+    } else fields[key] = read && typeof slot === 'object' && slot !== null ? UNREAD : slot
   }
+  if (read) watcher.reportTo(read.uses)
   return session as unknown as AppSession
 }
 

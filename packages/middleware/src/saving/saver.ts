@@ -27,7 +27,7 @@ import {
 import { isFlashMessages } from '../request/flash.js'
 import { refreshFields } from '../snapshots/refresh.js'
 import { fieldOf, NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
-import { type Fields, inspecting, RequestUses, watchFields } from '../snapshots/watched-fields.js'
+import { type Fields, inspecting, RequestUses, SessionWatcher } from '../snapshots/watched-fields.js'
 import {
   getSession,
   type OpenSessions,
@@ -160,7 +160,7 @@ export class Saver {
    */
   refresh(sessionObject: Fields, stored: Data, dropped?: Snapshot): boolean {
     this.startFrom(inspecting(() => refreshFields(sessionObject, dropped ?? this.base, stored, this.#context.isJson)))
-    watchFields(sessionObject, this.uses, this.#context.rebuiltPointer?.slice(1))
+    SessionWatcher.of(sessionObject)?.reportTo(this.uses)
     if (this.base.data !== stored) this.uses.markStale()
     return this.base.data === stored
   }

@@ -19,7 +19,7 @@ import {
   slotsOf,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { type Fields, inspecting, isUnread } from './watched-fields.js'
+import { type Fields, fieldNamesOf, inspecting, unreadFieldsOf } from './watched-fields.js'
 
 /** Maps each object and array of a snapshot to its *source*: the corresponding one in the app's session object. */
 export class Sources {
@@ -80,7 +80,8 @@ export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot
   const sources = new Sources(previous?.sources)
   // A field that the app has not read stays undecoded, but only in a snapshot that shares. Any other reads all fields,
   // so that it has their sources.
-  const unreadSlotOf = (key: string) => (isUnread(session, key, base!.data) ? slotsOf(base!.data)[key] : undefined)
+  const isUnread = previous && unreadFieldsOf(session, previous.value)
+  const unreadSlotOf = (key: string) => (isUnread!(key) ? slotsOf(base!.data)[key] : undefined)
   const onCopy: OnCopy = (copy, original) => sources.add(original, copy)
   const slots = inspecting(() =>
     plainFields(session, onCopy, [], omittedKey, previous && { ...previous, unreadSlotOf }),
@@ -97,9 +98,9 @@ export const assignedBetween = (base: Snapshot, next: Snapshot): IsAssigned =>
 
 /** Returns true if a session object has exactly the fields and values of `base`, in the same order. */
 export const hasSameData = (sessionObject: object, base: Data): boolean => {
-  const keys = Object.keys(sessionObject)
-  const isSame = (key: string) =>
-    isUnread(sessionObject, key, base) || sameInOrder((sessionObject as Data)[key], base[key])
+  const keys = fieldNamesOf(sessionObject)
+  const isUnread = unreadFieldsOf(sessionObject, base)
+  const isSame = (key: string) => isUnread(key) || sameInOrder((sessionObject as Data)[key], base[key])
   return sameKeys(keys, Object.keys(base)) && inspecting(() => keys.every(isSame))
 }
 

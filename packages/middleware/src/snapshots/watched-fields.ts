@@ -1,12 +1,9 @@
 /**
- * Shows a session's fields through accessors until the app first uses them. That serves two purposes:
+ * Shows the app its session through a proxy. That serves two purposes:
+ * - The request's save can say which fields it has read and assigned (ADR 143). Accessors would miss the uses of a
+ *   missing field, such as `delete session.isOwner`.
  * - A stored object or array is copied only at its first read. Until then, the field is *unread*: it cannot
  *   have changed, so a save need not decode, copy or compare it.
- * - The request's save can say which fields it has read and assigned (ADR 143). A proxy in the prototype chain reports
- *   the same for missing fields. The session itself is no proxy, because `structuredClone` would refuse it.
- *
- * All sessions share one getter for each key. V8 keeps getters in its old generation, so one that referred to its
- * request would keep that in memory until a full collection (ADR 80).
  */
 import { types } from 'node:util'
 import type { Random, Session } from '@sojourn/core'
@@ -16,32 +13,11 @@ import {
   isUsedFieldName,
   MAX_USED_FIELDS,
   type OnCopy,
-  SojournError,
   slotsOf,
 } from '@sojourn/core/internal'
 import { appCopy } from './plain.js'
 
 export type Fields = Record<string, unknown>
-
-/** Where the getters of one session object find their values. */
-interface Origin {
-  readonly session: object
-  readonly stored: Data
-  readonly onCopy?: OnCopy
-  readonly uses: RequestUses
-  /** The session's own values of fields that still have their getters. They take the place of the stored ones. */
-  copies?: Map<string, unknown>
-}
-
-/**
- * The property that links a session object to its origin. It is neither private nor a symbol, so that proxies and
- * clones have it, too. Its value is a function, because no deep copy enters one.
- */
-const ORIGIN = '\0sojourn'
-
-const originOf = (object: object): Origin | undefined => (object as { [ORIGIN]?: () => Origin })[ORIGIN]?.()
-
-const getterOf = (object: object, key: string) => Object.getOwnPropertyDescriptor(object, key)?.get
 
 /** Returns the descriptor that an assignment would give a new property. */
 export const ordinaryField = (value: unknown): PropertyDescriptor => ({
@@ -50,12 +26,6 @@ export const ordinaryField = (value: unknown): PropertyDescriptor => ({
   enumerable: true,
   writable: true,
 })
-
-/** Lets a session object have unread fields of this data. */
-export const setOrigin = (origin: Origin): void => {
-  origin.uses.isWatched = true
-  Object.defineProperty(origin.session, ORIGIN, { value: () => origin, configurable: true })
-}
 
 /** True while Sojourn itself reads a session object. */
 let isInspecting = false
@@ -71,170 +41,131 @@ export const inspecting = <T>(inspect: () => T): T => {
   }
 }
 
-/** The descriptors that all sessions share, by key. The map is emptied when it is full. */
-const fields = new Map<string, PropertyDescriptor>()
-const MAX_FIELDS = 1_024
-/** The getters of all those descriptors, to recognize an unread field. */
-const getters = new WeakSet<object>()
+/** Stands in for the value of an unread field. The app never sees it. */
+export const UNREAD = Symbol('unread')
 
-/** Returns a field that reports its uses, until the app has its object. Its object needs {@link setOrigin}. */
-export const unreadField = (key: string): PropertyDescriptor => {
-  const shared = fields.get(key)
-  if (shared) return shared
-  if (fields.size === MAX_FIELDS) fields.clear()
-  function get(this: object) {
-    return read(this, key, get)
+/** The key under which a proxy gives its {@link SessionWatcher}. */
+const WATCHER = Symbol('sojourn.watcher')
+
+const isEnumerable = (object: object, key: string | symbol) => Object.prototype.propertyIsEnumerable.call(object, key)
+
+/** The handler of one session's proxy. */
+export class SessionWatcher implements ProxyHandler<Fields> {
+  /** The object behind the proxy. Its enumerable properties are the session's fields, and all others are members. */
+  readonly fields: Fields
+  readonly session: Fields
+  /** Where the unread fields find their values. */
+  source: { readonly stored: Data; readonly onCopy: OnCopy } | undefined
+  #uses: RequestUses | undefined
+
+  constructor(fields: object) {
+    this.fields = fields as Fields
+    this.session = new Proxy(this.fields, this)
   }
-  function set(this: object, value: unknown) {
-    const origin = noteAssignment(this, key)
-    // V8 makes an object a slow dictionary if one of its accessors becomes a value, so a primitive stays behind it.
-    if (origin?.session === this && (typeof value !== 'object' || value === null) && Object.isExtensible(this))
-      origin.copies = (origin.copies ?? new Map()).set(key, value)
-    else Object.defineProperty(this, key, ordinaryField(value))
+
+  /** Returns undefined for any other object, also for a copy or a further proxy of a session. */
+  static of(session: object): SessionWatcher | undefined {
+    return (session as { readonly [WATCHER]?: SessionWatcher })[WATCHER]
   }
-  getters.add(get)
-  return fields.set(key, { configurable: true, enumerable: true, get, set }).get(key)!
-}
 
-/** A clone with the session's accessors has its own values, so only an assignment to the session counts. */
-const noteAssignment = (receiver: object, key: string): Origin | undefined => {
-  const origin = isInspecting ? undefined : originOf(receiver)
-  if (origin && (receiver === origin.session || types.isProxy(receiver))) origin.uses.assign(key)
-  return origin
-}
+  reportTo(uses: RequestUses): void {
+    uses.isWatched = true
+    this.#uses = uses
+  }
 
-/**
- * Returns an unread field's value. An object or array is copied, and becomes an ordinary property if the app reads it.
- * @param receiver the session, a proxy of it, an object that inherits from it, or a clone with the same getter
- */
-const read = (receiver: object, key: string, getter: unknown): unknown => {
-  const origin = originOf(receiver)
-  if (origin === undefined)
-    throw new SojournError('INVALID_DATA', `a copy of the session has no ${key}. Copy it as { ...session }`)
-  const { session, stored, onCopy, uses, copies } = origin
-  const isUsed = !isInspecting && uses.read(key)
-  const isCopied = copies?.has(key) === true
-  const value = isCopied ? copies.get(key) : stored[key]
-  if (typeof value !== 'object' || value === null || (isCopied && receiver === session)) return value
-  // A clone from before a reload has an earlier origin.
-  if (receiver === session || (originOf(session) === origin && getterOf(session, key) === getter)) {
-    const copy = isCopied ? value : appCopy(value, onCopy)
-    // The getter stays until the app reads the field, and for good if the session is frozen.
-    const keepsGetter = !isUsed && (receiver === session || types.isProxy(receiver))
-    if (keepsGetter || !Reflect.defineProperty(session, key, ordinaryField(copy))) {
-      origin.copies = (copies ?? new Map()).set(key, copy)
-      return copy
+  /** Returns true if the app has neither used the field nor serialized the session. */
+  isUntouched(key: string): boolean {
+    return this.#uses?.mayHaveSeen(key) === false
+  }
+
+  get(fields: Fields, key: string | symbol, receiver: unknown): unknown {
+    if (key === WATCHER) return receiver === this.session ? this : undefined
+    const value = Reflect.get(fields, key, receiver)
+    if (typeof key === 'symbol') return value
+    // Every serializer asks for `toJSON` first.
+    if (key === 'toJSON') this.#appUses?.willShow(Object.keys(fields))
+    else if (value === undefined || isEnumerable(fields, key)) this.#appUses?.read(key)
+    return value === UNREAD ? this.#copy(key) : value
+  }
+
+  set(fields: Fields, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    // An object that inherits from the session gets a field of its own.
+    const isForSession = receiver === this.session || types.isProxy(receiver)
+    if (isForSession && this.#isField(key)) this.#appUses?.assign(key)
+    // An accessor needs its receiver. For a value, that would only lead through two more traps.
+    const isValue = receiver === this.session && Object.getOwnPropertyDescriptor(fields, key)?.writable
+    return Reflect.set(fields, key, value, isValue ? fields : receiver)
+  }
+
+  defineProperty(fields: Fields, key: string | symbol, descriptor: PropertyDescriptor): boolean {
+    const isField = descriptor.enumerable ?? isEnumerable(fields, key)
+    if (!('value' in descriptor || 'get' in descriptor)) this.#copyIfUnread(key)
+    else if (isField && typeof key === 'string') this.#appUses?.assign(key)
+    return Reflect.defineProperty(fields, key, descriptor)
+  }
+
+  deleteProperty(fields: Fields, key: string | symbol): boolean {
+    if (this.#isField(key)) this.#appUses?.assign(key)
+    return Reflect.deleteProperty(fields, key)
+  }
+
+  has(fields: Fields, key: string | symbol): boolean {
+    if (this.#isField(key)) this.#appUses?.test(key)
+    return key in fields
+  }
+
+  getOwnPropertyDescriptor(fields: Fields, key: string | symbol): PropertyDescriptor | undefined {
+    if (!isInspecting && this.#isField(key)) {
+      this.#uses?.test(key)
+      this.#copyIfUnread(key)
     }
-    // A proxy shows the ordinary property by now. A clone still has the getter, and must not share the session's value.
-    if (receiver === session || getterOf(receiver, key) !== getter) return copy
+    return Reflect.getOwnPropertyDescriptor(fields, key)
   }
-  const own = appCopy(value, isCopied ? undefined : onCopy)
-  Reflect.defineProperty(receiver, key, ordinaryField(own))
-  return own
+
+  ownKeys(fields: Fields): (string | symbol)[] {
+    this.#appUses?.list()
+    return Reflect.ownKeys(fields)
+  }
+
+  get #appUses(): RequestUses | undefined {
+    return isInspecting ? undefined : this.#uses
+  }
+
+  /** True for a field, also for a missing one. */
+  #isField(key: string | symbol): key is string {
+    return typeof key === 'string' && (isEnumerable(this.fields, key) || !(key in this.fields))
+  }
+
+  #copyIfUnread(key: string | symbol): void {
+    if (Object.getOwnPropertyDescriptor(this.fields, key)?.value === UNREAD) this.#copy(key as string)
+  }
+
+  #copy(key: string): unknown {
+    const { stored, onCopy } = this.source!
+    this.fields[key] = appCopy(stored[key], onCopy)
+    return this.fields[key]
+  }
 }
 
+/** Returns the names of a session object's fields. That is no use of them, and decodes none. */
+export const fieldNamesOf = (session: object): string[] => Object.keys(SessionWatcher.of(session)?.fields ?? session)
+
 /**
- * Returns true if a field has the value that it has in `base`, and nobody has read it.
+ * Returns a test that is true if a field has the value that it has in `base`, and nobody has read it.
  * @param object a session object, or the data of a snapshot, which leaves unread fields undecoded
  */
-export const isUnread = (object: object, key: string, base: Data): boolean => {
+export const unreadFieldsOf = (object: object, base: Data): ((key: string) => boolean) => {
+  const watcher = SessionWatcher.of(object)
   // A slot is a top-level field's value, or the means to decode it. Comparing slots decodes nothing.
-  const slot = slotsOf(base)[key]
-  if (typeof slot !== 'object' || slot === null) return false
-  const origin = originOf(object)
-  // Without an origin, the object is a snapshot's data. That has separate slots only if a field is undecoded.
-  if (origin === undefined) return slotsOf(object) !== object && slot === slotsOf(object)[key]
-  return slot === slotsOf(origin.stored)[key] && !origin.copies?.has(key) && getters.has(getterOf(object, key)!)
-}
-
-/** Returns true if a field still has the object that the session was filled with, and the app has never had that. */
-export const isUntouched = (session: object, key: string, value: unknown): boolean => {
-  const origin = originOf(session)
-  return origin !== undefined && !origin.uses.mayHaveSeen(key) && origin.copies?.get(key) === value
-}
-
-/** True for an object that inherits from a result of {@link withMissingFields}. */
-const HAS_TRAPS = Symbol('sojourn.hasTraps')
-
-const INSPECT = Symbol.for('nodejs.util.inspect.custom')
-
-/** Shows the data in `console.log`, instead of getters. */
-function showData(this: object): object {
-  return inspecting(() => ({ ...this }))
-}
-
-const MISSING_FIELD_TRAPS: ProxyHandler<object> = {
-  get(prototype, key, receiver) {
-    if (key === ORIGIN) return undefined
-    if (key === HAS_TRAPS) return true
-    if (key === INSPECT) return Reflect.get(prototype, key, receiver) ?? showData
-    if (typeof key === 'string' && !isInspecting && !(key in prototype)) {
-      const uses = originOf(receiver)?.uses
-      // Every serializer asks for `toJSON` first.
-      if (key === 'toJSON') uses?.willShow(Object.keys(receiver))
-      else uses?.read(key)
-    }
-    return Reflect.get(prototype, key, receiver)
-  },
-  set(prototype, key, value, receiver) {
-    if (typeof key === 'string') noteAssignment(receiver, key)
-    return Reflect.set(prototype, key, value, receiver)
-  },
-}
-
-/** Maps a prototype to the result of {@link withMissingFields}. */
-const watchingPrototypes = new WeakMap<object, object>()
-
-/**
- * Returns a prototype that inherits from this one, and reports the uses of fields that a session does not have. V8's
- * `for…in` does not look beyond it.
- */
-export const withMissingFields = (prototype: object): object => {
-  const known = watchingPrototypes.get(prototype)
-  if (known) return known
-  const watching = new Proxy(Object.create(prototype), MISSING_FIELD_TRAPS)
-  watchingPrototypes.set(prototype, watching)
-  return watching
+  const baseSlots = slotsOf(base)
+  const slots = slotsOf(watcher?.source?.stored ?? (watcher ? NO_FIELDS : object))
+  // A snapshot's data has separate slots only if a field is undecoded.
+  const isUndecoded = (key: string) => (watcher ? watcher.fields[key] === UNREAD : slots !== object)
+  return (key) =>
+    typeof slots[key] === 'object' && slots[key] !== null && slots[key] === baseSlots[key] && isUndecoded(key)
 }
 
 const NO_FIELDS: Data = {}
-
-/**
- * Makes an object that already has its fields report their uses from now on. The uses of a frozen one stay unknown.
- * @param ownKey a field of the middleware, which stays an ordinary property
- */
-export const watchFields = (session: object, uses: RequestUses, ownKey?: string): void => {
-  if (!Object.isExtensible(session)) return
-  const copies = new Map<string, unknown>()
-  inspecting(() => {
-    for (const key of Object.keys(session)) {
-      const { get, value } = Object.getOwnPropertyDescriptor(session, key)!
-      // Another accessor must stay, so its field counts as read.
-      if (key === ownKey || (get && !getters.has(get))) uses.read(key)
-      else copies.set(key, get ? (session as Fields)[key] : value)
-    }
-  })
-  if (!Reflect.get(session, HAS_TRAPS))
-    Object.setPrototypeOf(session, withMissingFields(Object.getPrototypeOf(session) ?? Object.prototype))
-  setOrigin({ session, stored: NO_FIELDS, uses, copies })
-  for (const key of copies.keys()) Object.defineProperty(session, key, unreadField(key))
-}
-
-/**
- * Fills an empty object with the fields of another, so that it reports their uses. That is cheaper than
- * {@link watchFields}, because V8 makes an object a dictionary if one of its values becomes an accessor.
- * @param session its prototype must come from {@link withMissingFields}
- */
-export const fillWatched = (session: object, fields: object, uses: RequestUses, ownKey: string): void => {
-  const copies = new Map<string, unknown>()
-  setOrigin({ session, stored: NO_FIELDS, uses, copies })
-  uses.read(ownKey)
-  for (const key of Object.keys(fields)) {
-    const value = (fields as Fields)[key]
-    copies.set(key, value)
-    Object.defineProperty(session, key, key === ownKey ? ordinaryField(value) : unreadField(key))
-  }
-}
 
 const NONE: readonly string[] = []
 
@@ -248,18 +179,18 @@ const MAX_STALE_SAVES = 8
 export const keepsSessionOpen = (request: object): boolean =>
   (request as { readonly upgrade?: boolean }).upgrade === true || '_query' in request
 
+/** The flags that decide whether an overlap may drop a save. */
+export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
+
 /**
  * Collects the top-level fields that a request reads and assigns, and describes them for each of its saves (ADR 143).
- * The accessors above report the uses.
+ * To delete a field is to assign it.
  *
  * The saves of one request count as one: a later save still depends on all that the request has read, and it is ordered
  * from the position at which the request last had the same data as the store.
  */
-/** The flags that decide whether an overlap may drop a save. */
-export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
-
 export class RequestUses {
-  /** False while the app has a session object that reports nothing. It may then have read any field. */
+  /** False if the app's session object reports nothing, or the app has listed its fields. It may then have read any. */
   isWatched = false
   readonly #random: Random
   #request: number | undefined
@@ -276,8 +207,10 @@ export class RequestUses {
   #ownWrites = NONE
   /** The fields that a serialization is about to visit. Those that it has visited come first. */
   #toShow: string[] = []
-  #wasSerialized = false
   #shownCount = 0
+  /** True from the announcement of a serialization until it lists the fields. */
+  #willList = false
+  #wasSerialized = false
 
   constructor(random: Random, read?: Pick<Session, 'written'>) {
     this.#random = random
@@ -294,20 +227,29 @@ export class RequestUses {
 
   /** False if the app has neither used the field nor serialized the session. */
   mayHaveSeen(key: string): boolean {
-    return this.#wasSerialized || this.#isUsed(key)
+    return this.#wasSerialized || !this.isWatched || this.#isUsed(key)
   }
 
-  /** Notes a read. Returns false if it belongs to a serialization, which is no use of the field. */
-  read(key: string): boolean {
-    if (this.#isUsed(key)) return true
+  /** Notes a read, unless it belongs to a serialization. */
+  read(key: string): void {
+    if (this.#isUsed(key)) return
     const at = this.#toShow.indexOf(key, this.#shownCount)
-    if (at >= 0) {
+    if (at < 0) this.#addRead(key)
+    else {
       this.#toShow[at] = this.#toShow[this.#shownCount]!
       this.#toShow[this.#shownCount++] = key
-      return false
     }
-    this.#addRead(key)
-    return true
+  }
+
+  /** Notes a test whether the field exists. A serialization makes one before it visits the field. */
+  test(key: string): void {
+    if (!this.#toShow.includes(key, this.#shownCount)) this.read(key)
+  }
+
+  /** Notes that the fields are listed, as in `{ ...session }`. That also shows which ones are missing. */
+  list(): void {
+    if (!this.#willList) this.isWatched = false
+    this.#willList = false
   }
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
@@ -322,6 +264,7 @@ export class RequestUses {
   willShow(keys: readonly string[]): void {
     this.#endShowing()
     this.#wasSerialized = true
+    this.#willList = true
     this.#toShow = keys.filter((key) => !this.#isUsed(key))
   }
 
@@ -359,7 +302,7 @@ export class RequestUses {
    */
   afterWrite(position: string | undefined, edited: readonly string[], isInSync: boolean): void {
     const written = [...edited, ...this.#sentAssigns]
-    // These are ordinary properties by now, which report no reads.
+    // The app may still hold these values, and use them without another read.
     for (const key of written) this.#addRead(key)
     for (const key of this.#sentAssigns) this.#assigns?.delete(key)
     this.#sentAssigns = NONE
