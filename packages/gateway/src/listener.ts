@@ -45,6 +45,7 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
   const { listen, createServer, allowedOrigins = [], grants, listenForSockets = listenForWebSockets } = options
   const host = createHost(options)
   const { clock, limits, connections } = host
+  const invalidation = invalidateCaches(host)
   const sockets = await listenForSockets(
     {
       host: listen.host ?? '127.0.0.1',
@@ -62,14 +63,42 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
       clock,
       createServer,
     },
-    (socket) => connections.add(new ClientConnection(host, socket)),
+    (socket) => {
+      invalidation.start()
+      return connections.add(new ClientConnection(host, socket))
+    },
   )
-  return runListener(host, sockets)
+  return runListener(host, sockets, invalidation.stop)
 }
 
-/** Invalidates cache entries on each commit, and periodically closes silent connections, until it is closed. */
-const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenForSockets>>): ClientListener => {
-  const { replica, clock, limits, connections, budgets, replyCache, requestReplies, watches, generations } = host
+/** Invalidates cache entries on each commit. It starts with the first client, so a lone process does not pay for it. */
+const invalidateCaches = ({ replica, watches, generations }: ConnectionHost) => {
+  const invalidate = (keys: readonly SessionKey[]) => {
+    generations?.changed(keys)
+    watches.changed(keys)
+  }
+  let hasStarted = false
+  return {
+    start() {
+      if (hasStarted) return
+      hasStarted = true
+      replica.on('committed', invalidate)
+      replica.on('refused', invalidate)
+    },
+    stop() {
+      replica.off('committed', invalidate)
+      replica.off('refused', invalidate)
+    },
+  }
+}
+
+/** Periodically closes silent connections, until it is closed. */
+const runListener = (
+  host: ConnectionHost,
+  sockets: Awaited<ReturnType<ListenForSockets>>,
+  stopInvalidation: () => void,
+): ClientListener => {
+  const { clock, limits, connections, budgets, replyCache, requestReplies, watches } = host
   const sweepTask = new Task(clock)
   sweepTask.every(limits.maxSilenceMs / 4, () => {
     const now = clock.monotonic()
@@ -77,20 +106,13 @@ const runListener = (host: ConnectionHost, sockets: Awaited<ReturnType<ListenFor
     requestReplies.sweep(now)
     connections.closeSilent(now)
   })
-  const invalidateCaches = (keys: readonly SessionKey[]) => {
-    generations?.changed(keys)
-    watches.changed(keys)
-  }
-  replica.on('committed', invalidateCaches)
-  replica.on('refused', invalidateCaches)
 
   let closing: Promise<void> | undefined
   const close = async (drainMs: number): Promise<void> => {
     connections.isDraining = true
     sockets.stop()
     await connections.drain(drainMs)
-    replica.off('committed', invalidateCaches)
-    replica.off('refused', invalidateCaches)
+    stopInvalidation()
     sweepTask.close()
     await sockets.close()
   }

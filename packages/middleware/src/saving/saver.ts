@@ -367,7 +367,8 @@ export class Saver {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#replaceOptions(sessions))
       // connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message.
-      if (isFlashMessages(fieldOf(next.data, 'flash'))) options.merge = [...(options.merge ?? []), '/flash']
+      const flash = fieldOf(next.data, 'flash')
+      if (flash && isFlashMessages(flash)) options.merge = [...(options.merge ?? []), '/flash']
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
       const rank = { prevails, mayLogOut: this.#context.settings.subject === undefined }
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)

@@ -148,10 +148,11 @@ const mergeChanges = (
   if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
     const { change, hash } = first
     const { context } = changes[0]!
-    const withList = hasView ? undefined : splicePeerList(current.bytes, change, hash, context)
-    const spliced = withList
-      ? { document: withList, sets: undefined }
-      : spliceChange(current.bytes, change, hash, context)
+    const spliceList = () => {
+      const document = hasView ? undefined : splicePeerList(current.bytes, change, hash, context)
+      return document && { document, sets: undefined }
+    }
+    const spliced = spliceChange(current.bytes, change, hash, context) ?? spliceList()
     if (spliced) {
       if (checksCostlyInvariants()) checkSplicedChange(current.bytes, first, context, spliced.document)
       return { record: new CompactRecord(spliced.document, current), sets: spliced.sets, change, event: UPDATED }
