@@ -23,7 +23,7 @@ const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|connecting\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins|subject-calls|aes-gcm|unknown-ids|storage-check|end-log|size-limit|status|unsent-logouts|split-gate|scrub|erasure|reclaimer|sweeper|refused-logouts|move-marker|method-signatures|shard-probe|conflicts|range-proofs)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|connecting\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox(\/settings|\/option-table)?|end-all|held-states|excess-sessions|snapshot|session-locks|inspection|secrets|certificate-watch|foreign-logins|subject-calls|aes-gcm|unknown-ids|storage-check|end-log|size-limit|status|unsent-logouts|split-gate|scrub|erasure|reclaimer|sweeper|move-marker|method-signatures|shard-probe|conflicts|range-proofs)\.js$|events\/src\/index\.ts$/
 /** Modules that only re-exported, unused code imports. The bundler drops that code. */
 const UNUSED = /^(node:|ws$|level$)/
 

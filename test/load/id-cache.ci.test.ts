@@ -2,7 +2,7 @@
 import { newSessionId, systemClock, systemRandom } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { heldBytes } from '#support/heap.js'
-import { hashId, IdCache } from '../../packages/replica/src/calls/id-cache.js'
+import { hashId, IdCache } from '../../packages/replica/src/calls/commits.js'
 
 describe('IdCache', () => {
   it('the id cache does not retain the header string that an id was sliced from', async () => {

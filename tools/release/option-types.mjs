@@ -91,7 +91,7 @@ const PACKAGES = [
     path: 'packages/core/src/api',
     about: 'The limits of a replica, and the options of the calls of the session API',
     imports: [
-      "import type { Duration } from '../base/options/duration.js'",
+      "import type { Duration } from '../base/options/options.js'",
       "import type { EndReason } from '../crdt/record/lifetime.js'",
       "import type { Level } from './consistency.js'",
     ],

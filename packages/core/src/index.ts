@@ -23,7 +23,6 @@ export type {
   AnyData,
   Authenticated,
   EndReceipt,
-  Lifetimes,
   MergePatch,
   Session,
   SessionApi,
@@ -32,8 +31,8 @@ export type {
   Update,
 } from './api/session.js'
 export { ERROR_CODES, type ErrorCode, type ErrorDetails, isSojournError, SojournError } from './base/errors/errors.js'
-export type { Duration } from './base/options/duration.js'
 export type { Size } from './base/options/memory.js'
+export type { Duration } from './base/options/options.js'
 export type {
   Clock,
   Connection,
@@ -62,5 +61,5 @@ export type {
 } from './base/ports/shared-storage.js'
 export { systemClock, systemRandom } from './base/ports/system.js'
 export type { Data, Value } from './crdt/document/value.js'
-export type { EndReason } from './crdt/record/lifetime.js'
+export type { EndReason, Lifetimes } from './crdt/record/lifetime.js'
 export { type SessionKey, sessionKey } from './crdt/record/session-id.js'

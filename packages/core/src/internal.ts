@@ -16,7 +16,6 @@ export * from './api/cookie-counts.js'
 export * from './api/event-sink.js'
 export * from './api/ignored-arguments.js'
 export * from './api/lazy-session.js'
-export * from './api/lifetimes.js'
 export * from './api/limits.js'
 export * from './api/open-regions.js'
 export type * from './api/options.generated.js'
@@ -28,7 +27,6 @@ export * from './api/sink-options.js'
 export * from './api/subject-use.js'
 export * from './api/tracing.js'
 export * from './api/write-id.js'
-export * from './api/write-position.js'
 export * from './base/build.js'
 export * from './base/cache.js'
 export { asBuffer, BLOCK_BYTES, ByteReader, ByteWriter, nibble, toHex } from './base/encoding/bytes.js'
@@ -37,12 +35,10 @@ export * from './base/errors/invariant.js'
 export * from './base/errors/unsafe-settings.js'
 export * from './base/errors/warning.js'
 export * from './base/errors/wording.js'
-export * from './base/options/duration.js'
 export * from './base/options/memory.js'
 export * from './base/options/option-rules.js'
 export * from './base/options/option-table.js'
 export * from './base/options/options.js'
-export * from './base/ports/async-context.js'
 export * from './base/ports/available-memory.js'
 export * from './base/ports/blame-clock.js'
 export * from './base/ports/open-files.js'
@@ -50,7 +46,6 @@ export * from './base/ports/platform.js'
 export * from './base/ports/ports.js'
 export type * from './base/ports/shared-storage.js'
 export * from './base/ports/system.js'
-export * from './base/promises.js'
 export * from './base/returned-object.js'
 export * from './base/task.js'
 export { createIndexFinder, idsOf } from './crdt/document/arrays/list.js'
@@ -80,24 +75,22 @@ export { createDocument } from './crdt/document/encoded/creation.js'
 export { readView, viewAfterConversion } from './crdt/document/encoded/view-reader.js'
 export { type ActorProgress, EMPTY_FOLD, type FoldedDocument, MAX_MAP_DEPTH } from './crdt/document/fold.js'
 export {
+  assignedBy,
   copyIdentity,
   elementIdOf,
   elementIdsOf,
-  identifyElements,
-  isSameObject,
-  TOKEN_BYTES,
-  tokenFor,
-} from './crdt/document/identity.js'
-export { incrementEdits } from './crdt/document/increment.js'
-export {
-  assignedBy,
   type IsAssigned,
+  identifyElements,
   isContainer,
+  isSameObject,
   itemIdOf,
   type Lineage,
   matchElements,
   NEW,
-} from './crdt/document/lineage.js'
+  TOKEN_BYTES,
+  tokenFor,
+} from './crdt/document/identity.js'
+export { incrementEdits } from './crdt/document/increment.js'
 export { isMap, type LiveOp, MapNode, type Register, type Registers } from './crdt/document/live.js'
 export { type ChangeDelta, mutate } from './crdt/document/mutate.js'
 export { type KeyOrder, sameKeys } from './crdt/document/order/key-order.js'
@@ -122,6 +115,7 @@ export { tokenOfElement, tokensOf, UNKNOWN_ELEMENT } from './crdt/document/token
 export { asScalar, type OnCopy, sameInOrder, scalarFault } from './crdt/document/value.js'
 export { deriveView, materialize, savesDecoding, setInView, View } from './crdt/document/view.js'
 export { latestTimeAt, visibleOnPath } from './crdt/document/visible.js'
+export * from './crdt/record/clocks.js'
 export * from './crdt/record/codec.js'
 export * from './crdt/record/cutoff.js'
 export * from './crdt/record/decide.js'
@@ -137,15 +131,12 @@ export * from './crdt/record/login-limits.js'
 export * from './crdt/record/merge.js'
 export * from './crdt/record/merge-log.js'
 export { hashMergeLog, mergeLogOf, withMergedEntries } from './crdt/record/merge-log-part.js'
-export * from './crdt/record/order-part.js'
 export * from './crdt/record/prolong.js'
-export { lifetimeEndOf } from './crdt/record/prolongation-part.js'
 export * from './crdt/record/provider-session.js'
 export * from './crdt/record/record.js'
+export { lifetimeEndOf } from './crdt/record/record.js'
 export * from './crdt/record/reopen.js'
 export * from './crdt/record/session-id.js'
-export * from './crdt/record/timestamp.js'
-export * from './crdt/record/vector.js'
 export * from './crdt/record/version-hash.js'
 export * from './edge.js'
 export * from './index.js'

@@ -100,7 +100,7 @@ const isDeclaration = ({ code, path }: { code: string; path: string }): boolean 
 /** A listener that has no settings: only tests open it. */
 const UNSET = ["packages/gateway/src/listener.ts: .host ?? '1"]
 /** The parser of durations, and the durations that NIST names. */
-const DURATIONS = ['packages/core/src/base/options/duration.ts', 'packages/core/src/api/profiles.ts']
+const DURATIONS = ['packages/core/src/base/options/options.ts', 'packages/core/src/api/profiles.ts']
 /** Names of classes and methods. (A cookie's `name` is an option.) */
 const OTHER_NAMES = [
   "packages/core/src/crdt/document/value.ts: .name ?? 'a",

@@ -1,5 +1,5 @@
 /** Carries in the options of `replace` which objects the caller has assigned, and where its elements came from. */
-import { assignedAt, type IsAssigned, type Lineage } from '../crdt/document/lineage.js'
+import { assignedAt, type IsAssigned, type Lineage } from '../crdt/document/identity.js'
 import type { Pointer } from '../crdt/document/pointer.js'
 import { addContext, contextOf } from './call-context.js'
 

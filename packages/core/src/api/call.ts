@@ -3,8 +3,8 @@
  * wrappers handle all calls with one function instead of implementing every method.
  */
 
-import { type MaybePromise, rejection } from '../base/promises.js'
-import type { IsAssigned } from '../crdt/document/lineage.js'
+import { type MaybePromise, rejection } from '../base/task.js'
+import type { IsAssigned } from '../crdt/document/identity.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'

@@ -7,7 +7,7 @@
 
 import { SojournError } from '../base/errors/errors.js'
 import { maskedValue } from '../base/errors/wording.js'
-import { rejection } from '../base/promises.js'
+import { rejection } from '../base/task.js'
 import { isPlainObject } from '../crdt/document/value.js'
 
 /** A parameter that the method itself does not validate. Other parameters need only their name. */

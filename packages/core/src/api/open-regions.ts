@@ -10,10 +10,10 @@ import { SojournError } from '../base/errors/errors.js'
 import { isProduction } from '../base/errors/unsafe-settings.js'
 import { warnOnce } from '../base/errors/warning.js'
 import { refuseOption } from '../base/options/options.js'
-import { asyncHooks, detached, isLongLived } from '../base/ports/async-context.js'
 import { keptAcrossReloads } from '../base/ports/hot-reload.js'
 import { isBytes, node } from '../base/ports/platform.js'
-import { allSettled } from '../base/promises.js'
+import { asyncHooks, detached, isLongLived } from '../base/ports/system.js'
+import { allSettled } from '../base/task.js'
 import { isPlainObject } from '../crdt/document/value.js'
 
 interface Closable {

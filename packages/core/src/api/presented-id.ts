@@ -2,7 +2,7 @@
 
 import { isSojournError, SojournError } from '../base/errors/errors.js'
 import { addContext } from './call-context.js'
-import { UNKNOWN_WRITE } from './write-position.js'
+import { UNKNOWN_WRITE } from './consistency.js'
 
 /** The call with which the middleware decides if a visitor's session may replace a cookie. */
 export interface DeadIdCall {

@@ -1,5 +1,5 @@
 /** Session timeouts according to NIST SP 800-63B-4, by authenticator assurance level. */
-import type { Duration } from '../base/options/duration.js'
+import type { Duration } from '../base/options/options.js'
 
 /** The timeouts of a profile, for `session` of `openRegion`, `create` and `elevate`. */
 export interface Profile {

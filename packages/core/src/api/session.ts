@@ -2,7 +2,9 @@
  * The session API that applications call, and the types of its results. Embedded regions and network clients both
  * implement it, so adapters work with either.
  */
+
 import type { Data } from '../crdt/document/value.js'
+import type { Lifetimes } from '../crdt/record/lifetime.js'
 import type { SessionKey } from '../crdt/record/session-id.js'
 import type {
   CreateOptions,
@@ -92,20 +94,6 @@ export interface StoredSession {
   readonly data: Data
   readonly createdAt: number
   readonly expiresAt: number
-}
-
-/** The defaults for new sessions. */
-export interface Lifetimes {
-  /** `session.atomic`: JSON pointers of objects that are written as a whole. Default: none. */
-  readonly atomic?: readonly string[]
-  /** `session.idleTimeout`, in milliseconds. */
-  readonly idleTimeoutMs: number
-  /** `session.maxLifetime`, in milliseconds, which only a login extends. */
-  readonly maxLifetimeMs: number
-  /** Set unless the app has set `session.idleTimeout`. */
-  readonly hasDefaultIdleTimeout?: true
-  /** Set unless the app has set `session.maxLifetime`. A session that asks for more can then last 400 days. */
-  readonly hasDefaultLifetime?: true
 }
 
 /** A function that changes a draft, or returns the new data. */

@@ -7,7 +7,7 @@
 
 import { isSojournError } from '../base/errors/errors.js'
 import { node } from '../base/ports/platform.js'
-import { isThenable } from '../base/promises.js'
+import { isThenable } from '../base/task.js'
 import { Call } from './call.js'
 import { type DefaultLevels, LOCK_WAIT_LABELS, levelLabel } from './call-labels.js'
 import { CALL_NAMES, CALLS, type CallName } from './calls.js'

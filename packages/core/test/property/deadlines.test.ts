@@ -23,8 +23,8 @@ import fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
+import { MAX_TIMESTAMP_COUNT } from '../../src/crdt/record/clocks.js'
 import { changeTime } from '../../src/crdt/record/lifetime.js'
-import { MAX_TIMESTAMP_COUNT } from '../../src/crdt/record/timestamp.js'
 
 const author = '0a'.repeat(16)
 const DAY = 86_400_000

@@ -30,9 +30,9 @@ import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
+import { nextTimestamp } from '../../src/crdt/record/clocks.js'
 import { joinCutoffs, withCutoff } from '../../src/crdt/record/cutoff.js'
 import { encodeDetails, joinCredentials, newCredentials, supersede } from '../../src/crdt/record/identity.js'
-import { nextTimestamp } from '../../src/crdt/record/timestamp.js'
 
 const ACTORS = ['0a', '0b', '0c'].map((byte) => byte.repeat(16))
 const KEY = '5e'.repeat(16)

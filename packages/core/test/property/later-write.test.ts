@@ -26,8 +26,7 @@ import { test } from 'vitest'
 import { actorIds, dataOf, MAX_DEPTH, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
 import { joinFolds } from '../../src/crdt/document/fold.js'
-import { decodeCompactRecord } from '../../src/crdt/record/codec.js'
-import { orderOf } from '../../src/crdt/record/order-part.js'
+import { decodeCompactRecord, orderOf } from '../../src/crdt/record/codec.js'
 
 const KEY = '5e'.repeat(16)
 const OPTIONS = { maxDepth: MAX_DEPTH }

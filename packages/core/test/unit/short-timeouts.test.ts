@@ -2,7 +2,7 @@
 import type { Duration } from '@sojourn/core'
 import { openRegion } from '@sojourn/region'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { durationMs, exactDuration, shortTimeoutWarning } from '../../src/base/options/duration.js'
+import { durationMs, exactDuration, shortTimeoutWarning } from '../../src/base/options/options.js'
 
 const warnings = vi.fn()
 

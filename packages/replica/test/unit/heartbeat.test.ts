@@ -2,7 +2,7 @@
 import type { Clock } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { TrustedClock } from '../../src/agreement/trusted-clock.js'
-import { LinkHeartbeat } from '../../src/peering/connecting/heartbeat.js'
+import { LinkHeartbeat } from '../../src/peering/sync/link-lag.js'
 
 const START = 1_800_000_000_000
 const SKEW = 5_000

@@ -2,7 +2,7 @@
 import { newSessionId, systemClock, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { closeOpened, HOUR, openStepped, refuses } from '#support/regions/replica.js'
-import { hashId, IdCache } from '../../src/calls/id-cache.js'
+import { hashId, IdCache } from '../../src/calls/commits.js'
 
 afterEach(closeOpened)
 

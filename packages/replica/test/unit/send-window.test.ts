@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS, type Timer } from '@sojourn/core/internal'
 import type { Lane } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { WorldTime } from '../../../sim/src/machine/time.js'
-import { MIN_WINDOW_BYTES, SendWindow, type WindowUser } from '../../src/peering/sending/send-window.js'
+import { MIN_WINDOW_BYTES, SendWindow, type WindowUser } from '../../src/peering/sending/lanes.js'
 
 const RECORD_BYTES = 4_700
 const MINUTE_MS = 60_000

@@ -1,5 +1,16 @@
-/** Fills in the optional parts of a storage engine with defaults, so that the store can rely on all of them. */
-import type { Deferred, Journal, Rows, Storage } from '@sojourn/core/internal'
+/**
+ * Wraps an engine's storage for the store. It fills in the optional parts with defaults, so that the store can rely on all
+ * of them, and leads the writes through a {@link WriteGate}.
+ */
+import {
+  allSettled,
+  type Deferred,
+  deferred,
+  type Journal,
+  type Rows,
+  type Storage,
+  WorkCounter,
+} from '@sojourn/core/internal'
 
 /** Storage with all optional parts. Wrappers return this type, so that none of them can forget a part. */
 export interface CompleteStorage extends Storage {
@@ -106,4 +117,59 @@ const batchReads = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
     new Promise((resolve, reject) => {
       if (pending.push({ key, resolve, reject }) === 1) void flushReads()
     })
+}
+
+/**
+ * Wraps a store's storage so that all writes can be blocked while its region decides whether to move to another
+ * location. To the store, this looks like a disk that hangs.
+ */
+export class WriteGate {
+  /** The storage whose writes go through the gate. */
+  readonly storage: CompleteStorage
+  /** The underlying storage, which bypasses the gate. */
+  readonly ungated: CompleteStorage
+  readonly #writesInProgress = new WorkCounter()
+  #appending: Promise<void> | undefined
+  /** Set while the gate is shut. It is rejected if writes will never pass again. */
+  #reopening: Deferred | undefined
+
+  constructor(ungated: CompleteStorage) {
+    const { journal, rows } = ungated
+    const append: typeof journal.append = (after, bytes, isEssential) => {
+      if (this.#reopening) return this.#reopening.promise.then(() => append(after, bytes, isEssential))
+      this.#appending = journal.append(after, bytes, isEssential)
+      return this.#appending
+    }
+    this.ungated = ungated
+    this.storage = withOverrides(
+      ungated,
+      { append, drop: (through) => this.#whenOpen(() => journal.drop(through)) },
+      { write: (writes, sync) => this.#whenOpen(() => rows.write(writes, sync)) },
+    )
+  }
+
+  #whenOpen(write: () => Promise<void>): Promise<void> {
+    return this.#reopening
+      ? this.#reopening.promise.then(() => this.#whenOpen(write))
+      : this.#writesInProgress.track(write())
+  }
+
+  /** Blocks further writes. Resolves when those already in progress have finished. */
+  async shut(): Promise<void> {
+    this.#reopening ??= deferred()
+    this.#reopening.promise.catch(() => {})
+    await allSettled([this.#appending, this.#writesInProgress.idle()])
+  }
+
+  open(): void {
+    const reopening = this.#reopening
+    this.#reopening = undefined
+    reopening?.resolve()
+  }
+
+  /** Fails the waiting writes, and all later ones. */
+  refuse(error: Error): void {
+    void this.shut()
+    this.#reopening!.reject(error)
+  }
 }

@@ -16,7 +16,7 @@ import type { Limits, SessionKey } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import type { Origin } from '../index/session-index.js'
 import type { FeedOffset, StoredFeedLog } from '../records/state.js'
-import { decodeCommits, type JournalCommit } from './entry.js'
+import { decodeCommits, type JournalCommit } from './commit.js'
 import { entriesBetween } from './readers.js'
 
 /** The time, or the bytes of commits, after which the next entry gets an offset. */

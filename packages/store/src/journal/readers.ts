@@ -14,7 +14,7 @@ import {
 } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
-import { decodeCommits, type JournalCommit } from './entry.js'
+import { decodeCommits, type JournalCommit } from './commit.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64

@@ -16,7 +16,7 @@ import {
   type WriteId,
 } from '@sojourn/core/internal'
 import { checkedWrite, verifyChecksum, WRITE_IDS_KEY } from '../records/row.js'
-import { MAX_UNSETTLED_WRITES } from './entry.js'
+import { MAX_UNSETTLED_WRITES } from './commit.js'
 
 /** Beyond this many callers or ids, the caller that has not written for the longest time is evicted. */
 const MAX_CALLERS = 1_024

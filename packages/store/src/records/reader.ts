@@ -21,9 +21,15 @@ import type { Sweeper } from '../bodies/sweeper.js'
 import type { FeedCursor } from '../index/slots.js'
 import type { CheckpointContext } from '../journal/checkpoint.js'
 import type { PendingCommit } from '../journal/commit.js'
-import { Entry, type MissingRecord, type RecordBookmark, type RecordRead } from './entry.js'
 import { ReadAhead, ROWS_AHEAD } from './read-ahead.js'
-import { decodeRecordRow, recordRowKey } from './row.js'
+import {
+  decodeRecordRow,
+  Entry,
+  type MissingRecord,
+  type RecordBookmark,
+  type RecordRead,
+  recordRowKey,
+} from './row.js'
 import { CachedRow } from './row-cache.js'
 
 /** Like {@link RecordRead}, for a read that ignores pending commits. */

@@ -1,9 +1,10 @@
 /**
  * The keys and the encoding of a store's *rows*, the key-value pairs in its engine: one for each record, and a few for
- * the store's own state (formats.md).
+ * the store's own state (formats.md). In memory, a record's row becomes an {@link Entry}.
  */
 import { crc32 } from 'node:zlib'
 import {
+  type Bookmark,
   ByteReader,
   ByteWriter,
   expiresAt,
@@ -16,6 +17,7 @@ import {
   type RowWrite,
   type SessionKey,
   type SessionRecord,
+  type View,
   versionHash,
 } from '@sojourn/core/internal'
 import type { IndexChange } from '../index/index-entry.js'
@@ -236,3 +238,50 @@ export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array | undefined)
   const isCutoff = (flags & ROW_FLAG.cutoff) !== 0
   return { sequence, origin, version, expiresAt, dueAt, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
 }
+
+// The in-memory form of a record, as the cache keeps it and reads return it.
+
+/**
+ * A class, because V8 would allocate a literal in its old generation once a cache has filled with them. Each entry that
+ * the cache does not keep would then hold its record and its view until a full collection (ADR 80).
+ */
+export class Entry {
+  /** `held` means that the record exists. The other results of a read are `absent` and `corrupt`. */
+  readonly state = 'held'
+  readonly record: SessionRecord
+  /** The sequence number of its latest commit. */
+  readonly sequence: number
+  /** The size of the encoded record in bytes. */
+  readonly size: number
+  /**
+   * Copies of the fields that every read needs; 0 and false for a tombstone. In the record, they are spread over eight
+   * objects, each of which would miss the CPU cache.
+   */
+  readonly createdAt: number
+  readonly expiresAt: number
+  readonly lastUsedAt: number
+  readonly hasSubject: boolean
+  /** The session's data as callers see it, built on first use. */
+  view: View | undefined
+  /** The last session id whose secret matched the record, so that the next request need not hash it again. */
+  verifiedId: object | undefined
+
+  constructor(record: SessionRecord, sequence: number, size: number) {
+    const live = record.kind === 'live' ? record : undefined
+    this.record = record
+    this.sequence = sequence
+    this.size = size
+    this.createdAt = live ? live.limit.createdAt : 0
+    this.expiresAt = live ? expiresAt(live) : 0
+    this.lastUsedAt = live ? live.idle.timestamp.time : 0
+    this.hasSubject = live?.identity?.authentication !== undefined
+  }
+}
+
+export type RecordBookmark = Bookmark<Entry>
+
+/** A record that cannot be returned. `corrupt` means that it exists but cannot be read here. */
+export type MissingRecord = { readonly state: 'absent' } | { readonly state: 'corrupt' }
+
+/** The result of a read: the latest state of a record, or the reason why there is none. */
+export type RecordRead = Entry | MissingRecord

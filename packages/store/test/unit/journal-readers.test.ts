@@ -4,7 +4,7 @@ import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, level
 import { describe, expect, it } from 'vitest'
 import { keyOf, StoreWorld, type StoreWorldOptions } from '#support/stores/store-world.js'
 import type { StoreContext } from '../../src/context.js'
-import { encodeEntry } from '../../src/journal/entry.js'
+import { encodeEntry } from '../../src/journal/commit.js'
 import { JournalReaders } from '../../src/journal/readers.js'
 import { READERS_KEY } from '../../src/records/row.js'
 

@@ -1,7 +1,7 @@
 /** Tests the write ids that let the next owner of a shard recognize a retried write. */
 import { systemClock, type WriteId } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { decodeEntry, encodeEntry } from '../../src/journal/entry.js'
+import { decodeEntry, encodeEntry } from '../../src/journal/commit.js'
 import { WriteIds } from '../../src/journal/write-ids.js'
 
 const caller = 'ab'.repeat(8)

@@ -1,5 +1,5 @@
 /** Formats values and names for error messages without revealing secrets, and suggests corrections for typos. */
-import { isThenable } from '../promises.js'
+import { isThenable } from '../task.js'
 
 const MAX_SHOWN_CHARS = 200
 /** Shorter than any secret. Longer strings under an unknown name could be secrets, and are not shown. */

@@ -3,8 +3,16 @@
  * and describes the allowed values for error messages.
  */
 
-import { DURATION_ALLOWED, type Duration, durationMs } from './duration.js'
-import { checkOption, checkOptions, type OptionRule, type OptionTable, refuseOption } from './options.js'
+import {
+  checkOption,
+  checkOptions,
+  DURATION_ALLOWED,
+  type Duration,
+  durationMs,
+  type OptionRule,
+  type OptionTable,
+  refuseOption,
+} from './options.js'
 
 /** Marks a rule, so that errors never show the value. */
 export const secretOption = <Given, Setting>(rule: OptionRule<Given, Setting>): OptionRule<Given, Setting> => ({

@@ -9,8 +9,7 @@
  */
 import { isSojournError, SojournError } from '../../base/errors/errors.js'
 import { slotsOf, unsharedParts, withFields } from './deferred.js'
-import { copyIdentity, identityOf } from './identity.js'
-import { type IsAssigned, type Lineage, matchElements, NEW } from './lineage.js'
+import { copyIdentity, type IsAssigned, identityOf, type Lineage, matchElements, NEW } from './identity.js'
 import { countUnmoved } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 import { checkTopLevel, contentOf, dataKeys, isPlainObject, sameInOrder } from './value.js'

@@ -7,16 +7,24 @@
  * The options `counters`, `merge` and `atomic` decide how finely a field is compared. "Declared" means named by them.
  */
 
-import { Allowance } from './allowance.js'
 import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
 import { hasMergingField, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
 import { unsharedParts } from './deferred.js'
 import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
-import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
-import { type IsAssigned, itemIdOf, matchElements, NEW, type Origins } from './lineage.js'
+import {
+  elementIdsOf,
+  type IsAssigned,
+  identityOf,
+  itemIdOf,
+  matchElements,
+  NEW,
+  type ObjectIdentity,
+  type Origins,
+} from './identity.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
 import {
+  Allowance,
   type ContentOptions,
   checkTopLevel,
   contentOf,

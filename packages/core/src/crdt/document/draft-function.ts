@@ -1,8 +1,8 @@
 /** Runs the function that an app gives to `update`, on a mutable copy of the session's data: the *draft*. */
 
 import { SojournError } from '../../base/errors/errors.js'
-import { isThenable } from '../../base/promises.js'
-import { assignedBy, type IsAssigned, isContainer, selfAsSource } from './lineage.js'
+import { isThenable } from '../../base/task.js'
+import { assignedBy, type IsAssigned, isContainer, selfAsSource } from './identity.js'
 import { checkTopLevel, type Data, mutableCopy } from './value.js'
 
 export interface DraftResult {

@@ -17,8 +17,7 @@
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
-import { tokenFor } from './identity.js'
-import type { IsAssigned } from './lineage.js'
+import { type IsAssigned, tokenFor } from './identity.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 

@@ -5,7 +5,6 @@
 import { SojournError } from '../../base/errors/errors.js'
 import { formatValue } from '../../base/errors/wording.js'
 import { base64, fromBase64, isBase64, isBytes, isDate, utf8, utf8Length } from '../../base/ports/platform.js'
-import { type Allowance, FIELD_BYTES, ITEM_BYTES } from './allowance.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import { type KeyOrder, SORTED, sameKeys } from './order/key-order.js'
 import { isPlainJson } from './plain-json.js'
@@ -458,3 +457,52 @@ export type OnCopy = (copy: object, original: object) => void
 
 /** True for numbers that are stored as counters (see {@link Scalar}). */
 export const isInteger = (value: unknown): value is number => Number.isSafeInteger(value) && !Object.is(value, -0)
+
+/** The minimum overhead of a field in a record. */
+const FIELD_BYTES = 5
+/** The minimum size of an array's item in JSON: a digit and a comma. */
+const ITEM_BYTES = 2
+/**
+ * Leaves a margin, because the estimate may exceed the encoded size. Data that is only slightly too large is refused
+ * later, with an error that names its largest fields.
+ */
+const MARGIN_FACTOR = 2
+
+/**
+ * Rejects a write that is far too large while its data is still being traversed, because encoding all of it would block
+ * the process for seconds. An `Allowance` is a budget of bytes, from which the traversal pays for each field.
+ */
+export class Allowance {
+  readonly #maxBytes: number
+  readonly #measureBaseBytes: () => number
+  #limitBytes: number
+  #spentBytes = 0
+
+  /**
+   * @param measureBaseBytes returns the size of the data before the write, because a write that does not grow the data
+   * is always accepted. It is called only when the limit is exceeded
+   */
+  constructor(maxBytes: number, measureBaseBytes: () => number) {
+    this.#maxBytes = maxBytes
+    this.#measureBaseBytes = measureBaseBytes
+    this.#limitBytes = MARGIN_FACTOR * maxBytes
+  }
+
+  /**
+   * @param path the array that takes these bytes. The error names it if it is too large by itself
+   * @throws SESSION_TOO_LARGE
+   */
+  spend(bytes: number, path?: Pointer): void {
+    this.#spentBytes += bytes
+    if (this.#spentBytes <= this.#limitBytes) return
+    this.#limitBytes = MARGIN_FACTOR * Math.max(this.#maxBytes, this.#measureBaseBytes())
+    if (this.#spentBytes <= this.#limitBytes) return
+    const isCause = path !== undefined && bytes > this.#maxBytes
+    const remedy = isCause ? `Keep large values such as ${formatValue(path)} elsewhere` : 'Keep large values elsewhere'
+    throw new SojournError(
+      'SESSION_TOO_LARGE',
+      `the data has more than ${this.#limitBytes} bytes, and limits.maxSessionBytes is ${this.#maxBytes}. ${remedy}`,
+      { limit: this.#maxBytes, ...(isCause && { path }) },
+    )
+  }
+}

@@ -8,10 +8,10 @@
  */
 import { hash } from 'node:crypto'
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js'
+import { compareTimestamps, readTimestamp, type Timestamp, timestampText, writeTimestamp } from './clocks.js'
 import type { Identity, SubjectHash } from './identity.js'
 import { END_REASONS, type EndReason } from './lifetime.js'
 import { KEY_BYTES, type SessionKey } from './session-id.js'
-import { compareTimestamps, readTimestamp, type Timestamp, timestampText, writeTimestamp } from './timestamp.js'
 
 /** A session that a cutoff does not end. */
 export interface SparedSession {

@@ -18,7 +18,18 @@ import { type KeyOrder, SORTED } from '../document/order/key-order.js'
 import type { OrderedSave } from '../document/save-order.js'
 import type { Data } from '../document/value.js'
 import type { FieldAssignment } from '../document/view.js'
-import { CompactRecord, documentOf, encodeRecord, withIdleDeadline, withOrderPart } from './codec.js'
+import { nextTimestamp } from './clocks.js'
+import {
+  CompactRecord,
+  documentOf,
+  encodeRecord,
+  orderOf,
+  orderPartAfter,
+  orderPartOf,
+  partsOfCreation,
+  withIdleDeadline,
+  withOrderPart,
+} from './codec.js'
 import { withFirstHandle } from './first-handle.js'
 import { type NewIdentity, newIdentity } from './identity.js'
 import type { Item } from './item.js'
@@ -31,12 +42,9 @@ import {
   type Renewal,
   renewIdleDeadline,
 } from './lifetime.js'
-import { orderOf, orderPartAfter, orderPartOf, partsOfCreation } from './order-part.js'
-import { lifetimeEndOf } from './prolongation-part.js'
 import { withProviderLink } from './provider-session.js'
-import { isVisible, type LiveRecord, type SessionRecord } from './record.js'
+import { isVisible, type LiveRecord, lifetimeEndOf, type SessionRecord } from './record.js'
 import type { SessionKey } from './session-id.js'
-import { nextTimestamp } from './timestamp.js'
 
 /** The change in the life of a session, as reported to event listeners. */
 export type Transition =

@@ -7,10 +7,10 @@
  * Earlier logins are spared, so that an id which that login has retired ends nothing.
  */
 import { hash } from 'node:crypto'
+import { compareTimestamps } from './clocks.js'
 import type { Cutoff, CutoffEntry } from './cutoff.js'
 import { type Identity, matchSecret } from './identity.js'
 import { KEY_BYTES, type SecretHash, type SessionKey } from './session-id.js'
-import { compareTimestamps } from './timestamp.js'
 
 /** The key of the record with the end of an id. No session or other cutoff can have it. */
 export const idEndKey = (session: SessionKey, secret: SecretHash): SessionKey =>

@@ -4,9 +4,6 @@
  */
 import { afterUint, asBuffer, ByteReader, ByteWriter, nibble, uintAt } from '../../base/encoding/bytes.js'
 import type { ActorId } from '../document/automerge/op.js'
-import { isFarAhead } from './lifetime.js'
-import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
-import { KEY_BYTES, type SecretHash, type SessionKey } from './session-id.js'
 import {
   compareTimestamps,
   nextTimestamp,
@@ -14,7 +11,10 @@ import {
   type Timestamp,
   timestampText,
   writeTimestamp,
-} from './timestamp.js'
+} from './clocks.js'
+import { isFarAhead } from './lifetime.js'
+import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login-limits.js'
+import { KEY_BYTES, type SecretHash, type SessionKey } from './session-id.js'
 
 // A session's credentials are the hashes of the secrets that open it. A secret is the second half of a session id.
 //

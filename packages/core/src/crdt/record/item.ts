@@ -20,7 +20,7 @@ export type Item =
       readonly key: SessionKey
       readonly changes: readonly ChangeDelta[]
       readonly idle: IdleDeadline | undefined
-      /** The record's part for the order of keys (order-part.ts), if the write has changed that. */
+      /** The record's part for the order of keys (codec.ts), if the write has changed that. */
       readonly order?: Uint8Array
     }
   | { readonly type: 'lease'; readonly key: SessionKey; readonly idle: IdleDeadline }

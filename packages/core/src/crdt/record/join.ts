@@ -4,6 +4,7 @@
  */
 
 import { covers, joinFolds } from '../document/fold.js'
+import { compareTimestamps } from './clocks.js'
 import { withParts } from './codec.js'
 import { joinCutoffs } from './cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from './identity.js'
@@ -19,7 +20,6 @@ import {
   sameOtherParts,
   type UnknownParts,
 } from './record.js'
-import { compareTimestamps } from './timestamp.js'
 
 /**
  * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later `retainUntil` (the

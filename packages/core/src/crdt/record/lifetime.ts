@@ -7,10 +7,11 @@
  * Every write renews the idle deadline, because people expect a session that is written all day to be live in the
  * evening. A read does not, or every read could be a write.
  *
- * The parts merge by their timestamps (timestamp.ts).
+ * The parts merge by their timestamps (clocks.ts).
  */
+
 import type { ActorId } from '../document/automerge/op.js'
-import { compareTimestamps, MAX_TIMESTAMP_COUNT, nextTimestamp, type Timestamp } from './timestamp.js'
+import { compareTimestamps, MAX_TIMESTAMP_COUNT, nextTimestamp, type Timestamp } from './clocks.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later timestamp wins. */
 export interface IdleDeadline {
@@ -184,3 +185,68 @@ export const joinEnds = (a: End, b: End): End => {
 
 /** 400 days, after which browsers drop any cookie. */
 export const LONG_LIFETIME_MS = 34_560_000_000
+
+// Decides how long a session lasts. A timeout that the app has set in its region applies as it is. The defaults give way
+// to a session that asks for more, so a region's {@link Lifetimes} say which of the two it has.
+
+/** The defaults for new sessions. */
+export interface Lifetimes {
+  /** `session.atomic`: JSON pointers of objects that are written as a whole. Default: none. */
+  readonly atomic?: readonly string[]
+  /** `session.idleTimeout`, in milliseconds. */
+  readonly idleTimeoutMs: number
+  /** `session.maxLifetime`, in milliseconds, which only a login extends. */
+  readonly maxLifetimeMs: number
+  /** Set unless the app has set `session.idleTimeout`. */
+  readonly hasDefaultIdleTimeout?: true
+  /** Set unless the app has set `session.maxLifetime`. A session that asks for more can then last 400 days. */
+  readonly hasDefaultLifetime?: true
+}
+
+/** The time for which connect-redis and connect-pg-simple keep a session whose cookie has no lifetime. */
+const ONE_DAY_MS = 86_400_000
+
+interface Timeouts<T> {
+  readonly idleTimeout?: T
+  readonly maxLifetime?: T
+}
+
+/**
+ * @param session the option `session`, with its defaults
+ * @param given that option as the app gave it
+ */
+export const lifetimesOf = (
+  { idleTimeout, maxLifetime, atomic }: Required<Timeouts<number>> & { readonly atomic: readonly string[] },
+  given: Timeouts<unknown> = {},
+): Lifetimes => ({
+  idleTimeoutMs: idleTimeout,
+  maxLifetimeMs: maxLifetime,
+  ...(given.idleTimeout === undefined && { hasDefaultIdleTimeout: true }),
+  ...(given.maxLifetime === undefined && { hasDefaultLifetime: true }),
+  ...(atomic.length > 0 && { atomic }),
+})
+
+/** Returns the longest lifetime that any session of the region can have, in milliseconds. */
+export const longestLifetimeMs = ({ maxLifetimeMs, hasDefaultLifetime }: Lifetimes): number =>
+  hasDefaultLifetime ? LONG_LIFETIME_MS : maxLifetimeMs
+
+/** Returns the lifetime of a new session with this idle timeout. Only one that the usual lifetime would cut gets more. */
+export const lifetimeMsFor = (lifetimes: Lifetimes, idleTimeoutMs = 0): number =>
+  idleTimeoutMs > lifetimes.maxLifetimeMs ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
+
+/**
+ * True if a session may not last for this idle timeout, unless it is prolonged. The stored timeout cannot tell: a
+ * concurrent login, or a region that prolongs nothing, can leave a long one with the usual lifetime.
+ */
+export const needsLongerLife = (
+  lifetimes: Lifetimes,
+  { expiresAt, lastUsedAt }: { readonly expiresAt: number; readonly lastUsedAt: number },
+  idleTimeoutMs: number,
+  now: number,
+): boolean =>
+  lifetimeMsFor(lifetimes, idleTimeoutMs) > lifetimes.maxLifetimeMs &&
+  expiresAt - Math.max(now, lastUsedAt) <= lifetimes.maxLifetimeMs
+
+/** Returns the idle timeout of a session of express-session or its like, if its cookie has no lifetime. */
+export const storeIdleTimeoutMs = ({ idleTimeoutMs, maxLifetimeMs, hasDefaultIdleTimeout }: Lifetimes): number =>
+  hasDefaultIdleTimeout ? Math.min(ONE_DAY_MS, maxLifetimeMs) : idleTimeoutMs

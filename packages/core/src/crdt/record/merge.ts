@@ -15,16 +15,22 @@ import { applyChange, changeFault, covers, readinessOf } from '../document/fold.
 import type { ChangeDelta } from '../document/mutate.js'
 import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
-import { CompactRecord, decodeCompactRecord, sharesDocument, withIdleDeadline, withOrderPart } from './codec.js'
+import type { Timestamp } from './clocks.js'
+import {
+  CompactRecord,
+  decodeCompactRecord,
+  orderOf,
+  sharesDocument,
+  withIdleDeadline,
+  withOrderPart,
+} from './codec.js'
 import { type Decision, type Transition, UNCHANGED } from './decide.js'
 import { compareAuthentications, sameCredentials } from './identity.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
 import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
-import { orderOf } from './order-part.js'
 import { providerSubjectOf } from './provider-session.js'
 import { frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads, sameRecord } from './record.js'
-import type { Timestamp } from './timestamp.js'
 
 export interface MergeContext {
   /** The size up to which a peer can grow a record. Default: no limit, as for the journal. */

@@ -4,15 +4,14 @@
  *
  * The deadline in a record's `limit` cannot grow, because only that of a later login wins a merge. A new timestamp for
  * the login would displace concurrent rotations and corrections of its user. So the long deadline is an optional part
- * (`prolongation-part.ts`), and the login stays as it is. A release that does not know the part keeps it, and applies
+ * (`record.ts`), and the login stays as it is. A release that does not know the part keeps it, and applies
  * the usual lifetime.
  *
  * A concurrent end wins as always, and takes over the longer retention. It is lost only if a partition keeps the two
  * apart until its tombstone is collected, after the previous lifetime.
  */
 import { withParts } from './codec.js'
-import { PROLONGATION_TAG, prolongationPart, prolongedDeadlineOf } from './prolongation-part.js'
-import { type LiveRecord, withPart } from './record.js'
+import { type LiveRecord, PROLONGATION_TAG, prolongationPart, prolongedDeadlineOf, withPart } from './record.js'
 
 /** A login reads the clock once for its timestamp and once for its deadline. The readings are at most this far apart. */
 const LOGIN_DELAY_MS = 60_000

@@ -6,11 +6,11 @@
  * All are optional parts of a record, which merge by taking the larger bytes.
  */
 
+import type { Timestamp } from './clocks.js'
 import { withParts } from './codec.js'
 import type { ProviderLink, SubjectHash } from './identity.js'
 import { type EndedRecord, type LiveRecord, type SessionRecord, withPart } from './record.js'
 import { KEY_BYTES, sessionKey } from './session-id.js'
-import type { Timestamp } from './timestamp.js'
 
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash

@@ -1,13 +1,13 @@
 /** A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ. */
 import { hash } from 'node:crypto'
 import { WORD_DIGITS, wordAt, wordOf } from '../../base/encoding/bytes.js'
+import type { Timestamp } from './clocks.js'
 import { visitHeadWords } from './codec.js'
 import { cutoffText } from './cutoff.js'
 import type { Identity } from './identity.js'
 import { END_REASONS } from './lifetime.js'
 import { otherPartsText, type SessionRecord, type UnknownParts } from './record.js'
 import type { SessionKey } from './session-id.js'
-import type { Timestamp } from './timestamp.js'
 
 /**
  * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.

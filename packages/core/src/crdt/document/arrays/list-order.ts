@@ -7,7 +7,7 @@
  */
 import type { ElementEdit, ListEdit } from '../edit.js'
 import { isArrayThatWasRead } from '../field-slot.js'
-import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
+import { isContainer, itemIdOf, matchElements, NEW } from '../identity.js'
 import { type Registers, scalarHash } from '../live.js'
 import {
   asScalar,

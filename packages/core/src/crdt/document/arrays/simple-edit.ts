@@ -4,7 +4,7 @@
  * because merging it could give a result that no order of the requests would give.
  */
 
-import { isContainer, NEW, type Origins } from '../lineage.js'
+import { isContainer, NEW, type Origins } from '../identity.js'
 import { childOf, type Pointer, type PointerSet } from '../pointer.js'
 import { isInteger, sameValue } from '../value.js'
 

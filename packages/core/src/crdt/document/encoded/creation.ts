@@ -7,7 +7,6 @@
  */
 
 import { BLOCK_BYTES, ByteWriter } from '../../../base/encoding/bytes.js'
-import { Allowance } from '../allowance.js'
 import { encodeChange } from '../automerge/change.js'
 import type { ActorId } from '../automerge/op.js'
 import { type DiffOptions, editsFor } from '../diff.js'
@@ -15,7 +14,7 @@ import { EMPTY_FOLD } from '../fold.js'
 import { NOTHING_OVERWRITTEN } from '../live.js'
 import { mutate } from '../mutate.js'
 import type { PointerSet } from '../pointer.js'
-import { appendOps, type ContentMap, checkTopLevel, contentOf, isContentMap, isInteger } from '../value.js'
+import { Allowance, appendOps, type ContentMap, checkTopLevel, contentOf, isContentMap, isInteger } from '../value.js'
 import { writeDocument, writeMapHeader, writeScalar } from './codec.js'
 import { TIME_PREFIX } from './layout.js'
 

@@ -12,7 +12,7 @@
  * The *slots* of a state are its fields, which can be compared without decoding them (deferred.ts).
  */
 import { slotsOf } from '../deferred.js'
-import { isContainer } from '../lineage.js'
+import { isContainer } from '../identity.js'
 import { isPlainObject, sameInOrder } from '../value.js'
 import {
   ANY_ORDER,
