@@ -35,7 +35,7 @@ const STEPS = {
   delete: (data: AnyData, { to, constant }: Omit<Step, 'kind'>) => data[to] === constant && delete data[to],
   clear: (data: AnyData, { to }: Omit<Step, 'kind'>) => delete data[to],
   'assign unless there': (data: AnyData, { from, to, constant }: Omit<Step, 'kind'>) =>
-    [() => from in data, () => Object.hasOwn(data, from), () => Object.keys(data).includes(from)][constant]!() ||
+    [() => from in data, () => Object.hasOwn(data, from), () => ({ ...data })[to]][constant]!() ||
     Object.assign(data, { [to]: 8 }),
   serialize: (data: AnyData) => JSON.stringify(data),
 }

@@ -50,7 +50,7 @@ it("without Fastify's private timer, a guard's reply is sent and saved, and the 
   expect(onMiss).toHaveBeenCalled()
 })
 
-it('[DOC-2] without the private request of @fastify/session, logins, merges and logouts work, and withLock refuses', async () => {
+it('[DOC-2] without the private request of @fastify/session, logins, declared merges and logouts work, and withLock refuses', async () => {
   const onMiss = hideSymbol('request')
   const { sessions } = await regionOfTest()
   const store = new SojournStore({ sessions, subject: (data: AnyData) => data.user, merge: ['/theme'] })

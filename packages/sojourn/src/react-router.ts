@@ -78,8 +78,8 @@ const inspectedData = new WeakMap<object, () => object>()
 
 /** Returns React Router's session object. It has a copy of the fields, so its methods report their uses. */
 const routerSessionOf = <Data, FlashData>(requestSession: RequestSession): Session<Data, FlashData> => {
-  const { uses, id } = requestSession
-  const copy = inspecting(() => router.createSession(requestSession.session as SessionData, id))
+  const uses = requestSession.watchCopy()
+  const copy = inspecting(() => router.createSession(requestSession.session as SessionData, requestSession.id))
   const flashKeyOf = (name: string) => `__flash_${name}__`
   const noteRead = (name: string) => {
     uses.read(name)

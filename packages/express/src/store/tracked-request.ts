@@ -134,9 +134,8 @@ export class TrackedRequest implements SaverContext {
   /** Makes the copy that the app will use report its uses. If that fails, its request counts as reading every field. */
   watch(copy: object): void {
     this.saver.startFrom(this.saver.base)
-    const watcher = watchCopy(copy, this.koaContext)
-    watcher?.reportTo(this.saver.uses)
-    if (watcher) this.owner.link(watcher.session, this)
+    const shown = watchCopy(copy, this.saver.uses, this.koaContext)
+    if (shown) this.owner.link(shown, this)
   }
 
   device(): string | undefined {

@@ -2,43 +2,61 @@
  * Notes which fields a request of @fastify/session or koa-session uses. Both copy the result of `get` into an object of
  * their own, and let no store choose another. So the property `session` of their request shows a proxy of that copy.
  */
-import { SessionWatcher } from '@sojourn/middleware'
+import { type RequestUses, SessionWatcher } from '@sojourn/middleware'
 import { requestOf } from './requests.js'
 
 type Fields = Record<string, unknown>
 
+const isMember = (copy: object, key: string | symbol): boolean =>
+  key !== 'constructor' && Object.hasOwn(Object.getPrototypeOf(copy), key)
+
 /** The members of koa-session use private fields, which a proxy lacks. So they run on the copy itself. */
 class KoaWatcher extends SessionWatcher {
   override get(fields: Fields, key: string | symbol, receiver: unknown): unknown {
-    if (!(key in Object.getPrototypeOf(fields))) return super.get(fields, key, receiver)
+    if (!isMember(fields, key)) return super.get(fields, key, receiver)
     const member = Reflect.get(fields, key)
-    return typeof member === 'function' && key !== 'constructor' ? member.bind(fields) : member
+    return typeof member === 'function' ? member.bind(fields) : member
   }
 
   override set(fields: Fields, key: string | symbol, value: unknown, receiver: unknown): boolean {
-    return super.set(fields, key, value, key in Object.getPrototypeOf(fields) ? fields : receiver)
+    return super.set(fields, key, value, isMember(fields, key) ? fields : receiver)
   }
 }
 
-/** Makes `request.session` give the proxy for as long as its value is the copy. */
-const show = (request: object, watcher: SessionWatcher, get: () => unknown, set: (value: unknown) => void) => {
-  const shown = (value: unknown) => (value === watcher.fields ? watcher.session : value)
-  Object.defineProperty(request, 'session', { configurable: true, enumerable: true, get: () => shown(get()), set })
-  return watcher
+/** Returns an object through which the present `session` of a request or a Koa context is read and assigned. */
+const holderOf = (request: { session?: unknown }, isKoa: boolean): { session: unknown } => {
+  if (!isKoa) return { session: request.session }
+  const appContext = Object.getPrototypeOf(request)
+  return {
+    get session() {
+      return Reflect.get(appContext, 'session', request)
+    },
+    set session(value) {
+      Reflect.set(appContext, 'session', value, request)
+    },
+  }
 }
 
-/** Returns the watcher of the proxy that the app gets in place of this copy, or undefined if its request is unknown. */
-export const watchCopy = (copy: object, koaContext: object | undefined): SessionWatcher | undefined => {
-  if (koaContext) {
-    const appContext = Object.getPrototypeOf(koaContext)
-    const get = () => Reflect.get(appContext, 'session', koaContext)
-    return show(koaContext, new KoaWatcher(copy), get, (value) => Reflect.set(appContext, 'session', value, koaContext))
-  }
-  const request = requestOf(copy)
+/**
+ * Gives the app a proxy in place of this copy. Returns it, or undefined if the copy's request is unknown.
+ * @param givenContext koa-session 5 gives a store no context, but keeps it in the copy
+ */
+export const watchCopy = (copy: object, uses: RequestUses, givenContext: object | undefined): object | undefined => {
+  const koaContext = givenContext ?? (copy as { readonly _ctx?: object })._ctx
+  const request = koaContext ?? requestOf(copy)
   if (request === undefined) return undefined
-  let session: unknown = request.session
-  const set = (value: unknown) => {
-    session = value
-  }
-  return show(request, new SessionWatcher(copy), () => session, set)
+  const watcher = koaContext ? new KoaWatcher(copy) : new SessionWatcher(copy)
+  const holder = holderOf(request, koaContext !== undefined)
+  watcher.reportTo(uses)
+  Object.defineProperty(request, 'session', {
+    configurable: true,
+    enumerable: true,
+    get: () => (holder.session === copy ? watcher.session : holder.session),
+    set(value) {
+      // Another object also deletes the fields that the request never saw.
+      if (value !== copy && value !== watcher.session) uses.isWatched = false
+      if (value !== watcher.session) holder.session = value
+    },
+  })
+  return watcher.session
 }

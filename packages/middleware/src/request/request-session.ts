@@ -119,6 +119,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   #assignsIdsEarly = false
   /** True once no further cookie can reach the browser. A save after that is *late*, and cannot change the id. */
   #areCookiesFinal = false
+  #isCopyWatched = false
 
   constructor(options: RequestSessionOptions) {
     const { sessions, settings, request, state, expose } = options
@@ -174,6 +175,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Gives the same session a new object with these fields. The previous object stays as it is. */
   assign(fields: object): void {
     this.#session = createAppSession(this.#options.Session, this, { ...fields })
+    this.#saver.uses.isWatched = false
   }
 
   /** Takes over the changes that the app has made to session objects from before a `regenerate`. */
@@ -202,7 +204,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** For an adapter that shows the app a copy of the session, and so must report the uses of its fields itself. */
-  get uses(): RequestUses {
+  watchCopy(): RequestUses {
+    this.#isCopyWatched = true
     return this.#saver.uses
   }
 
@@ -478,6 +481,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   #save(sessionObject: object, isLate: boolean, quorum?: WriteOptions): MaybePromise<void> {
     this.#forwardReplacedChanges()
     const saver = this.#saver
+    // An object that the app has put in place of its session also deletes the fields that the request never saw.
+    if (sessionObject !== this.#session && !this.#isCopyWatched) saver.uses.isWatched = false
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
     const mayOnlyRenew = this.queue.isIdle && !quorum

@@ -41,8 +41,8 @@ export const inspecting = <T>(inspect: () => T): T => {
   }
 }
 
-/** Stands in for the value of an unread field. The app never sees it. */
-export const UNREAD = Symbol('unread')
+/** Stands in for the value of an unread field. Only a debugger that looks behind the proxy sees it. */
+export const UNREAD = Symbol('a stored value, which is decoded at its first read')
 
 /** The key under which a proxy gives its {@link SessionWatcher}. */
 const WATCHER = Symbol('sojourn.watcher')
@@ -91,7 +91,7 @@ export class SessionWatcher implements ProxyHandler<Fields> {
   set(fields: Fields, key: string | symbol, value: unknown, receiver: unknown): boolean {
     // An object that inherits from the session gets a field of its own.
     const isForSession = receiver === this.session || types.isProxy(receiver)
-    if (isForSession && this.#isField(key)) this.#appUses?.assign(key)
+    if (isForSession && this.#isField(key)) this.#appUses?.assign(key, !(key in fields))
     // An accessor needs its receiver. For a value, that would only lead through two more traps.
     const isValue = receiver === this.session && Object.getOwnPropertyDescriptor(fields, key)?.writable
     return Reflect.set(fields, key, value, isValue ? fields : receiver)
@@ -100,23 +100,23 @@ export class SessionWatcher implements ProxyHandler<Fields> {
   defineProperty(fields: Fields, key: string | symbol, descriptor: PropertyDescriptor): boolean {
     const isField = descriptor.enumerable ?? isEnumerable(fields, key)
     if (!('value' in descriptor || 'get' in descriptor)) this.#copyIfUnread(key)
-    else if (isField && typeof key === 'string') this.#appUses?.assign(key)
+    else if (isField && typeof key === 'string') this.#appUses?.assign(key, !(key in fields))
     return Reflect.defineProperty(fields, key, descriptor)
   }
 
   deleteProperty(fields: Fields, key: string | symbol): boolean {
-    if (this.#isField(key)) this.#appUses?.assign(key)
+    if (this.#isField(key)) this.#appUses?.delete(key)
     return Reflect.deleteProperty(fields, key)
   }
 
   has(fields: Fields, key: string | symbol): boolean {
-    if (this.#isField(key)) this.#appUses?.test(key)
+    if (this.#isField(key)) this.#appUses?.read(key)
     return key in fields
   }
 
   getOwnPropertyDescriptor(fields: Fields, key: string | symbol): PropertyDescriptor | undefined {
     if (!isInspecting && this.#isField(key)) {
-      this.#uses?.test(key)
+      this.#uses?.test(key, key in fields)
       this.#copyIfUnread(key)
     }
     return Reflect.getOwnPropertyDescriptor(fields, key)
@@ -184,13 +184,12 @@ export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
 
 /**
  * Collects the top-level fields that a request reads and assigns, and describes them for each of its saves (ADR 143).
- * To delete a field is to assign it.
  *
  * The saves of one request count as one: a later save still depends on all that the request has read, and it is ordered
  * from the position at which the request last had the same data as the store.
  */
 export class RequestUses {
-  /** False if the app's session object reports nothing, or the app has listed its fields. It may then have read any. */
+  /** False if the request may have used any field, as when the app has replaced its session object. */
   isWatched = false
   readonly #random: Random
   #request: number | undefined
@@ -211,6 +210,8 @@ export class RequestUses {
   /** True from the announcement of a serialization until it lists the fields. */
   #willList = false
   #wasSerialized = false
+  /** True once the app has listed the fields, and so may know which ones are missing. */
+  #wasListed = false
 
   constructor(random: Random, read?: Pick<Session, 'written'>) {
     this.#random = random
@@ -227,11 +228,12 @@ export class RequestUses {
 
   /** False if the app has neither used the field nor serialized the session. */
   mayHaveSeen(key: string): boolean {
-    return this.#wasSerialized || !this.isWatched || this.#isUsed(key)
+    return this.#wasSerialized || this.#wasListed || !this.isWatched || this.#isUsed(key)
   }
 
   /** Notes a read, unless it belongs to a serialization. */
   read(key: string): void {
+    this.#willList = false
     if (this.#isUsed(key)) return
     const at = this.#toShow.indexOf(key, this.#shownCount)
     if (at < 0) this.#addRead(key)
@@ -241,20 +243,30 @@ export class RequestUses {
     }
   }
 
-  /** Notes a test whether the field exists. A serialization makes one before it visits the field. */
-  test(key: string): void {
-    if (!this.#toShow.includes(key, this.#shownCount)) this.read(key)
+  /** Notes a test such as `Object.hasOwn`. A listing makes one for each field that it finds, which is no use of it. */
+  test(key: string, exists: boolean): void {
+    if (!exists || !(this.#wasListed || this.#toShow.includes(key, this.#shownCount))) this.read(key)
   }
 
-  /** Notes that the fields are listed, as in `{ ...session }`. That also shows which ones are missing. */
+  /**
+   * Notes that the fields are listed, as by `Object.keys` or a spread. Loggers do that in every request, so it does not
+   * count as a read of all missing fields. It only changes what later assignments and deletions depend on.
+   */
   list(): void {
-    if (!this.#willList) this.isWatched = false
+    this.#wasListed ||= !this.#willList
     this.#willList = false
   }
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
-  assign(key: string): void {
+  assign(key: string, isNew = false): void {
+    if (isNew && this.#wasListed) this.#addRead(key)
     if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
+  }
+
+  /** Notes a deletion. After a listing, the app may be emptying the session, and would delete any other field, too. */
+  delete(key: string): void {
+    if (this.#wasListed) this.isWatched = false
+    this.assign(key)
   }
 
   /**
