@@ -64,7 +64,7 @@ const MOUNTS: Record<string, Mount> = {
   'koa-session': (options, dispatch) => {
     const app = new Koa({ keys: [SECRET] })
     app.use(koaSession({ store: new SojournStore(options) as never }, app))
-    return app.use(async (ctx) => Object.assign(ctx, { body: await dispatch(ctx.url, ctx.session) })).callback()
+    return app.use(async (ctx) => Object.assign(ctx, { body: await dispatch(ctx.url, ctx.session, ctx) })).callback()
   },
   "React Router's storage": (options, dispatch) => {
     const { getSession, commitSession } = createSojournSessionStorage({ cookie, ...options })
@@ -202,7 +202,40 @@ describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session
     const result = await (await shop(mount, await open())).overlap(once({ views: 9 }), once({ path: '/' }))
     expect(result).toEqual({ ...START, theme: 'dark', path: '/' })
   })
+
+  it('[ORDER-1] listing the fields, as loggers do, makes no conflict', async () => {
+    const list: Handler = (data) => Object.keys(data)
+    const darken: Handler = (data) => Object.assign(data, { theme: 'dark' })
+    const result = await (await shop(mount, await open())).overlap(
+      both(list, darken),
+      both(list, page),
+      both(list, view),
+    )
+    expect(result).toEqual({ ...START, theme: 'dark', path: '/page', views: 2 })
+  })
+
+  it('[ORDER-1] a request that empties the session also deletes a field that it never saw', async () => {
+    const empty: Handler = (data) => {
+      for (const key of Object.keys(data)) if (SHOWN.includes(key)) delete data[key]
+    }
+    const theme: Handler = (data) => Object.assign(data, { theme: data.hint })
+    expect(await (await shop(mount, await open())).overlap(theme, empty)).toEqual({})
+  })
+
+  it('[ORDER-1] defining a field assigns it, even with the value that it had', async () => {
+    const unpay: Handler = (data) => Object.defineProperty(data, 'isPaid', { value: false })
+    expect(await (await shop(mount, await open())).overlap(pay, both(view, unpay))).toEqual({ ...START, views: 2 })
+  })
 })
+
+it.each(['middleware', 'koa-session'])(
+  '[ORDER-1] with %s, a new session object deletes all other fields',
+  async (mount) => {
+    const theme: Handler = (data) => Object.assign(data, { theme: data.hint })
+    const replace: Handler = (_, request) => Object.assign(request, { session: { hint: 'other' } })
+    expect(await (await shop(mount, await open())).overlap(theme, replace)).toEqual({ hint: 'other' })
+  },
+)
 
 describe.each(['middleware', 'express-session'])('with %s', (mount) => {
   it.each<[string, Handler, object]>([
@@ -237,7 +270,18 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     })
   })
 
-  it('[ORDER-4] a save that clears a field still wins if it has not used what the other has removed', async () => {
+  it.each<[string, object, Handler]>([
+    ['it only clears a field', {}, () => {}],
+    ['the app has subject', { subject: (data: AnyData) => data.user?.name }, view],
+  ])('[ORDER-4] a save does not undo half of a checkout if %s', async (_, options, further) => {
+    const app = await shop(mount, await open({ secret: SECRET }), options)
+    const checkOut: Handler = (data) => Object.assign(data, { path: data.hint, cart: undefined })
+    const dismissUnlessOrdered: Handler = (data) => data.path ?? delete data.hint
+    const result = await app.overlap(checkOut, both(dismissUnlessOrdered, further))
+    expect([result.path, result.cart]).toEqual(['new', undefined])
+  })
+
+  it('[ORDER-4] without subject, a save that clears a field still wins if it has not used what the other has removed', async () => {
     const app = await shop(mount, await open())
     const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
     const result = await app.overlap(both(add, dismiss), checkOut)

@@ -239,11 +239,11 @@ export class OverlappingSave {
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     const isBlocked = undone.some(mustStay)
     const canRestore = (key: string) => undone.includes(key) && !mustStay(key)
-    // A save that clears a field may be a logout. So it still wins if all that must stay are removals of fields which it
-    // has not used. Keeping any other value would keep only a part of another request's changes.
+    // Without `subject`, a dropped save still clears its fields, so a checkout would lose both its cart and its order.
+    // Such a save wins instead, if all that must stay are removals of fields which it has not used.
     const isUnusedRemoval = (key: string) => !this.#isUsed(key) && isEmpty(fieldIn(stored, key))
-    const mayWinInPart = () =>
-      this.#cleared.length > 0 && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
+    const wouldBeTorn = () => this.#logout().length > 0 && this.#logout().length < writes.length
+    const mayWinInPart = () => wouldBeTorn() && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
     if (isBlocked && !uses.prevails && !mayWinInPart()) {
       const kept = this.#logout()
       const lost = this.#edited.filter((key) => !kept.includes(key))
