@@ -3,11 +3,12 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { freePort } from '../../test/nemesis/dist/free-port.js'
 import { Child, own } from './child.js'
 import { ROOT } from './machine.js'
 import type { Run } from './plan.js'
@@ -19,13 +20,7 @@ export const outputOf = async (program: string, args: readonly string[], env = p
   (await promisify(execFile)(program, args, { env })).stdout.trim()
 
 /** For servers whose port must be known before they start. */
-export const freePorts = async (count: number): Promise<number[]> => {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
-  await Promise.all(servers.map((server) => once(server, 'listening')))
-  const ports = servers.map((server) => (server.address() as AddressInfo).port)
-  await Promise.all(servers.map((server) => once(server.close(), 'close')))
-  return ports
-}
+export const freePorts = (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort))
 
 export const listening = (name: string, server: ChildProcess, port: number): Promise<void> =>
   until(`${name} to listen`, async () => {

@@ -404,7 +404,11 @@ describe('the admin calls for sessions of a subject', () => {
         .map((line) => JSON.parse(line))
     }
     // It waits for a region that is down, and succeeds once it is back.
-    const healed = await linesOf(await endAll(), () => void heal(servers))
+    let healing: Promise<void> | undefined
+    const healed = await linesOf(await endAll(), () => {
+      healing = heal(servers)
+    })
+    await healing
     expect(healed.length).toBeGreaterThan(1)
     expect(healed[0]).toEqual({ left: expect.any(Number) })
     expect(healed.at(-1)).toEqual({ ended: 1, regions: HELD })
