@@ -228,6 +228,15 @@ describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session
   })
 })
 
+it.each(['@fastify/session', 'koa-session'])(
+  '[ORDER-4] with %s and subject, no overlap drops a logout',
+  async (mount) => {
+    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
+    const logOut: Handler = (data) => delete data.user
+    expect((await app.overlap(both(view, dismiss), both(view, readHint, logOut))).user).toBeUndefined()
+  },
+)
+
 it.each(['middleware', 'koa-session'])(
   '[ORDER-1] with %s, a new session object deletes all other fields',
   async (mount) => {
@@ -313,13 +322,23 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await reported).toMatchObject({ pointer: '/cart', option: 'merge' })
   })
 
-  it('[ORDER-4] a dropped save deletes a number only if it has changed nothing else', async () => {
-    const sessions = await open()
-    const dismissIfUnpaid: Handler = (data) => data.views && data.isPaid === false && delete data.hint
-    const overlap = async (last: Handler) => (await shop(mount, sessions)).overlap(dismissIfUnpaid, last)
-    const reset: Handler = (data) => data.hint && delete data.views
-    expect(await overlap(reset)).toEqual({ ...START, hint: undefined, views: undefined })
-    expect(await overlap(both(reset, pay))).toEqual({ ...START, hint: undefined })
+  it.each<[string, Handler, object]>([
+    ['a number', (data) => delete data.views, { views: undefined }],
+    ['a field inside an object', (data) => delete data.user.name, { user: {} }],
+  ])(
+    '[ORDER-4] without subject, a dropped save still deletes %s, which may be the login',
+    async (_, logOut, fields) => {
+      const dismissIfUnpaid: Handler = (data) => data.isPaid === false && delete data.hint
+      const result = await (await shop(mount, await open())).overlap(dismissIfUnpaid, both(readHint, pay, logOut))
+      expect(result).toEqual({ ...START, hint: undefined, ...fields })
+    },
+  )
+
+  it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {
+    const checkOut: Handler = (data) =>
+      Object.keys(data) && Object.assign(data, { path: data.cart.join() }) && delete data.cart
+    const result = await (await shop(mount, await open())).overlap(both(add, dismiss), checkOut)
+    expect(result).toEqual({ ...START, cart: undefined, path: 'tea', hint: undefined })
   })
 
   it('[ORDER-4] an edit inside an object does not undo a write of the session API to that object', async () => {

@@ -322,7 +322,7 @@ export class Saver {
     const { queue } = this.#context
     switch (write) {
       case 'change':
-        return this.#change(this.live!.id, next)
+        return this.#change(this.live!.id, next, this.isLocked || change === 'logout')
       case 'create':
         return this.#create(next, id)
       case 'elevate':
@@ -370,7 +370,8 @@ export class Saver {
       const flash = fieldOf(next.data, 'flash')
       if (flash && isFlashMessages(flash)) options.merge = [...(options.merge ?? []), '/flash']
       if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
-      const rank = { prevails, mayLogOut: this.#context.settings.subject === undefined }
+      const hasNoSubject = this.#context.settings.subject === undefined
+      const rank = { prevails, mayLogOut: hasNoSubject || (prevails && this.loginChangeTo(next.data) === 'logout') }
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
     })
     return andThen(changed, (isWritten) => {

@@ -116,15 +116,16 @@ export class SessionWatcher implements ProxyHandler<Fields> {
 
   getOwnPropertyDescriptor(fields: Fields, key: string | symbol): PropertyDescriptor | undefined {
     if (!isInspecting && this.#isField(key)) {
-      this.#uses?.test(key, key in fields)
+      this.#uses?.test(key)
       this.#copyIfUnread(key)
     }
     return Reflect.getOwnPropertyDescriptor(fields, key)
   }
 
   ownKeys(fields: Fields): (string | symbol)[] {
-    this.#appUses?.list()
-    return Reflect.ownKeys(fields)
+    const keys = Reflect.ownKeys(fields)
+    this.#appUses?.list(keys)
+    return keys
   }
 
   get #appUses(): RequestUses | undefined {
@@ -210,8 +211,8 @@ export class RequestUses {
   /** True from the announcement of a serialization until it lists the fields. */
   #willList = false
   #wasSerialized = false
-  /** True once the app has listed the fields, and so may know which ones are missing. */
-  #wasListed = false
+  /** Set once the app has listed the fields, and so may know which are missing: those that the listing has yet to test. */
+  #listed: Set<string | symbol> | undefined
 
   constructor(random: Random, read?: Pick<Session, 'written'>) {
     this.#random = random
@@ -228,7 +229,7 @@ export class RequestUses {
 
   /** False if the app has neither used the field nor serialized the session. */
   mayHaveSeen(key: string): boolean {
-    return this.#wasSerialized || this.#wasListed || !this.isWatched || this.#isUsed(key)
+    return this.#wasSerialized || this.#listed !== undefined || !this.isWatched || this.#isUsed(key)
   }
 
   /** Notes a read, unless it belongs to a serialization. */
@@ -244,28 +245,28 @@ export class RequestUses {
   }
 
   /** Notes a test such as `Object.hasOwn`. A listing makes one for each field that it finds, which is no use of it. */
-  test(key: string, exists: boolean): void {
-    if (!exists || !(this.#wasListed || this.#toShow.includes(key, this.#shownCount))) this.read(key)
+  test(key: string): void {
+    if (!this.#toShow.includes(key, this.#shownCount) && !this.#listed?.delete(key)) this.read(key)
   }
 
   /**
    * Notes that the fields are listed, as by `Object.keys` or a spread. Loggers do that in every request, so it does not
    * count as a read of all missing fields. It only changes what later assignments and deletions depend on.
    */
-  list(): void {
-    this.#wasListed ||= !this.#willList
+  list(keys: readonly (string | symbol)[]): void {
+    if (!this.#willList) this.#listed = new Set(keys)
     this.#willList = false
   }
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
   assign(key: string, isNew = false): void {
-    if (isNew && this.#wasListed) this.#addRead(key)
+    if (isNew && this.#listed) this.#addRead(key)
     if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
   }
 
   /** Notes a deletion. After a listing, the app may be emptying the session, and would delete any other field, too. */
   delete(key: string): void {
-    if (this.#wasListed) this.isWatched = false
+    if (this.#listed) this.isWatched = false
     this.assign(key)
   }
 

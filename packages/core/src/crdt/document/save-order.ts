@@ -59,9 +59,9 @@ export interface FieldUses {
   readonly request: number
   /** True if the save's base may differ from the stored data in any field. A client then sends all of the base. */
   readonly isStale: boolean
-  /** True for a login, and for a save under a lock. No overlap drops such a save, and no later save undoes it. */
+  /** True for a login, a logout, and a save under a lock. No overlap drops such a save, and no later save undoes it. */
   readonly prevails: boolean
-  /** True if the app has no `subject`, so that any field which the save clears may be its login. */
+  /** True for a logout, and if the app has no `subject`. Anything that the save clears may then be the login. */
   readonly mayLogOut: boolean
 }
 
@@ -131,6 +131,17 @@ const bringsBack = (base: unknown, stored: unknown, next: unknown): boolean => {
 const isCleared = (before: unknown, after: unknown): boolean => !isBlank(before) && isBlank(after)
 
 const isBlank = (value: unknown): boolean => isEmpty(value) || value === false || value === ''
+
+/** Clears in `stored` all that has been cleared between `base` and `next`, at any depth. Returns `stored` if nothing is. */
+const withRemovals = (base: unknown, next: unknown, stored: unknown): unknown => {
+  if (isCleared(base, next)) return next
+  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return stored
+  const fields = Object.keys(stored).map(
+    (key) => [key, withRemovals(fieldIn(base, key), fieldIn(next, key), stored[key])] as const,
+  )
+  if (fields.every(([key, value]) => value === stored[key])) return stored
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+}
 
 const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
 
@@ -239,15 +250,10 @@ export class OverlappingSave {
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     const isBlocked = undone.some(mustStay)
     const canRestore = (key: string) => undone.includes(key) && !mustStay(key)
-    // Without `subject`, a dropped save still clears its fields, so a checkout would lose both its cart and its order.
-    // Such a save wins instead, if all that must stay are removals of fields which it has not used.
-    const isUnusedRemoval = (key: string) => !this.#isUsed(key) && isEmpty(fieldIn(stored, key))
-    const wouldBeTorn = () => this.#logout().length > 0 && this.#logout().length < writes.length
-    const mayWinInPart = () => wouldBeTorn() && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
-    if (isBlocked && !uses.prevails && !mayWinInPart()) {
-      const kept = this.#logout()
+    if (isBlocked && !uses.prevails && !this.#mayWinInPart(stored, changed, canRestore)) {
+      const kept = this.#onlyClears ? writes : []
       const lost = this.#edited.filter((key) => !kept.includes(key))
-      return this.#outcome(stored, kept, this.#remembered(kept, kept), lose(lost, 'dropped'))
+      return this.#withLogout(stored, this.#outcome(stored, kept, this.#remembered(kept, kept), lose(lost, 'dropped')))
     }
     // The save wins whole, except for what must stay.
     const isGone = (key: string) => isReplaced(key) || (!isEmpty(fieldIn(base, key)) && isEmpty(fieldIn(stored, key)))
@@ -256,24 +262,49 @@ export class OverlappingSave {
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
-    return this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
+    return this.#withLogout(stored, this.#outcome(stored, written, this.#remembered(undefined, written), conflicts))
   }
 
-  get #cleared(): readonly string[] {
+  /** True if the save does nothing but clear fields. It then keeps its effect even if it is dropped. */
+  get #onlyClears(): boolean {
     const { base, next } = this.#request
-    return this.#edited.filter((key) => isCleared(fieldIn(base, key), fieldIn(next, key)))
+    return (
+      this.#edited.every((key) => isCleared(fieldIn(base, key), fieldIn(next, key))) &&
+      this.#writes.every((key) => isBlank(fieldIn(next, key)))
+    )
   }
 
   /**
-   * Returns the fields that even a dropped save clears, because that may be a logout. If the save has other changes, the
-   * cleared fields may have moved there, as a cart does into an order. It then clears nothing if `subject` would have
-   * shown a logout, and otherwise no number, which may be an amount.
+   * To drop a save that may be a logout would keep only its removals, so a checkout would lose both its cart and its
+   * order. It wins instead, if all that must stay are removals of fields which it is not known to have used.
    */
-  #logout(): readonly string[] {
-    const { base, uses } = this.#request
-    const cleared = this.#cleared
-    if (cleared.length === this.#writes.length) return cleared
-    return uses.mayLogOut ? cleared.filter((key) => typeof base[key] !== 'number') : []
+  #mayWinInPart(stored: Data, changed: readonly string[], canRestore: (key: string) => boolean): boolean {
+    const { base, next, uses } = this.#request
+    const isUnusedRemoval = (key: string) =>
+      !this.#reads?.includes(key) && !this.#writes.includes(key) && isEmpty(fieldIn(stored, key))
+    const remainderOf = (key: string) => withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(base, key))
+    const removes = this.#edited.some((key) => remainderOf(key) !== fieldIn(base, key))
+    const changesMore = this.#edited.some((key) => !sameValue(remainderOf(key), fieldIn(next, key)))
+    const wouldBeTorn = uses.mayLogOut && removes && changesMore
+    return wouldBeTorn && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
+  }
+
+  /** If the save may be a logout, adds all that it clears in the fields that its outcome leaves out. */
+  #withLogout(stored: Data, outcome: SaveOutcome): SaveOutcome {
+    const { base, next, uses } = this.#request
+    const { save } = outcome
+    const cleared = new Map<string, unknown>()
+    for (const key of uses.mayLogOut ? this.#edited : []) {
+      const value = withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
+      if (!save.writes.includes(key) && value !== fieldIn(stored, key)) cleared.set(key, value)
+    }
+    const keys = [...cleared.keys()]
+    return {
+      ...outcome,
+      base: withFields(outcome.base, new Map(keys.map((key) => [key, fieldIn(stored, key)]))),
+      next: withFields(outcome.next, cleared),
+      save: this.#remembered(save.reads && union(save.reads, keys), union(save.writes, keys)),
+    }
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
