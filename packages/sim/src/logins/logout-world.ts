@@ -157,7 +157,8 @@ class LogoutWorld {
       const request = await middleware.open({ method: 'GET', headers: cookie ? { cookie } : {} })
       const user: string | undefined = (request.session as AnyData).claims?.sub
       await handle?.(request.session)
-      return { user, cookie: (await request.close()).at(-1)?.split(';')[0] ?? cookie }
+      const sessionCookie = (await request.close()).findLast((line) => line.startsWith(`${middleware.cookieName}=`))
+      return { user, cookie: sessionCookie?.split(';')[0] ?? cookie }
     }
     return this.#world.runUntilDone(respond())
   }
