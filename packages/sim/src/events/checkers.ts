@@ -41,6 +41,8 @@ export interface TransitionAttempt {
   handle: string | undefined
   /** The number of the step, which creations and updates write into the session. */
   readonly step: number
+  /** The simulated time of the call. */
+  readonly at: number
   isAcknowledged: boolean
 }
 
@@ -126,6 +128,18 @@ const checkEndIsFinal = function* (history: EventHistory): Iterable<Violation> {
   }
 }
 
+/** No write is on its way for longer than this in a world without faults. */
+const MAX_TRANSIT_MS = 1_000
+
+/**
+ * True if a session's change may have overtaken the one of another region that it builds on. Its receiver then fetches
+ * the whole record, and repeats the events as after a repair (ADR 30).
+ */
+const mayBeFetched = ({ attempts }: EventHistory, handle: string): boolean => {
+  const updates = attempts.filter((attempt) => attempt.handle === handle && attempt.kind === 'updated')
+  return updates.some((a) => updates.some((b) => a.region !== b.region && Math.abs(a.at - b.at) < MAX_TRANSIT_MS))
+}
+
 /** [EVENT-4] Every transition that any region saw reaches the shared sink, and without faults only once. */
 const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
   const sharedEvents = sharedSinkEvents(history)
@@ -141,7 +155,8 @@ const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
   // Two kinds may be repeated even without faults: `ended`, see [EVENT-3], and `revived`, which comes from each region
   // whose clock passed the deadline before a renewal arrived, see [EVENT-5].
   const repeats = [...groupBy(sharedEvents, ({ id }) => id).values()].filter(
-    ([first, second]) => second && first!.kind !== 'ended' && first!.kind !== 'revived',
+    ([first, second]) =>
+      second && first!.kind !== 'ended' && first!.kind !== 'revived' && !mayBeFetched(history, first!.handle),
   )
   if (history.isCalm && repeats.length > 0)
     yield { rule: 'EVENT-4', what: `${transitionOf(repeats[0]![0]!)} came twice without a fault` }

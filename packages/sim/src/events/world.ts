@@ -194,7 +194,14 @@ class EventWorld {
     if (replica === undefined) return
     const kind = forcedKind ?? (this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS))
     const session = kind === 'created' ? undefined : this.#random.pick(this.#sessions.slice(-8))
-    const attempt: TransitionAttempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
+    const attempt: TransitionAttempt = {
+      kind,
+      region,
+      handle: session?.handle,
+      step,
+      at: this.#world.time.now,
+      isAcknowledged: false,
+    }
     this.#attempts.push(attempt)
     try {
       attempt.isAcknowledged = await this.#makeCall(replica, attempt, session)
