@@ -1,4 +1,6 @@
 /** A client keeps the order of calls across reconnects and shard moves. */
+import { openProcessClient } from '@sojourn/client'
+import { Generations } from '@sojourn/gateway'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened } from '#support/regions/serve.js'
 import { until } from '#support/until.js'
@@ -41,6 +43,23 @@ describe('the order of calls for one session', () => {
     await Promise.all([early, late])
     expect((await first.replica.get(id))!.data).toEqual({ n: 2 })
   })
+})
+
+it("[NET-16] a read does not overtake a write when another process of the region takes the owner's address", async () => {
+  const gate = new Gate()
+  const owner = await opened.serve({ around: gate.around, grants: { generations: new Generations('owner', () => {}) } })
+  const { id } = await owner.replica.create({ n: 0 })
+  const client = opened.add(openProcessClient({ url: owner.url, whenUnavailable: 'wait', timeout: '30s' }))
+  gate.shut()
+  const answers = Promise.allSettled([client.update(id, { n: 1 }), client.get(id)])
+  await until(() => gate.held === 2, 'both calls to arrive')
+  owner.proxy.cut()
+  await until(() => client.status().url === undefined, 'the client to notice')
+  gate.open()
+  await owner.restart()
+  owner.proxy.heal()
+  // The router retries both, in their order. The client itself could retry only the read.
+  expect(await answers).toMatchObject([{ reason: { code: 'CONNECTION_LOST' } }, { reason: { code: 'UNAVAILABLE' } }])
 })
 
 it('[NET-16] calls that wait for a connection are not overtaken by a later update with a function', async () => {
