@@ -63,6 +63,9 @@ const RANGE_SHARES = Array.from({ length: COMPACTED_RANGES - 1 }, (_, range) => 
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
 
+/** A store with no larger reserve is so small that one compaction may rewrite all of it, with its dead bodies. */
+const SMALL_RESERVE_BYTES = COMPACTION_BYTES / 2
+
 /** With this much free space, the reserve is too small to be worth measuring. */
 const AMPLE_BYTES = 8 * COMPACTION_BYTES
 
@@ -286,7 +289,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /**
    * Leaves out a reserve, because LevelDB can neither open nor free space on a disk that is really full.
-   * @param deletableBytes may take up to half of that reserve
+   * @param deletableBytes may take up to half of that reserve, but nothing of a small one
    */
   freeBytes(deletableBytes = 0): number | undefined {
     return tryOrUndefined(() => {
@@ -296,7 +299,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       const freeBytes = bavail * bsize
       if (freeBytes >= AMPLE_BYTES) return freeBytes
       const reserveBytes = this.#compactionBytes
-      return Math.max(0, freeBytes - reserveBytes + Math.min(deletableBytes, Math.floor(reserveBytes / 2)))
+      const lendableBytes = Math.min(Math.floor(reserveBytes / 2), Math.max(0, reserveBytes - SMALL_RESERVE_BYTES))
+      return Math.max(0, freeBytes - reserveBytes + Math.min(deletableBytes, lendableBytes))
     })
   }
 

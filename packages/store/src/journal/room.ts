@@ -22,6 +22,11 @@ const CHECKPOINT_SHARE = 1 / 8
 const OVERSHOOT_SHARE = 1 / 4
 /** Smaller amounts of journal are worth neither a checkpoint, nor a measurement, nor the events of a sink. */
 const SMALL_BYTES = 32 * 1024
+/**
+ * A row that waits for a checkpoint will take its size twice: in a table, and while a compaction rewrites that table.
+ * Unless that is counted, such rows use up the engine's reserve, without which LevelDB cannot open again.
+ */
+const CHANGED_ROW_COST = 2
 /** Space is short when only this share of the most free space is left. */
 const SHORT_SHARE = 0.25
 /** How long the store saves space after the storage has become full. */
@@ -34,6 +39,7 @@ const FULL_TEXT =
 
 export class Room {
   readonly #context: StoreContext
+  readonly #changedBytes: () => number
   /** This store's part of the free space. Undefined if the engine cannot measure it. */
   #freeBytes: number | undefined
   #mostFreeBytes = 0
@@ -45,9 +51,11 @@ export class Room {
   /** When the storage last stopped being full (monotonic). */
   #freedAt = Number.NEGATIVE_INFINITY
 
-  constructor(context: StoreContext) {
+  /** @param changedBytes returns the size of the rows that wait for a checkpoint */
+  constructor(context: StoreContext, changedBytes: () => number) {
     this.#context = context
-    this.#readFreeBytes()
+    this.#changedBytes = changedBytes
+    this.#readFreeBytes(0)
   }
 
   get isFull(): boolean {
@@ -70,18 +78,19 @@ export class Room {
 
   /** Updates the free space, and reports a fault each time the storage becomes full. */
   measure(): void {
-    this.#readFreeBytes()
+    this.#readFreeBytes(this.#changedBytes())
     const isNews = this.isFull && !this.#isReported
     this.#isReported = this.isFull
     if (isNews) this.#context.failed(fullError())
   }
 
-  #readFreeBytes(): void {
+  #readFreeBytes(changedBytes: number): void {
     const { rows, journal, clock, sharedBy = 1 } = this.#context
-    const freeBytes = rows.freeBytes?.()
+    const storageBytes = rows.freeBytes?.()
+    const freeBytes = storageBytes && Math.max(0, storageBytes / sharedBy - changedBytes * CHANGED_ROW_COST)
     if (freeBytes === 0 && !this.isFull) this.#lastFull = { journalBytes: journal.bytes, at: clock.monotonic() }
     if (freeBytes !== 0 && this.isFull) this.#freedAt = clock.monotonic()
-    this.#freeBytes = freeBytes && freeBytes / sharedBy
+    this.#freeBytes = freeBytes
     this.#mostFreeBytes = Math.max(this.#mostFreeBytes, this.#freeBytes ?? 0)
     this.#journalBytesAtMeasurement = journal.bytes
     if (!this.isFull) this.#usedReserveBytes = 0

@@ -164,7 +164,7 @@ describe('the changed rows of a directory', () => {
   })
 
   it('are written early if the free space could not take them all', async () => {
-    const { eu, ids, store } = await fill(8 * ROW_BYTES)
+    const { eu, ids, store } = await fill(128 * ROW_BYTES)
     const { checkpoints } = store()
     for (const id of ids) {
       await eu.runtime.store.whenWritable()
