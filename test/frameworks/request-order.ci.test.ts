@@ -334,6 +334,17 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     },
   )
 
+  it('[ORDER-4] without subject, a dropped switch of teams takes no field from the team that stays', async () => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data, { user: { team: 1, isGuest: true, canPay: true } }))
+    const switchTo =
+      (user: object): Handler =>
+      (data) =>
+        data.user && Object.assign(data, { user })
+    const { user } = await app.overlap(switchTo({ team: 2, isGuest: true }), switchTo({ team: 3, canPay: true }))
+    expect(user).toEqual({ team: 2, isGuest: true })
+  })
+
   it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {
     const checkOut: Handler = (data) =>
       Object.keys(data) && Object.assign(data, { path: data.cart.join() }) && delete data.cart

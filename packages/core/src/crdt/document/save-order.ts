@@ -132,16 +132,12 @@ const isCleared = (before: unknown, after: unknown): boolean => !isBlank(before)
 
 const isBlank = (value: unknown): boolean => isEmpty(value) || value === false || value === ''
 
-/** Clears in `stored` all that has been cleared between `base` and `next`, at any depth. Returns `stored` if nothing is. */
-const withRemovals = (base: unknown, next: unknown, stored: unknown): unknown => {
-  if (isCleared(base, next)) return next
-  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return stored
-  const fields = Object.keys(stored).map(
-    (key) => [key, withRemovals(fieldIn(base, key), fieldIn(next, key), stored[key])] as const,
-  )
-  if (fields.every(([key, value]) => value === stored[key])) return stored
-  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
-}
+/** True if two successors of an object have given one of its fields different new values, as two users do with `id`. */
+const areRivals = (base: object, one: object, other: object): boolean =>
+  Object.keys(base).some((key) => {
+    const [was, a, b] = [base, one, other].map((object) => fieldIn(object, key))
+    return !isBlank(a) && !isBlank(b) && !sameValue(a, b) && !sameValue(a, was) && !sameValue(b, was)
+  })
 
 const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
 
@@ -282,7 +278,7 @@ export class OverlappingSave {
     const { base, next, uses } = this.#request
     const isUnusedRemoval = (key: string) =>
       !this.#reads?.includes(key) && !this.#writes.includes(key) && isEmpty(fieldIn(stored, key))
-    const remainderOf = (key: string) => withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(base, key))
+    const remainderOf = (key: string) => this.#withRemovals(key, base)
     const removes = this.#edited.some((key) => remainderOf(key) !== fieldIn(base, key))
     const changesMore = this.#edited.some((key) => !sameValue(remainderOf(key), fieldIn(next, key)))
     const wouldBeTorn = uses.mayLogOut && removes && changesMore
@@ -291,11 +287,11 @@ export class OverlappingSave {
 
   /** If the save may be a logout, adds all that it clears in the fields that its outcome leaves out. */
   #withLogout(stored: Data, outcome: SaveOutcome): SaveOutcome {
-    const { base, next, uses } = this.#request
+    const { uses } = this.#request
     const { save } = outcome
     const cleared = new Map<string, unknown>()
     for (const key of uses.mayLogOut ? this.#edited : []) {
-      const value = withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
+      const value = this.#withRemovals(key, stored)
       if (!save.writes.includes(key) && value !== fieldIn(stored, key)) cleared.set(key, value)
     }
     const keys = [...cleared.keys()]
@@ -305,6 +301,23 @@ export class OverlappingSave {
       next: withFields(outcome.next, cleared),
       save: this.#remembered(save.reads && union(save.reads, keys), union(save.writes, keys)),
     }
+  }
+
+  /** Returns a field of `data` without all that the request has cleared in it, or the same value if that is nothing. */
+  #withRemovals(field: string, data: Data): unknown {
+    const { base, next, isAssigned } = this.#request
+    const clear = (key: string, path: Pointer, ...parents: readonly [object, object, object]): unknown => {
+      const [was, own, stored] = parents.map((parent) => fieldIn(parent, key))
+      if (isCleared(was, own)) return own
+      if (!isPlainObject(was) || !isPlainObject(own) || !isPlainObject(stored)) return stored
+      const pointer = childOf(path, key)
+      // What one new user lacks must not be taken from another.
+      if (isAssigned(own, was, pointer) && areRivals(was, own, stored)) return stored
+      const fields = Object.keys(stored).map((inner) => [inner, clear(inner, pointer, was, own, stored)] as const)
+      if (fields.every(([inner, value]) => value === stored[inner])) return stored
+      return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+    }
+    return clear(field, '', base, next, data)
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
