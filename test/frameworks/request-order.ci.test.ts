@@ -328,21 +328,66 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
   ])(
     '[ORDER-4] without subject, a dropped save still deletes %s, which may be the login',
     async (_, logOut, fields) => {
-      const dismissIfUnpaid: Handler = (data) => data.isPaid === false && delete data.hint
+      const dismissIfUnpaid: Handler = (data) =>
+        data.isPaid === false && Object.assign(data, { theme: 'dark' }) && delete data.hint
       const result = await (await shop(mount, await open())).overlap(dismissIfUnpaid, both(readHint, pay, logOut))
-      expect(result).toEqual({ ...START, hint: undefined, ...fields })
+      expect(result).toEqual({ ...START, hint: undefined, theme: 'dark', ...fields })
     },
   )
 
-  it('[ORDER-4] without subject, a dropped switch of teams takes no field from the team that stays', async () => {
+  const switchTo =
+    (user: object): Handler =>
+    (data) =>
+      data.user && Object.assign(data, { user })
+  const GUEST = { id: 1, isGuest: true, canPay: true, at: 1 }
+
+  it.each<[string, Handler, Handler, object]>([
+    [
+      'a dropped switch takes no field from the user that stays',
+      switchTo({ id: 2, isGuest: true }),
+      switchTo({ id: 3, canPay: true }),
+      { id: 2, isGuest: true },
+    ],
+    [
+      'a deletion takes no field from the next user',
+      switchTo({ id: 2, isGuest: true }),
+      (data) => delete data.user.isGuest,
+      { id: 2, isGuest: true },
+    ],
+    [
+      'an edit does not undo a logout by false',
+      (data) => Object.assign(data.user, { canPay: false }),
+      (data) => data.user.at++,
+      { ...GUEST, canPay: false },
+    ],
+    [
+      'a logout that assigns a new object holds',
+      (data) => data.user.at++ && delete data.user.isGuest,
+      switchTo({ id: null, isGuest: true, at: 3 }),
+      { id: null, at: 2 },
+    ],
+  ])('[ORDER-4] without subject, %s', async (_, first, last, expected) => {
     const app = await shop(mount, await open())
-    await app.visit((data) => void Object.assign(data, { user: { team: 1, isGuest: true, canPay: true } }))
-    const switchTo =
-      (user: object): Handler =>
-      (data) =>
-        data.user && Object.assign(data, { user })
-    const { user } = await app.overlap(switchTo({ team: 2, isGuest: true }), switchTo({ team: 3, canPay: true }))
-    expect(user).toEqual({ team: 2, isGuest: true })
+    await app.visit((data) => void Object.assign(data, { user: { ...GUEST } }))
+    expect((await app.overlap(first, last)).user).toEqual(expected)
+  })
+
+  it('[ORDER-4] without subject, two removals from a cart leave its total right', async () => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data, { cart: { tea: 1, tv: 100 }, views: 101 }))
+    const remove =
+      (item: string): Handler =>
+      (data) => {
+        data.views -= data.cart[item]
+        delete data.cart[item]
+      }
+    expect(await app.overlap(remove('tea'), remove('tv'))).toEqual({ ...START, cart: { tv: 100 }, views: 100 })
+  })
+
+  it('[ORDER-4] without subject, a checkout keeps its order beside a request that only deletes what it has read', async () => {
+    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart + data.hint }) && delete data.cart
+    const result = await (await shop(mount, await open())).overlap((data) => data.cart && delete data.hint, checkOut)
+    expect(result).toEqual({ ...START, cart: undefined, path: 'teanew', hint: undefined })
   })
 
   it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {

@@ -120,10 +120,11 @@ export const changedFields = (before: Data, after: Data): string[] => {
 
 const isEmpty = (value: unknown): boolean => value === undefined || value === null
 
-/** True if `next` still has a value, or a field inside it, that has been removed between `base` and `stored`. */
+/** True if `next` still has a value, or a field inside it, that has been removed or cleared between `base` and `stored`. */
 const bringsBack = (base: unknown, stored: unknown, next: unknown): boolean => {
   if (isEmpty(base) || isEmpty(next)) return false
-  if (!isPlainObject(base) || !isPlainObject(stored) || !isPlainObject(next)) return isEmpty(stored)
+  if (!isPlainObject(base) || !isPlainObject(stored) || !isPlainObject(next))
+    return isEmpty(stored) || (isCleared(base, stored) && !isBlank(next))
   return Object.keys(base).some((key) => bringsBack(base[key], fieldIn(stored, key), fieldIn(next, key)))
 }
 
@@ -132,12 +133,31 @@ const isCleared = (before: unknown, after: unknown): boolean => !isBlank(before)
 
 const isBlank = (value: unknown): boolean => isEmpty(value) || value === false || value === ''
 
-/** True if two successors of an object have given one of its fields different new values, as two users do with `id`. */
-const areRivals = (base: object, one: object, other: object): boolean =>
-  Object.keys(base).some((key) => {
-    const [was, a, b] = [base, one, other].map((object) => fieldIn(object, key))
-    return !isBlank(a) && !isBlank(b) && !sameValue(a, b) && !sameValue(a, was) && !sameValue(b, was)
+/** True if two objects have different ids. What one user or team lacks says nothing about another. */
+const isAnother = (base: object, object: object): boolean =>
+  ['id', '_id'].some((key) => {
+    const [was, is] = [fieldIn(base, key), fieldIn(object, key)]
+    return !isBlank(was) && !isBlank(is) && !sameValue(was, is)
   })
+
+/** True if `next` has lowered a number, at any depth, that `stored` has changed, too. */
+const lowersContestedNumber = (base: unknown, next: unknown, stored: unknown): boolean => {
+  if (typeof base === 'number') return typeof next === 'number' && next < base && stored !== base
+  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return false
+  return Object.keys(base).some((key) => lowersContestedNumber(base[key], fieldIn(next, key), fieldIn(stored, key)))
+}
+
+/** Clears in `stored` all that has been cleared between `base` and `next`, at any depth. Returns `stored` if nothing is. */
+const withRemovals = (base: unknown, next: unknown, stored: unknown): unknown => {
+  if (isCleared(base, next)) return next
+  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return stored
+  if (isAnother(base, next) || isAnother(base, stored)) return stored
+  const fields = Object.keys(stored).map(
+    (key) => [key, withRemovals(fieldIn(base, key), fieldIn(next, key), stored[key])] as const,
+  )
+  if (fields.every(([key, value]) => value === stored[key])) return stored
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+}
 
 const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
 
@@ -235,7 +255,6 @@ export class OverlappingSave {
     const isAssigned = (key: string) => writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
     const mustStay = (key: string) =>
       bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
-      (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
       isReplaced(key) ||
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
@@ -272,26 +291,32 @@ export class OverlappingSave {
 
   /**
    * To drop a save that may be a logout would keep only its removals, so a checkout would lose both its cart and its
-   * order. It wins instead, if all that must stay are removals of fields which it is not known to have used.
+   * order. It wins instead if the others have only removed fields that it does not write, or if all that must stay are
+   * removals of fields which it is not known to have used.
    */
   #mayWinInPart(stored: Data, changed: readonly string[], canRestore: (key: string) => boolean): boolean {
     const { base, next, uses } = this.#request
-    const isUnusedRemoval = (key: string) =>
-      !this.#reads?.includes(key) && !this.#writes.includes(key) && isEmpty(fieldIn(stored, key))
-    const remainderOf = (key: string) => this.#withRemovals(key, base)
+    const isRemoval = (key: string) => !this.#writes.includes(key) && isEmpty(fieldIn(stored, key))
+    const isHarmless = (key: string) => canRestore(key) || (isRemoval(key) && !this.#reads?.includes(key))
+    const remainderOf = (key: string) => withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(base, key))
     const removes = this.#edited.some((key) => remainderOf(key) !== fieldIn(base, key))
     const changesMore = this.#edited.some((key) => !sameValue(remainderOf(key), fieldIn(next, key)))
     const wouldBeTorn = uses.mayLogOut && removes && changesMore
-    return wouldBeTorn && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
+    return wouldBeTorn && (changed.every(isRemoval) || changed.every(isHarmless))
   }
 
   /** If the save may be a logout, adds all that it clears in the fields that its outcome leaves out. */
   #withLogout(stored: Data, outcome: SaveOutcome): SaveOutcome {
-    const { uses } = this.#request
+    const { base, next, uses } = this.#request
     const { save } = outcome
     const cleared = new Map<string, unknown>()
+    // A save that loses the lowering of a total has removed a cart's item, which must stay with that total.
+    const lowersTotal = this.#edited.some((key) =>
+      lowersContestedNumber(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key)),
+    )
     for (const key of uses.mayLogOut ? this.#edited : []) {
-      const value = this.#withRemovals(key, stored)
+      if (lowersTotal && !isBlank(fieldIn(next, key))) continue
+      const value = withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
       if (!save.writes.includes(key) && value !== fieldIn(stored, key)) cleared.set(key, value)
     }
     const keys = [...cleared.keys()]
@@ -301,23 +326,6 @@ export class OverlappingSave {
       next: withFields(outcome.next, cleared),
       save: this.#remembered(save.reads && union(save.reads, keys), union(save.writes, keys)),
     }
-  }
-
-  /** Returns a field of `data` without all that the request has cleared in it, or the same value if that is nothing. */
-  #withRemovals(field: string, data: Data): unknown {
-    const { base, next, isAssigned } = this.#request
-    const clear = (key: string, path: Pointer, ...parents: readonly [object, object, object]): unknown => {
-      const [was, own, stored] = parents.map((parent) => fieldIn(parent, key))
-      if (isCleared(was, own)) return own
-      if (!isPlainObject(was) || !isPlainObject(own) || !isPlainObject(stored)) return stored
-      const pointer = childOf(path, key)
-      // What one new user lacks must not be taken from another.
-      if (isAssigned(own, was, pointer) && areRivals(was, own, stored)) return stored
-      const fields = Object.keys(stored).map((inner) => [inner, clear(inner, pointer, was, own, stored)] as const)
-      if (fields.every(([inner, value]) => value === stored[inner])) return stored
-      return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
-    }
-    return clear(field, '', base, next, data)
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
