@@ -119,10 +119,13 @@ export class Checkpoint {
     else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
   }
 
-  /** True from a quarter of the backlog's limit at the latest, so that writes can continue during the checkpoint. */
+  /**
+   * True from a quarter of the backlog's limit at the latest, so that writes can continue during the checkpoint. It is
+   * true earlier if space is short, because changed rows count as used space.
+   */
   #isMuch(changedBytes: number): boolean {
-    const { checkpointBytes, maxUncheckpointedBytes } = this.#context.limits
-    return changedBytes >= Math.min(checkpointBytes, maxUncheckpointedBytes / 4)
+    const { limits, room } = this.#context
+    return changedBytes >= Math.min(limits.checkpointBytes, limits.maxUncheckpointedBytes / 4, room.surplusRowBytes)
   }
 
   /**

@@ -139,6 +139,11 @@ export class Room {
     return this.#spareBytes * CHECKPOINT_SHARE
   }
 
+  /** The further changed rows that start a checkpoint. */
+  get surplusRowBytes(): number {
+    return Math.max(SMALL_BYTES, this.changedRowBytes)
+  }
+
   /** The free space. If that is unknown, the size of the journal that has recently filled the storage stands for it. */
   get #spareBytes(): number {
     return this.#freeBytes ?? (this.wasFullLately ? this.#lastFull.journalBytes : Number.POSITIVE_INFINITY)
