@@ -328,10 +328,9 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
   ])(
     '[ORDER-4] without subject, a dropped save still deletes %s, which may be the login',
     async (_, logOut, fields) => {
-      const dismissIfUnpaid: Handler = (data) =>
-        data.isPaid === false && Object.assign(data, { theme: 'dark' }) && delete data.hint
+      const dismissIfUnpaid: Handler = (data) => data.isPaid === false && delete data.hint
       const result = await (await shop(mount, await open())).overlap(dismissIfUnpaid, both(readHint, pay, logOut))
-      expect(result).toEqual({ ...START, hint: undefined, theme: 'dark', ...fields })
+      expect(result).toEqual({ ...START, hint: undefined, ...fields })
     },
   )
 
@@ -384,10 +383,28 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.overlap(remove('tea'), remove('tv'))).toEqual({ ...START, cart: { tv: 100 }, views: 100 })
   })
 
-  it('[ORDER-4] without subject, a checkout keeps its order beside a request that only deletes what it has read', async () => {
-    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart + data.hint }) && delete data.cart
-    const result = await (await shop(mount, await open())).overlap((data) => data.cart && delete data.hint, checkOut)
-    expect(result).toEqual({ ...START, cart: undefined, path: 'teanew', hint: undefined })
+  it('[ORDER-4] with subject, a flag that becomes false drops no later save', async () => {
+    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
+    await app.visit((data) => void Object.assign(data.tokens, { isFresh: true }))
+    const setInTokens =
+      (fields: object): Handler =>
+      (data) =>
+        Object.assign(data.tokens, fields)
+    const { tokens } = await app.overlap(setInTokens({ isFresh: false }), setInTokens({ refresh: 'new' }))
+    expect(tokens).toEqual({ refresh: 'new', isFresh: true })
+  })
+
+  it('[ORDER-4] without subject, a save under a lock does not undo a logout by false', async () => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data.tokens, { isValid: true }))
+    const logOut = await app.begin((data) => Object.assign(data.tokens, { isValid: false }))
+    await app.visit((data) =>
+      withLock(data, async () => {
+        await logOut()
+        data.tokens.refresh = 'new'
+      }),
+    )
+    expect((await app.data()).tokens).toEqual({ refresh: 'new', isValid: false })
   })
 
   it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {

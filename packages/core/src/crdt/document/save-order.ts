@@ -120,11 +120,10 @@ export const changedFields = (before: Data, after: Data): string[] => {
 
 const isEmpty = (value: unknown): boolean => value === undefined || value === null
 
-/** True if `next` still has a value, or a field inside it, that has been removed or cleared between `base` and `stored`. */
+/** True if `next` still has a value, or a field inside it, that has been removed between `base` and `stored`. */
 const bringsBack = (base: unknown, stored: unknown, next: unknown): boolean => {
   if (isEmpty(base) || isEmpty(next)) return false
-  if (!isPlainObject(base) || !isPlainObject(stored) || !isPlainObject(next))
-    return isEmpty(stored) || (isCleared(base, stored) && !isBlank(next))
+  if (!isPlainObject(base) || !isPlainObject(stored) || !isPlainObject(next)) return isEmpty(stored)
   return Object.keys(base).some((key) => bringsBack(base[key], fieldIn(stored, key), fieldIn(next, key)))
 }
 
@@ -137,19 +136,19 @@ const isBlank = (value: unknown): boolean => isEmpty(value) || value === false |
 const isAnother = (base: object, object: object): boolean =>
   ['id', '_id'].some((key) => {
     const [was, is] = [fieldIn(base, key), fieldIn(object, key)]
-    return !isBlank(was) && !isBlank(is) && !sameValue(was, is)
+    return Boolean(was && is) && !sameValue(was, is)
   })
 
-/** True if `next` has lowered a number, at any depth, that `stored` has changed, too. */
-const lowersContestedNumber = (base: unknown, next: unknown, stored: unknown): boolean => {
-  if (typeof base === 'number') return typeof next === 'number' && next < base && stored !== base
+/** True if both sides have taken a part of the same number, at any depth. A logout would set it to zero instead. */
+const takeFromOneTotal = (base: unknown, next: unknown, stored: unknown): boolean => {
+  if (typeof base === 'number') return [next, stored].every((is) => typeof is === 'number' && is > 0 && is < base)
   if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return false
-  return Object.keys(base).some((key) => lowersContestedNumber(base[key], fieldIn(next, key), fieldIn(stored, key)))
+  return Object.keys(base).some((key) => takeFromOneTotal(base[key], fieldIn(next, key), fieldIn(stored, key)))
 }
 
 /** Clears in `stored` all that has been cleared between `base` and `next`, at any depth. Returns `stored` if nothing is. */
 const withRemovals = (base: unknown, next: unknown, stored: unknown): unknown => {
-  if (isCleared(base, next)) return next
+  if (isCleared(base, next)) return isBlank(stored) ? stored : next
   if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return stored
   if (isAnother(base, next) || isAnother(base, stored)) return stored
   const fields = Object.keys(stored).map(
@@ -253,8 +252,11 @@ export class OverlappingSave {
       (saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)) ||
         (!uses.prevails && unexplained.includes(key) && !isSameStoredObject(base[key], stored[key])))
     const isAssigned = (key: string) => writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
+    const undoesLogout = (key: string) => this.#withLogoutsOf(stored, key) !== fieldIn(next, key)
     const mustStay = (key: string) =>
       bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
+      (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
+      (!uses.prevails && undoesLogout(key)) ||
       isReplaced(key) ||
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
@@ -277,7 +279,16 @@ export class OverlappingSave {
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
-    return this.#withLogout(stored, this.#outcome(stored, written, this.#remembered(undefined, written), conflicts))
+    const outcome = this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
+    const loggedOut = written.filter(undoesLogout).map((key) => [key, this.#withLogoutsOf(stored, key)] as const)
+    return this.#withLogout(stored, { ...outcome, next: withFields(outcome.next, new Map(loggedOut)) })
+  }
+
+  /** Returns the request's value of a field, without what others have cleared in its object if that may be a logout. */
+  #withLogoutsOf(stored: Data, key: string): unknown {
+    const { base, next, uses } = this.#request
+    const [was, own] = [fieldIn(base, key), fieldIn(next, key)]
+    return uses.mayLogOut && isPlainObject(was) && !isBlank(own) ? withRemovals(was, fieldIn(stored, key), own) : own
   }
 
   /** True if the save does nothing but clear fields. It then keeps its effect even if it is dropped. */
@@ -291,18 +302,21 @@ export class OverlappingSave {
 
   /**
    * To drop a save that may be a logout would keep only its removals, so a checkout would lose both its cart and its
-   * order. It wins instead if the others have only removed fields that it does not write, or if all that must stay are
-   * removals of fields which it is not known to have used.
+   * order. It wins instead, if all that must stay are removals of fields which it is not known to have used.
    */
   #mayWinInPart(stored: Data, changed: readonly string[], canRestore: (key: string) => boolean): boolean {
     const { base, next, uses } = this.#request
-    const isRemoval = (key: string) => !this.#writes.includes(key) && isEmpty(fieldIn(stored, key))
-    const isHarmless = (key: string) => canRestore(key) || (isRemoval(key) && !this.#reads?.includes(key))
+    // A save that has won whole may have removed a field only by undoing the request that had set it.
+    const isUnusedRemoval = (key: string) =>
+      !this.#reads?.includes(key) &&
+      !this.#writes.includes(key) &&
+      isEmpty(fieldIn(stored, key)) &&
+      !this.#since.saves.some(({ save }) => save.reads === undefined && save.writes.includes(key))
     const remainderOf = (key: string) => withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(base, key))
     const removes = this.#edited.some((key) => remainderOf(key) !== fieldIn(base, key))
     const changesMore = this.#edited.some((key) => !sameValue(remainderOf(key), fieldIn(next, key)))
     const wouldBeTorn = uses.mayLogOut && removes && changesMore
-    return wouldBeTorn && (changed.every(isRemoval) || changed.every(isHarmless))
+    return wouldBeTorn && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
   }
 
   /** If the save may be a logout, adds all that it clears in the fields that its outcome leaves out. */
@@ -312,7 +326,7 @@ export class OverlappingSave {
     const cleared = new Map<string, unknown>()
     // A save that loses the lowering of a total has removed a cart's item, which must stay with that total.
     const lowersTotal = this.#edited.some((key) =>
-      lowersContestedNumber(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key)),
+      takeFromOneTotal(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key)),
     )
     for (const key of uses.mayLogOut ? this.#edited : []) {
       if (lowersTotal && !isBlank(fieldIn(next, key))) continue
