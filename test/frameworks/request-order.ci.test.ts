@@ -394,17 +394,26 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(tokens).toEqual({ refresh: 'new', isFresh: true })
   })
 
-  it('[ORDER-4] without subject, a save under a lock does not undo a logout by false', async () => {
-    const app = await shop(mount, await open())
-    await app.visit((data) => void Object.assign(data.tokens, { isValid: true }))
-    const logOut = await app.begin((data) => Object.assign(data.tokens, { isValid: false }))
+  it('[ORDER-4] without subject, a refresh does not undo a logout by an empty token', async () => {
+    const setHint =
+      (hint: string): Handler =>
+      (data) =>
+        data.hint && Object.assign(data, { hint })
+    expect((await (await shop(mount, await open())).overlap(setHint(''), setHint('next'))).hint).toBe('')
+  })
+
+  it('[ORDER-4] with subject, a save under a lock undoes all of a payment that has assigned an object', async () => {
+    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
+    const finishPayment = await app.begin((data) =>
+      Object.assign(data, { tokens: { ...data.tokens, paidFor: data.cart.join() } }),
+    )
     await app.visit((data) =>
       withLock(data, async () => {
-        await logOut()
-        data.tokens.refresh = 'new'
+        await finishPayment()
+        if (!data.tokens.paidFor) data.cart.push('tv')
       }),
     )
-    expect((await app.data()).tokens).toEqual({ refresh: 'new', isValid: false })
+    expect(await app.data()).toEqual({ ...START, cart: ['tea', 'tv'] })
   })
 
   it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {

@@ -246,17 +246,20 @@ export class OverlappingSave {
     const { saves, hasOtherWrites, isComplete } = this.#since
     const writes = this.#writes
     const undone = changed.filter((key) => !isComplete || writes.includes(key) || !unexplained.includes(key))
+    // A save that cannot be dropped would be torn by an object that stays. With `subject`, that object is no new user.
     const isReplaced = (key: string) =>
+      (uses.mayLogOut || !uses.prevails) &&
       isPlainObject(base[key]) &&
       !this.#replaces(key) &&
       (saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)) ||
         (!uses.prevails && unexplained.includes(key) && !isSameStoredObject(base[key], stored[key])))
     const isAssigned = (key: string) => writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
-    const undoesLogout = (key: string) => this.#withLogoutsOf(stored, key) !== fieldIn(next, key)
+    const undoesClearing = (key: string) =>
+      withRemovals(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) !== fieldIn(next, key)
     const mustStay = (key: string) =>
       bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
       (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
-      (!uses.prevails && undoesLogout(key)) ||
+      (uses.mayLogOut && !uses.prevails && undoesClearing(key)) ||
       isReplaced(key) ||
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
@@ -279,16 +282,7 @@ export class OverlappingSave {
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
-    const outcome = this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
-    const loggedOut = written.filter(undoesLogout).map((key) => [key, this.#withLogoutsOf(stored, key)] as const)
-    return this.#withLogout(stored, { ...outcome, next: withFields(outcome.next, new Map(loggedOut)) })
-  }
-
-  /** Returns the request's value of a field, without what others have cleared in its object if that may be a logout. */
-  #withLogoutsOf(stored: Data, key: string): unknown {
-    const { base, next, uses } = this.#request
-    const [was, own] = [fieldIn(base, key), fieldIn(next, key)]
-    return uses.mayLogOut && isPlainObject(was) && !isBlank(own) ? withRemovals(was, fieldIn(stored, key), own) : own
+    return this.#withLogout(stored, this.#outcome(stored, written, this.#remembered(undefined, written), conflicts))
   }
 
   /** True if the save does nothing but clear fields. It then keeps its effect even if it is dropped. */
