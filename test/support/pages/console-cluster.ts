@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Client, connect } from '@sojourn/client'
+import { freePort } from '../free-port.js'
 import { type ServerProcess, startServerProcess } from '../processes/sojourn-process.js'
 import { openProxy, type TcpProxy } from '../regions/proxy.js'
 import { SECRET } from '../regions/region.js'
@@ -30,10 +31,14 @@ export const openConsoleCluster = async (sessions: number) => {
   const directory = await mkdtemp(join(tmpdir(), 'sojourn-console-'))
   const running = new Map<Name, { readonly server: ServerProcess; readonly client: Client }>()
   const proxies = new Map<string, TcpProxy>()
+  // A new region is ready only once it has linked, so its port for links must be known before.
+  const linkPorts = new Map<Name, number>()
   for (const name of [...REGIONS, 'sa'] as const)
     for (const listener of ['links', 'admin'] as const) {
-      const target = () =>
-        running.has(name) ? { host: '127.0.0.1', port: running.get(name)!.server.ports[listener]! } : undefined
+      const target = () => {
+        const port = listener === 'links' ? linkPorts.get(name) : running.get(name)?.server.ports.admin
+        return port === undefined ? undefined : { host: '127.0.0.1', port }
+      }
       proxies.set(`${name} ${listener}`, await openProxy(target))
     }
   const proxy = (name: Name, listener: 'links' | 'admin') => proxies.get(`${name} ${listener}`)!
@@ -41,11 +46,12 @@ export const openConsoleCluster = async (sessions: number) => {
   const start = async (region: Name) => {
     const others = (url: (name: Name) => string) =>
       Object.fromEntries(REGIONS.filter((name) => name !== region).map((name) => [name, url(name)]))
+    linkPorts.set(region, await freePort())
     const settings = {
       region,
       data: join(directory, region),
       peers: others((name) => proxy(name, 'links').url),
-      links: { port: 0, timeout: '2m', maxReconnectDelay: '200ms' },
+      links: { port: linkPorts.get(region), timeout: '2m', maxReconnectDelay: '200ms' },
       clients: { port: 0 },
       admin: { port: 0, peers: others(admin) },
       console: { showData: ['/cart'] },
@@ -61,6 +67,7 @@ export const openConsoleCluster = async (sessions: number) => {
   const kill = async (name: Name) => {
     const { server, client } = running.get(name)!
     running.delete(name)
+    linkPorts.delete(name)
     await client.close()
     server.kill('SIGKILL')
     await server.ended

@@ -83,8 +83,11 @@ export class HeldStates {}
 export class SessionLocks {}
 export class SubjectCalls {}
 
-/** A write that finds no session fails at once, without asking the peers. */
+/** A call that finds no session does not ask the peers. */
 export class UnknownIds {
+  async opensWithin(): Promise<boolean> {
+    return false
+  }
   mayOpenElsewhere(): boolean {
     return false
   }
