@@ -402,18 +402,24 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect((await (await shop(mount, await open())).overlap(setHint(''), setHint('next'))).hint).toBe('')
   })
 
-  it('[ORDER-4] with subject, a save under a lock undoes all of a payment that has assigned an object', async () => {
+  it('[ORDER-4] without subject, an emptied message drops no save that only assigns the next one', async () => {
+    const say =
+      (hint: string): Handler =>
+      (data) =>
+        data.views++ && Object.assign(data, { hint })
+    expect((await (await shop(mount, await open())).overlap(say(''), say('welcome'))).hint).toBe('welcome')
+  })
+
+  it('[ORDER-4] with subject, a save under a lock does not bring back a token that another has replaced', async () => {
     const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
-    const finishPayment = await app.begin((data) =>
-      Object.assign(data, { tokens: { ...data.tokens, paidFor: data.cart.join() } }),
-    )
+    const finishRefresh = await app.begin((data) => data.cart && Object.assign(data, { tokens: { refresh: 'new' } }))
     await app.visit((data) =>
       withLock(data, async () => {
-        await finishPayment()
-        if (!data.tokens.paidFor) data.cart.push('tv')
+        await finishRefresh()
+        if (data.tokens.refresh) data.cart.push('tv')
       }),
     )
-    expect(await app.data()).toEqual({ ...START, cart: ['tea', 'tv'] })
+    expect(await app.data()).toEqual({ ...START, tokens: { refresh: 'new' }, cart: ['tea', 'tv'] })
   })
 
   it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {

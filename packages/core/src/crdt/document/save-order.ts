@@ -246,9 +246,7 @@ export class OverlappingSave {
     const { saves, hasOtherWrites, isComplete } = this.#since
     const writes = this.#writes
     const undone = changed.filter((key) => !isComplete || writes.includes(key) || !unexplained.includes(key))
-    // A save that cannot be dropped would be torn by an object that stays. With `subject`, that object is no new user.
     const isReplaced = (key: string) =>
-      (uses.mayLogOut || !uses.prevails) &&
       isPlainObject(base[key]) &&
       !this.#replaces(key) &&
       (saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)) ||
@@ -259,7 +257,7 @@ export class OverlappingSave {
     const mustStay = (key: string) =>
       bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
       (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
-      (uses.mayLogOut && !uses.prevails && undoesClearing(key)) ||
+      (uses.mayLogOut && !uses.prevails && this.#hasRead(key) && undoesClearing(key)) ||
       isReplaced(key) ||
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
