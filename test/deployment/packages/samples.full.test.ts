@@ -13,8 +13,8 @@ import { ROOT } from '#support/sources.js'
 
 const TESTS = ['docs-snippets.ci', 'first-shop.ci'].map((name) => `test/processes/pages/${name}.test.ts`)
 
-/** No sample of a page imports these, but Nest, `sojourn import` and examples/converges.mjs do. */
-const OTHERS = ['@nestjs/platform-express', 'ioredis', 'fast-check']
+/** No sample of a page imports these, but Nest, `sojourn import`, the adopting app and examples/converges.mjs do. */
+const OTHERS = ['@nestjs/platform-express', 'ioredis', 'connect-redis', 'redis', 'fast-check']
 
 /** The libraries that the samples import. test/processes/frameworks installs those of whole files (`file:`). */
 const importedLibraries = (): string[] => {
