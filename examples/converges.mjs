@@ -28,7 +28,7 @@ const regions = [eu, us, ap]
 for (const region of regions) await region.create({}, { write: 'all', timeout: '30s' })
 
 const requests = fc.array(fc.record({ at: fc.nat(2), handler: fc.constantFrom(...Object.keys(handlers)) }))
-const converges = fc.asyncProperty(requests, async (history) => {
+const converges = fc.property(requests, async (history) => {
   const { id } = await eu.create(initial, { write: 'all', timeout: '30s' })
   for (const region of regions) region.isolate()
   for (const [step, { at, handler }] of history.entries()) {

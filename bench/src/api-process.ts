@@ -119,7 +119,7 @@ const drive = async (
   // All callers wait for the same turn. One that went on would block the others.
   let turn: Promise<void> | undefined
   const caller = async () => {
-    for (let passed = 0; begun < count && passed < ms; ) {
+    for (let passed = 0; begun < count && passed < ms;) {
       await call(begun++)
       passed = performance.now() - start
       if (passed < yieldAt) continue

@@ -54,17 +54,6 @@ const pgSimpleStore = async (conString: string): Promise<Store> => {
   return store
 }
 
-/** Speeds Express up as `session()` does, so that no store has that advantage. */
-const tuned = async (middleware: RequestHandler): Promise<RequestHandler> => {
-  // The package does not export it.
-  const module = pathToFileURL(join(CHECKOUT, 'packages/express/dist/dictionary-mode.js'))
-  const { useDictionaryMode: tune } = await import(module.href)
-  return (req, res, next) => {
-    tune(req)
-    middleware(req, res, next)
-  }
-}
-
 /** Loads only the libraries of this store, as an app would. */
 const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<RequestHandler> => {
   if (store.kind === 'redis') {
@@ -135,7 +124,7 @@ const methods = {
   async open(store: AppStore, hasRenewals: boolean): Promise<number> {
     // Otherwise, Express logs each request that fails in a region that is cut off.
     const app = express().set('env', 'test')
-    const middleware = await tuned(await middlewareOf(store, hasRenewals))
+    const middleware = await middlewareOf(store, hasRenewals)
     if (hasRenewals && sojourn) {
       const { LazySession } = await importPackage<typeof import('@sojourn/core/internal')>('@sojourn/core/internal')
       app.use(renewOnlyOnRequest(LazySession))

@@ -108,7 +108,7 @@ export class App {
     const isNew = this.#browsers.length === 0
     if (isNew) await this.logIn('cart of 10', users)
     const warmUp = async (load: Load, count: number) => {
-      for (let sent = 0; sent < count; ) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
+      for (let sent = 0; sent < count;) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
     }
     yield
     await warmUp({ ...this.load('reads of 64 users'), writes: 0.35, edits: 0.35 }, requests)
@@ -172,7 +172,7 @@ export const redisApps = async (run: Run, column: string): Promise<ByColumn<App>
  */
 export const growApps = async (apps: ByColumn<App>, workers: number, users?: number): Promise<void> => {
   const warmUps = present(apps).map(([, app]) => app.growTo(workers, users))
-  for (let isDone = false; !isDone; )
+  for (let isDone = false; !isDone;)
     isDone = (await Promise.all(warmUps.map((stages) => stages.next()))).every(({ done }) => done)
 }
 

@@ -17,7 +17,7 @@ export type Levels = Readonly<Record<string, number>>
 const lagUnder = async (cluster: Cluster, load: ClusterLoad, ms: number): Promise<number | undefined> => {
   const lags: number[] = []
   const probe = async () => {
-    for (const end = performance.now() + ms; performance.now() < end; ) lags.push(await cluster.probeLag(load.regions))
+    for (const end = performance.now() + ms; performance.now() < end;) lags.push(await cluster.probeLag(load.regions))
   }
   await Promise.all([cluster.run(load, ms), probe()])
   return quantile(lags, 0.5)

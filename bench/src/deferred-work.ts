@@ -29,7 +29,7 @@ export const awaitDeferredWork = async (
 ): Promise<number> => {
   const end = performance.now() + limitMs
   let busyMs = 0
-  for (let idleSteps = 0; idleSteps < IDLE_STEPS && performance.now() < end; ) {
+  for (let idleSteps = 0; idleSteps < IDLE_STEPS && performance.now() < end;) {
     const start = performance.now()
     await pause(STEP_MS)
     const states = processes.map(({ process }) => threadStates(process.pid)).join('')

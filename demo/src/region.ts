@@ -19,7 +19,7 @@ const report = (message: RegionMessage) => process.send?.(message)
 
 /** Otherwise, the channel to the cluster would keep a stopped process alive. */
 const hangUp = () => {
-  if (process.connected) process.disconnect()
+  if (process.connected) process.disconnect!()
 }
 // The cluster is gone, but the region must still stop in order.
 process.stdout.on('error', () => {})

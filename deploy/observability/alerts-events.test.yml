@@ -7,15 +7,15 @@ tests:
     name: One sink is down for long, another for a moment
     input_series:
       - series: 'sojourn_sink_up{region="eu", sink="kafka"}'
-        values: '0x40'
+        values: "0x40"
       - series: 'sojourn_sink_up{region="eu", sink="nats"}'
-        values: '1x8 0x2 1x28'
+        values: "1x8 0x2 1x28"
       - series: 'sojourn_sink_lag_seconds{region="eu", sink="kafka"}'
-        values: '0+60x40'
+        values: "0+60x40"
       - series: 'sojourn_sink_gaps_total{region="eu", sink="kafka"}'
-        values: '0x30 1x9'
+        values: "0x30 1x9"
       - series: 'sojourn_sink_dead_letters_total{region="eu", sink="kafka"}'
-        values: '0x5 2x34'
+        values: "0x5 2x34"
     alert_rule_test:
       - eval_time: 10m
         alertname: SojournSinkDown
@@ -55,15 +55,15 @@ tests:
     name: The archive of eu is down, and us has none
     input_series:
       - series: 'sojourn_archive_purge_delay_seconds{region="eu"}'
-        values: '0+60x70'
+        values: "0+60x70"
       - series: 'sojourn_archive_max_purge_delay_seconds{region="eu"}'
-        values: '3600x70'
+        values: "3600x70"
       - series: 'sojourn_archive_purge_delay_seconds{region="us"}'
-        values: '0x70'
+        values: "0x70"
       - series: 'sojourn_archive_max_purge_delay_seconds{region="us"}'
-        values: '0x70'
+        values: "0x70"
       - series: 'sojourn_archive_missed_total{region="eu"}'
-        values: '0x60 5+5x9'
+        values: "0x60 5+5x9"
     alert_rule_test:
       - eval_time: 15m
         alertname: SojournArchiveLate
@@ -88,13 +88,13 @@ tests:
     name: Expiries surge in eu; us has a weekly peak, ap grew days ago, and sa is tiny
     input_series:
       - series: 'sojourn_sessions_expired_total{region="eu"}'
-        values: '0+100x1007 100800+1000x12'
+        values: "0+100x1007 100800+1000x12"
       - series: 'sojourn_sessions_expired_total{region="us"}'
-        values: '0+1000x12 12100+100x994 111600+1000x12'
+        values: "0+1000x12 12100+100x994 111600+1000x12"
       - series: 'sojourn_sessions_expired_total{region="ap"}'
-        values: '0+100x499 50000+1000x520'
+        values: "0+100x499 50000+1000x520"
       - series: 'sojourn_sessions_expired_total{region="sa"}'
-        values: '0+1x1007 1008+10x12'
+        values: "0+1x1007 1008+10x12"
     alert_rule_test:
       - eval_time: 7d
         alertname: SojournExpirySurge
@@ -110,13 +110,13 @@ tests:
     name: Cookies stop coming back in eu; us always has many visitors who leave at once
     input_series:
       - series: 'sojourn_sessions_expired_total{region="eu"}'
-        values: '0+100x156'
+        values: "0+100x156"
       - series: 'sojourn_sessions_expired_young_total{region="eu"}'
-        values: '0+20x143 2880+90x12'
+        values: "0+20x143 2880+90x12"
       - series: 'sojourn_sessions_expired_total{region="us"}'
-        values: '0+100x156'
+        values: "0+100x156"
       - series: 'sojourn_sessions_expired_young_total{region="us"}'
-        values: '0+90x156'
+        values: "0+90x156"
     alert_rule_test:
       - eval_time: 1d
         alertname: SojournSessionsDieYoung

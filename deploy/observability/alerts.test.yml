@@ -6,9 +6,9 @@ tests:
     name: A region that is cut off
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="ap"}'
-        values: '1x8 0x40'
+        values: "1x8 0x40"
       - series: 'sojourn_link_lag_seconds{region="eu", peer="ap"}'
-        values: '0x8 0+15x40'
+        values: "0x8 0+15x40"
     alert_rule_test:
       - { eval_time: 3m, alertname: SojournLinkDown, exp_alerts: [] }
       - eval_time: 6m
@@ -23,19 +23,19 @@ tests:
     name: A peer that refuses by certificate, secret, clock or options
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '0x40'
+        values: "0x40"
       - series: 'sojourn_link_live{region="eu", peer="us"}'
-        values: '0x40'
+        values: "0x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
-        values: '0+3x40'
+        values: "0+3x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_CERTIFICATE"}'
-        values: '0+3x40'
+        values: "0+3x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_SECRET"}'
-        values: '0+3x40'
+        values: "0+3x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_SKEW"}'
-        values: '0+3x40'
+        values: "0+3x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="OPTIONS_DIFFER"}'
-        values: '0+3x40'
+        values: "0+3x40"
     alert_rule_test:
       - eval_time: 3m
         alertname: SojournLinkDown
@@ -60,11 +60,11 @@ tests:
     name: A refusing peer that is relayed meanwhile
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '1x40'
+        values: "1x40"
       - series: 'sojourn_link_live{region="eu", peer="us"}'
-        values: '0x40'
+        values: "0x40"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
-        values: '0+3x40'
+        values: "0+3x40"
     alert_rule_test:
       - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
       - eval_time: 9m
@@ -77,13 +77,13 @@ tests:
     name: A peer that is relayed on purpose, until the relay ends
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '1x40 0x20'
+        values: "1x40 0x20"
       - series: 'sojourn_link_live{region="eu", peer="us"}'
-        values: '0x60'
+        values: "0x60"
       - series: 'sojourn_link_stalled{region="eu", peer="us"}'
-        values: '0x60'
+        values: "0x60"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TLS"}'
-        values: '0x60'
+        values: "0x60"
     alert_rule_test:
       - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
       - { eval_time: 9m, alertname: SojournLinkStalled, exp_alerts: [] }
@@ -98,9 +98,9 @@ tests:
     name: A catch-up that makes no progress
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '1x40'
+        values: "1x40"
       - series: 'sojourn_link_stalled{region="eu", peer="us"}'
-        values: '0x4 1x36'
+        values: "0x4 1x36"
     alert_rule_test:
       - { eval_time: 9m, alertname: SojournLinkDown, exp_alerts: [] }
       - eval_time: 5m
@@ -113,13 +113,13 @@ tests:
     name: A stalled link that is closed and opened again and again
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0'
+        values: "1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0"
       - series: 'sojourn_link_live{region="eu", peer="us"}'
-        values: '0x40'
+        values: "0x40"
       - series: 'sojourn_link_stalled{region="eu", peer="us"}'
-        values: '0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0'
+        values: "0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0 0 1 1 0"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="LINK_TIMEOUT"}'
-        values: '0+1x40'
+        values: "0+1x40"
     alert_rule_test:
       - eval_time: 5m
         alertname: SojournLinkStalled
@@ -136,11 +136,11 @@ tests:
     name: A live link that a load balancer resets, and that once stalls for a moment
     input_series:
       - series: 'sojourn_link_live{region="eu", peer="us"}'
-        values: '1x40'
+        values: "1x40"
       - series: 'sojourn_link_stalled{region="eu", peer="us"}'
-        values: '0x27 1 0x12'
+        values: "0x27 1 0x12"
       - series: 'sojourn_link_failures_total{region="eu", peer="us", reason="reset"}'
-        values: '0+1x40'
+        values: "0+1x40"
     alert_rule_test:
       - { eval_time: 9m, alertname: SojournLinkStalled, exp_alerts: [] }
       - { eval_time: 9m, alertname: SojournLinkFailing, exp_alerts: [] }
@@ -149,9 +149,9 @@ tests:
     name: A peer that is linked and lags
     input_series:
       - series: 'sojourn_link_up{region="eu", peer="us"}'
-        values: '1x40'
+        values: "1x40"
       - series: 'sojourn_link_lag_seconds{region="eu", peer="us"}'
-        values: '30x40'
+        values: "30x40"
     alert_rule_test:
       - eval_time: 5m
         alertname: SojournLag
@@ -163,15 +163,15 @@ tests:
     name: Callers' mistakes and repeated updates are no outage; a full queue is
     input_series:
       - series: 'sojourn_request_seconds_count{region="eu", operation="get", level="local", outcome="ok"}'
-        values: '0+150x80'
+        values: "0+150x80"
       - series: 'sojourn_errors_total{region="eu", operation="update", code="SESSION_NOT_FOUND"}'
-        values: '0+15x80'
+        values: "0+15x80"
       - series: 'sojourn_errors_total{region="eu", operation="update", code="SESSION_CHANGED"}'
-        values: '0+15x80'
+        values: "0+15x80"
       - series: 'sojourn_request_seconds_count{region="us", operation="get", level="local", outcome="ok"}'
-        values: '0+150x80'
+        values: "0+150x80"
       - series: 'sojourn_errors_total{region="us", operation="update", code="OVERLOADED"}'
-        values: '0+15x80'
+        values: "0+15x80"
     alert_rule_test:
       - eval_time: 15m
         alertname: SojournErrors
@@ -183,11 +183,11 @@ tests:
     name: A region that only has Redis clients fails like any other
     input_series:
       - series: 'sojourn_protocol_commands_total{region="eu", listener="redis", command="set"}'
-        values: '0+150x80'
+        values: "0+150x80"
       - series: 'sojourn_protocol_errors_total{region="eu", listener="redis", code="COMMAND_REFUSED"}'
-        values: '0+30x80'
+        values: "0+30x80"
       - series: 'sojourn_protocol_errors_total{region="eu", listener="redis", code="STORE_FAILED"}'
-        values: '0+15x80'
+        values: "0+15x80"
     alert_rule_test:
       - eval_time: 15m
         alertname: SojournErrors
@@ -199,7 +199,7 @@ tests:
     name: A certificate that expires in three days
     input_series:
       - series: 'sojourn_certificate_expiry_timestamp_seconds{region="eu", listener="clients"}'
-        values: '259200'
+        values: "259200"
     alert_rule_test:
       - eval_time: 0m
         alertname: SojournCertificateExpires
@@ -212,9 +212,9 @@ tests:
     name: An old id now and then is a late request; many are not
     input_series:
       - series: 'sojourn_sessions_reused_total{region="eu"}'
-        values: '0+1x20'
+        values: "0+1x20"
       - series: 'sojourn_sessions_reused_total{region="us"}'
-        values: '0+2x20'
+        values: "0+2x20"
     alert_rule_test:
       - eval_time: 20m
         alertname: SojournOldIds
@@ -227,17 +227,17 @@ tests:
     name: A fifth of the calls wait for busy owners in one region, and a twentieth in the other
     input_series:
       - series: 'sojourn_owner_delay_seconds_bucket{region="eu", le="0.05"}'
-        values: '0+80x45'
+        values: "0+80x45"
       - series: 'sojourn_owner_delay_seconds_bucket{region="us", le="0.05"}'
-        values: '0+95x45'
+        values: "0+95x45"
       - series: 'sojourn_owner_delay_seconds_bucket{region="eu", le="0.25"}'
-        values: '0+100x45'
+        values: "0+100x45"
       - series: 'sojourn_owner_delay_seconds_bucket{region="us", le="0.25"}'
-        values: '0+100x45'
+        values: "0+100x45"
       - series: 'sojourn_owner_delay_seconds_bucket{region="eu", le="+Inf"}'
-        values: '0+100x45'
+        values: "0+100x45"
       - series: 'sojourn_owner_delay_seconds_bucket{region="us", le="+Inf"}'
-        values: '0+100x45'
+        values: "0+100x45"
     alert_rule_test:
       - eval_time: 40m
         alertname: SojournBusyOwners
@@ -250,11 +250,11 @@ tests:
     name: An app keeps a removed token in one region, and somebody mistypes one in the other
     input_series:
       - series: 'sojourn_client_refused_total{region="eu", code="TOKEN_REFUSED"}'
-        values: '0+5x40'
+        values: "0+5x40"
       - series: 'sojourn_client_refused_total{region="us", code="TOKEN_REFUSED"}'
-        values: '0x10 1x30'
+        values: "0x10 1x30"
       - series: 'sojourn_protocol_errors_total{region="ap", listener="redis", code="TOKEN_REFUSED"}'
-        values: '0+5x40'
+        values: "0+5x40"
     alert_rule_test:
       - eval_time: 4m30s
         alertname: SojournTokenRefused
@@ -268,9 +268,9 @@ tests:
     name: A server has found a table lost before its first scrape
     input_series:
       - series: 'sojourn_storage_loss_timestamp_seconds{region="eu"}'
-        values: '_ _ 100x70'
+        values: "_ _ 100x70"
       - series: 'sojourn_storage_loss_timestamp_seconds{region="us"}'
-        values: '0x72'
+        values: "0x72"
     alert_rule_test:
       - eval_time: 3m
         alertname: SojournStorageLost

@@ -2,7 +2,7 @@
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, login, regionsOf, serve, show } from '#support/adapters/express-app.js'
@@ -124,7 +124,7 @@ describe('values that JSON cannot represent', () => {
     })
     let n = 0
     await fc.assert(
-      fc.asyncProperty(value, async (held) => {
+      fc.property(value, async (held) => {
         const sid = `sid ${n++}`
         await store.set(sid, dataOf({ fields: { held } }))
         // Only `__proto__` is left out, although JSON keeps it.

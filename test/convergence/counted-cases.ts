@@ -2,8 +2,8 @@
  * Tells `npm run test:convergence` how many cases each property has tried, and which situations they have reached.
  * vitest.config.ts loads it for that command.
  */
-import fc from 'fast-check'
-import { beforeEach } from 'vitest'
+import * as fc from 'fast-check'
+import { TestRunner } from 'vitest'
 import { installOnce } from '#support/failing-cases.js'
 import { takeCounts } from './situations.js'
 
@@ -12,9 +12,10 @@ const MAX_CASE_MS = 130_000
 
 installOnce('caseTimeout', fc.timeout(MAX_CASE_MS))
 
-beforeEach(({ task }) => {
-  const meta = task.meta as { cases?: number; situations?: object }
-  const reporter = ({ numRuns, failed, counterexample, numShrinks, errorInstance }: fc.RunDetails<unknown>) => {
+/** Adds the cases of a property to the running test, and reports a failure without its seed and path. */
+const countCases: fc.Plugin<unknown> = () => ({
+  onAllRunsComplete({ numRuns, failed, counterexample, numShrinks, errorInstance }) {
+    const meta = TestRunner.getCurrentTest()!.meta as { cases?: number; situations?: object }
     meta.cases = (meta.cases ?? 0) + numRuns
     meta.situations = takeCounts()
     if (!failed) return
@@ -22,6 +23,8 @@ beforeEach(({ task }) => {
     throw new Error(
       `Counterexample, shrunk ${numShrinks} times: ${inputs}\n${(errorInstance as Error | null)?.message}`,
     )
-  }
-  fc.configureGlobal({ ...fc.readConfigureGlobal(), reporter })
+  },
 })
+
+installOnce('countCases', countCases)
+fc.configureGlobal({ ...fc.readConfigureGlobal(), noDefaultPlugins: true })

@@ -7,7 +7,7 @@ import { createServer } from 'node:http'
 import * as A from '@automerge/automerge'
 import type { AnyData, SessionApi } from '@sojourn/core'
 import express from 'express'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { session } from 'sojourn/express'
 import { expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
@@ -68,7 +68,7 @@ it("[README-1] the recipe for drafts gives every region the library's merge of a
     regions.healAll()
     return regions.settled()
   }
-  const property = fc.asyncProperty(fc.array(step, { minLength: 4, maxLength: 20, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 4, maxLength: 20, size: 'max' }), async (steps) => {
     const cookie = await apps[0]!.logIn()
     await heal()
     await regions.cutAll()
@@ -96,7 +96,7 @@ it("[README-1] the recipe for drafts gives every region the library's merge of a
       expect([A.getHeads(draft), A.toJS(draft)]).toEqual([A.getHeads(uploaded), A.toJS(uploaded)])
     }
   })
-  await fc.assert(property, { numRuns: runs(24), unbiased: true })
+  await fc.assert(property, { numRuns: runs(24), plugins: [fc.unbiased()] })
 })
 
 it('[README-1] the recipe for drafts refuses strangers, other bytes, and a draft beyond its limit', async () => {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Replica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { withRegions } from '#support/simulation/virtual-regions.js'
@@ -98,7 +98,7 @@ const play = (kind: Kind, gap: Gap, { seed, partitionSeconds, restarts }: Case) 
 
 test('[END-1] [CUT-1] [EXP-4] every kind of end outlives the session that a partitioned region keeps in use, without the journal', () =>
   fc.assert(
-    fc.asyncProperty(cases, async (each) => {
+    fc.property(cases, async (each) => {
       for (const kind of Object.keys(ENDS) as Kind[]) for (const gap of gapsOf(kind)) await play(kind, gap, each)
     }),
     { numRuns: runs(10) },

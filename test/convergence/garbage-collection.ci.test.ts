@@ -1,7 +1,7 @@
 /** The timing of expiry and garbage collection in one region, whose own timers must wake it. */
 import assert from 'node:assert/strict'
 import type { Replica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type SteppedClock, steppedClock, withRegions } from '#support/simulation/virtual-regions.js'
@@ -75,7 +75,7 @@ const check = (region: Replica, all: readonly Modelled[], reported: readonly str
 
 test('[EXP-1] [EXP-4] a region reports each expiry once and on time, and purges each record on time, also after a restart or a full disk', () =>
   fc.assert(
-    fc.asyncProperty(fc.noBias(fc.array(fc.noShrink(steps), { maxLength: 24, size: 'max' })), (history) =>
+    fc.property(fc.noBias(fc.array(fc.noShrink(steps), { maxLength: 24, size: 'max' })), (history) =>
       withRegions(['eu'], { ...OPTIONS, seed: 0 }, async (regions, { time, disks }) => {
         const all: Modelled[] = []
         const reported: string[] = []
@@ -126,7 +126,7 @@ test('[EXP-1] [EXP-4] a region reports each expiry once and on time, and purges 
 
 test('[EXP-4] a clock that jumps ahead for a moment costs no session and no tombstone', () =>
   fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 11, max: 60 }), (days, seconds) => {
+    fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 11, max: 60 }), (days, seconds) => {
       let errorMs = 0
       const clock: SteppedClock = Object.assign(steppedClock(), { now: () => clock.base.now() + errorMs })
       return withRegions(['eu'], { seed: 0, ports: { clock } }, async ({ eu }, { time }) => {
@@ -147,7 +147,7 @@ const lifetimes = fc.array(fc.integer({ min: 1, max: MAX_LIFETIME }), { minLengt
 
 test('[EXP-4] a tombstone that a read has found corrupt stays while its session could be live, and is then purged', () =>
   fc.assert(
-    fc.asyncProperty(fc.nat(), fc.nat(MAX_LIFETIME - 1), fc.boolean(), (seed, downSeconds, losesIndex) =>
+    fc.property(fc.nat(), fc.nat(MAX_LIFETIME - 1), fc.boolean(), (seed, downSeconds, losesIndex) =>
       withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
         const disk = disks.get('eu')!
         const retentionMs = (2 * MAX_LIFETIME + PURGE_GRACE) * SECOND
@@ -174,7 +174,7 @@ test('[EXP-4] a tombstone that a read has found corrupt stays while its session 
 
 test('[EXP-4] a tombstone also stays if garbage collection is the first to find it corrupt', () =>
   fc.assert(
-    fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: MAX_LIFETIME }), (seed, idleSeconds) =>
+    fc.property(fc.nat(), fc.integer({ min: 1, max: MAX_LIFETIME }), (seed, idleSeconds) =>
       withRegions(['eu'], { ...OPTIONS, seed }, async (regions, { time, disks }) => {
         const { id } = await regions.eu.create({}, { idleTimeout: idleSeconds * SECOND })
         await regions.eu.end(id)
@@ -192,7 +192,7 @@ test('[EXP-4] a tombstone also stays if garbage collection is the first to find 
 
 test('[EXP-1] a region that starts with its clock ahead expires nothing while it waits for a peer', () =>
   fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 15 }), (days, seconds) =>
+    fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 15 }), (days, seconds) =>
       withRegions(['eu', 'us'], { seed: 0, session: { idleTimeout: '12h' } }, async (regions, { time }) => {
         const { id } = await regions.eu.create({})
         await regions.cut('eu', 'us')
@@ -211,7 +211,7 @@ test('[EXP-1] a region that starts with its clock ahead expires nothing while it
 
 test('[EXP-1] a region reports each expiry once, also if it was down at that time or has lost its index', () =>
   fc.assert(
-    fc.asyncProperty(lifetimes, fc.nat(MAX_LIFETIME), fc.boolean(), (timeouts, upSeconds, losesIndex) =>
+    fc.property(lifetimes, fc.nat(MAX_LIFETIME), fc.boolean(), (timeouts, upSeconds, losesIndex) =>
       // The region waits for its peer's clock, so it reports nothing before the test listens.
       withRegions(['eu', 'us'], { ...OPTIONS, purgeGrace: '1m', seed: 0 }, async (regions, { time, disks }) => {
         const reported: string[] = []

@@ -1,6 +1,6 @@
 /** Random histories: the calls of two users in two to five regions, and the faults between those calls. */
 import type { Level } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const NAMES = ['eu', 'us', 'ap', 'sa', 'af'] as const
 export type Name = (typeof NAMES)[number]

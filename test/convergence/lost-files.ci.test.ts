@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { runs } from '#support/runs.js'
@@ -54,7 +54,7 @@ const damage = (directory: string, [kind, how]: Loss, age: number): void => {
 
 test('[END-1] a region that has lost files of LevelDB gets every write and every logout back, without anti-entropy', () =>
   fc.assert(
-    fc.asyncProperty(cases, async ({ losses, rounds }) => {
+    fc.property(cases, async ({ losses, rounds }) => {
       await using regions = await openRegions(['eu', 'us'], { disk: true })
       const sessions = [await ShopSession.create(regions.eu), await ShopSession.create(regions.us)]
       for (const [index, { writes, age }] of rounds.entries()) {

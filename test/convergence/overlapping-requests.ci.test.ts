@@ -4,7 +4,7 @@
  */
 import type { AnyData, SessionApi } from '@sojourn/core'
 import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open } from '#support/regions/replica.js'
 import { runs } from '#support/runs.js'
@@ -96,7 +96,7 @@ const expectDeclaredEdits = (data: AnyData, given: readonly Handler[]): void => 
 it('[ORDER-1] [ORDER-2] overlapping requests end as some order of them would, and declared fields keep every edit', async () => {
   const sessions = await open()
   const counts = { all: 0, complete: 0 }
-  const property = fc.asyncProperty(start, handlers, async (fields, given) => {
+  const property = fc.property(start, handlers, async (fields, given) => {
     const { id } = await sessions.create(firstData(fields))
     const events = given
       .flatMap(({ moments }, name) => moments.map((moment) => ({ moment, name })))
@@ -126,14 +126,14 @@ it('[ORDER-1] [ORDER-2] overlapping requests end as some order of them would, an
     counts.all++
     if (matches.some(({ length }) => length === given.length)) counts.complete++
   })
-  await fc.assert(property, { numRuns: Math.max(400, runs(3_000)), unbiased: true })
+  await fc.assert(property, { numRuns: Math.max(400, runs(3_000)), plugins: [fc.unbiased()] })
   // Whole sessions would also pass the checks above.
   expect(counts.complete / counts.all).toBeGreaterThan(0.75)
 })
 
 it("[ORDER-3] in regions that have not heard of each other, an undeclared field ends as one request's value", async () => {
   await using regions = await openRegions(['eu', 'us'])
-  const property = fc.asyncProperty(start, handlers, async (fields, given) => {
+  const property = fc.property(start, handlers, async (fields, given) => {
     const { id } = await regions.eu.create(firstData(fields), { write: 'all' })
     await regions.cut('eu', 'us')
     const requests = await Promise.all(given.map((_, name) => requestAt(regions.all[name % 2]!, id)))
@@ -146,5 +146,5 @@ it("[ORDER-3] in regions that have not heard of each other, an undeclared field 
     expectDeclaredEdits(data, given)
     expect((await regions.us.get(id))?.data).toEqual(data)
   })
-  await fc.assert(property, { numRuns: runs(200), unbiased: true })
+  await fc.assert(property, { numRuns: runs(200), plugins: [fc.unbiased()] })
 })

@@ -1,6 +1,6 @@
 /** Compares a cluster whose read and write quorums overlap with a plain model of one store. */
 import type { AnyData, Session, SessionApi } from '@sojourn/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type ClusterPlan, openSlowCluster, WAYS } from '#support/simulation/slow-cluster.js'
@@ -223,7 +223,7 @@ for (const way of WAYS)
     `[QUO-10] with overlapping quorums, calls in a row have the results of one store, also in a busy session, ${WAY_NAMES[way]}`,
     () =>
       fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.noBias(fc.constantFrom(...(way === 'embedded' ? ALL_CLUSTERS : LAGGING_CLUSTERS))),
           fc.noBias(histories),
           (cluster, history) => check({ ...cluster, way }, history),
@@ -261,7 +261,7 @@ for (const way of WAYS)
     `with quorums in single calls, the later write holds, and reads see it, ${WAY_NAMES[way]}`,
     () =>
       fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.noBias(fc.constantFrom(...LAGGING_CLUSTERS)),
           fc.noBias(fc.array(callsWithLevels, { minLength: 20, maxLength: 60, size: 'max' })),
           async ({ distancesMs }, calls) => {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Level, SojournError } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type Machines, type Regions, withRegions } from '#support/simulation/virtual-regions.js'
@@ -144,7 +144,7 @@ const OPTIONS = { seed: 0, consistency: { timeout: TIMEOUT_MS }, links: { heartb
 
 test('[QUO-1] [QUO-2] [QUO-3] [QUO-5] [QUO-6] a confirmed write is in as many regions as its level says, and every read with an overlapping quorum sees it', () =>
   fc.assert(
-    fc.asyncProperty(fc.noBias(cases), ({ names, slowLinks, rounds }) =>
+    fc.property(fc.noBias(cases), ({ names, slowLinks, rounds }) =>
       withRegions(names, OPTIONS, async (regions, machines) => {
         const { network, time } = machines
         const session = await regions.eu.create({}, { write: 'all' })

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { AnyData } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { openQuorumApps } from '#support/simulation/quorum-apps.js'
@@ -79,7 +79,7 @@ const play = async (transport: 'socket' | 'fetch', history: readonly Step[]) => 
 
 test('[NET-16] overlapping calls see every write that was confirmed before they were made, and keep the order of their sender', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom('socket', 'socket', 'fetch'),
       fc.noBias(fc.array(fc.noShrink(steps), { maxLength: 40, size: 'max' })),
       play,

@@ -1,5 +1,5 @@
 /** The property of play.ts, on regions with real LevelDB and WebSockets. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { runs } from '#support/runs.js'
@@ -11,7 +11,7 @@ test(
   '[CONV-5] [QUO-1] [END-1] [EXP-4] after any partitions and restarts, all regions agree, keep every write, revive nothing, and collect what has expired',
   () =>
     fc.assert(
-      fc.asyncProperty(histories(25), async (history) => {
+      fc.property(histories(25), async (history) => {
         const options = optionsFor(history, '100ms')
         await using regions = await openRegions(history.names, { ...options, disk: true })
         await play(new Cluster(regions, options.ports.clock), history)

@@ -1,5 +1,5 @@
 /** The property of play.ts in virtual time, which allows many more histories, and repeats each exactly. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { TrafficWatch } from '#support/simulation/traffic-watch.js'
@@ -21,7 +21,7 @@ const playVirtually = (history: History): Promise<void> => {
 }
 
 test('[CONV-5] [LATER-1] [CRED-3] [EXP-1] [EXP-4] [QUO-1] after each step, every region has the values, deadlines, logins and tombstones that a model predicts, and idle regions fall silent', () =>
-  fc.assert(fc.asyncProperty(histories(50), playVirtually), { numRuns: runs(240) }))
+  fc.assert(fc.property(histories(50), playVirtually), { numRuns: runs(240) }))
 
 // That call returns before its region has written the tombstone, and there is no peer to wait for. With a seeded bug,
 // this history would only repeat the property's failure.

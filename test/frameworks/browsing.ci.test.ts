@@ -1,6 +1,6 @@
 /** Simulated browsers with several tabs, a shared cache, and a store that is slow or away, against each adapter. */
 import { MemoryStore } from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { ADAPTERS, expressSessionApp } from '#support/browsing/apps.js'
 import { faultsOf } from '#support/browsing/checks.js'
@@ -40,7 +40,7 @@ it.each(APPS)(
     const lenient = await adapter.start({ sessions, clock, lock, guestsWhenAway: true }, route)
     const reference = expressSessionApp(new MemoryStore(), route)
     let played = 0
-    const property = fc.asyncProperty(histories, async (history) => {
+    const property = fc.property(histories, async (history) => {
       if (++played % HISTORIES_PER_STORE === 0) await world.reset()
       const exchanges = await world.play(history, history.guestsWhenAway ? lenient : strict)
       const faults = [...faultsOf(exchanges, adapter), ...(await world.unheldLogins(exchanges))]

@@ -1,5 +1,5 @@
 /** A response that waits for its session's save looks like any other to the app and to other middleware. */
-import { createServer } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -192,7 +192,7 @@ it.each<[string, RequestHandler]>([
     'closes idle connections, as a server that stops does',
     ({ socket }, res) => {
       res.end('one')
-      Reflect.get(socket, 'server').closeIdleConnections()
+      ;(socket.server as Server).closeIdleConnections()
     },
   ],
 ])('an ended response leaves, even if the app then %s', async (_, handler) => {

@@ -11,7 +11,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { type AnyData, type SessionApi, SojournError } from '@sojourn/core'
 import { deferred } from '@sojourn/core/internal'
 import express from 'express'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
 import Koa from 'koa'
 import { session as onExpress } from 'sojourn/express'
@@ -167,18 +167,13 @@ it.each(Object.keys(APPS))(
     const delay = { turns: 0 }
     const plain = await start(framework)
     const held = await start(framework, slowed(sessions, delay))
-    const property = fc.asyncProperty(
-      sequences,
-      fc.constantFrom(0, 2, 30),
-      fc.boolean(),
-      async (steps, turns, isUser) => {
-        delay.turns = turns
-        const expected = await plain(steps)
-        const actual = await held(steps, isUser ? `__Host-sid=${(await sessions.create({})).id}` : '')
-        expect({ ...actual, errors: 0 }).toEqual({ ...expected, errors: 0 })
-        expect(actual.errors).toBeLessThanOrEqual(expected.errors)
-      },
-    )
+    const property = fc.property(sequences, fc.constantFrom(0, 2, 30), fc.boolean(), async (steps, turns, isUser) => {
+      delay.turns = turns
+      const expected = await plain(steps)
+      const actual = await held(steps, isUser ? `__Host-sid=${(await sessions.create({})).id}` : '')
+      expect({ ...actual, errors: 0 }).toEqual({ ...expected, errors: 0 })
+      expect(actual.errors).toBeLessThanOrEqual(expected.errors)
+    })
     await fc.assert(property, {
       numRuns: runs(1_000),
       examples: [[['write', 'pause', 'change', 'end', 'guarded write'], 30, true]],
@@ -258,7 +253,7 @@ it('in Fastify with compression, a guard that awaits its reply behaves like one 
   const delay = { turns: 0 }
   const plain = await startGuarded()
   const held = await startGuarded(slowed((await regionOfTest()).sessions, delay))
-  const property = fc.asyncProperty(guards, fc.constantFrom(0, 2, 30), async (guard, turns) => {
+  const property = fc.property(guards, fc.constantFrom(0, 2, 30), async (guard, turns) => {
     delay.turns = turns
     const actual = await held(guard)
     expect(actual.seen).not.toContain('handler')

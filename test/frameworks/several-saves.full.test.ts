@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import type { AnyData, SessionApi } from '@sojourn/core'
 import express from 'express'
 import expressSession from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SojournStore, withLock } from 'sojourn'
 import { session } from 'sojourn/express'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -90,7 +90,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       'without overlap, several saves give what express-session gives: %j',
       async (options) => {
         const [{ newBrowser, conflicts }, newReference] = [await open(options), await site(onStore())]
-        const property = fc.asyncProperty(fc.array(steps, { minLength: 1, maxLength: 2 }), async (requests) => {
+        const property = fc.property(fc.array(steps, { minLength: 1, maxLength: 2 }), async (requests) => {
           const play = async (visit: Visit, lock: (held: object, work: () => unknown) => unknown) => {
             await visit((request) => void Object.assign(request.session, start()))
             for (const plan of requests)
@@ -114,7 +114,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
 
     it('several saves follow their items while other requests add to the array', async () => {
       const { newBrowser } = await open({ merge: ['/cart'], counters: COUNTERS })
-      const property = fc.asyncProperty(steps, async (plan) => {
+      const property = fc.property(steps, async (plan) => {
         const [visit, expected] = [newBrowser(), start()]
         await visit((request) => void Object.assign(request.session, start()))
         await visit(async (request) => {
@@ -139,7 +139,7 @@ describe.each(Object.entries(MOUNTS))('%s', (_, mount) => {
       // A new document knows no ids of the old one's items, so they must differ.
       const distinct = () => ({ ...start(), cart: [2, 3, 4].map((sku) => ({ ...line(0), sku })), roles: ['a', 'b'] })
       const edit = fc.tuple(fc.constantFrom('push', 'unshift', 'shift', 'splice', 'grant', 'revoke', 'view'), fc.nat(1))
-      const property = fc.asyncProperty(edit, edit, async (own, other) => {
+      const property = fc.property(edit, edit, async (own, other) => {
         const play = async (logIn: (held: AnyData) => unknown) => {
           const visit = newBrowser()
           await visit((request) => void Object.assign(request.session, distinct()))

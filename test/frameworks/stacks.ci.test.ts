@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { type AnyData, systemClock } from '@sojourn/core'
 import { openReplica } from '@sojourn/replica'
 import expressSession, { MemoryStore } from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, onTestFinished } from 'vitest'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { runs } from '#support/runs.js'
@@ -77,7 +77,7 @@ it.each(CASES)(
       reference.close()
       await replica.close()
     })
-    const property = fc.asyncProperty(histories, async (next) => {
+    const property = fc.property(histories, async (next) => {
       // The middleware of a Fetch server runs before its handler, which could not flush a compression.
       const before = [...next.before, ...next.after].filter((layer) => layer !== 'compression')
       history = host.isFetch ? { ...next, before, after: [] } : next

@@ -38,7 +38,7 @@ const OPENERS: Record<string, () => Promise<SessionApi & Partial<SyncSessionCall
   'a client over fetch': () => clientOver('http'),
 }
 
-const channel = tracingChannel<unknown, AnyData>('sojourn')
+const channel = tracingChannel<AnyData>('sojourn')
 
 /** Collects the names of the events of each message. */
 const subscribe = () => {

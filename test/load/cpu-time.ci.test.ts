@@ -1,7 +1,7 @@
 /** Work whose cost only a clock can show. Each bound is far from the usual figure, and far from that of the fault. */
 import { isSojournError, readView } from '@sojourn/core/internal'
 import { planOf, runPlan } from '@sojourn/sim'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cpuMs } from '#support/cpu-time.js'
 import { type Change, type Draft, listRegions } from '#support/documents/list-world.js'
@@ -33,7 +33,7 @@ test.each<[string, Change]>([
 })
 
 describe('a view that is read from the bytes', () => {
-  test('fails quickly and with a code, or gives data, for any damage to the bytes', () => {
+  test('fails quickly and with a code, or gives data, for any damage to the bytes', async () => {
     const damages = fc.array(fc.tuple(fc.nat(), fc.constantFrom(0, 1, 2, 8, 9, 0x7f, 0x80, 0xff), fc.nat(9)), {
       minLength: 1,
       maxLength: 3,
@@ -50,7 +50,7 @@ describe('a view that is read from the bytes', () => {
       }
       expect(cpuMs() - before).toBeLessThan(2_000)
     })
-    fc.assert(property, { numRuns: runs(10_000) })
+    await fc.assert(property, { numRuns: runs(10_000) })
   })
 })
 

@@ -4,7 +4,7 @@
  */
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, inject, it, onTestFinished } from 'vitest'
 import type { Found, MemberProcess, Refused } from '#support/processes/region-member.js'
 import { EVERYTHING, runs } from '#support/runs.js'
@@ -53,9 +53,10 @@ const ENCRYPTED = COMBINATIONS.filter(({ file, hasPeer }) => hasPeer && (file ==
 
 const situations = EVERYTHING
   ? [...COMBINATIONS, ...ENCRYPTED]
-  : [...ALWAYS, ...fc.sample(fc.constantFrom(...COMBINATIONS), 6)]
+  : [...ALWAYS, ...(await fc.sample(fc.constantFrom(...COMBINATIONS), { numRuns: 6 }))]
 const repeated = situations.flatMap((situation) => Array.from({ length: runs(1) }, () => situation))
-const cases = fc.sample(fc.noBias(fc.nat()), repeated.length).map((seed, index) => ({ ...repeated[index]!, seed }))
+const seeds = await fc.sample(fc.noBias(fc.nat()), { numRuns: repeated.length })
+const cases = seeds.map((seed, index) => ({ ...repeated[index]!, seed }))
 
 const encryption = ringOf('a')
 const optionsOf = ({ isEncrypted }: Situation) => (isEncrypted ? { encryption } : {})

@@ -76,7 +76,7 @@ need_jars() {
 </project>
 END
   local copy=(mvn --quiet --batch-mode --file "$dir/pom.xml" -DincludeScope=runtime -DoutputDirectory="$jars.$$"
-    org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies)
+    org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies)
   if ! "${copy[@]}" --offline >>"$dir/install.log" 2>&1; then
     may_install "$2"
     "${copy[@]}" >>"$dir/install.log" 2>&1 || fail "Maven could not fetch $2. See $dir/install.log"

@@ -38,7 +38,7 @@ libraries() {
 has_php() { php -r 'require "Illuminate/autoload.php"; exit(extension_loaded("redis") && extension_loaded("memcached") ? 0 : 1);' >/dev/null; }
 has_ruby() { ruby -r rack -r rack/handler/webrick -r rack/session/redis -r rack/session/dalli -r rails -e ''; }
 build_java() {
-  mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
+  mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies \
     -DincludeScope=runtime -DoutputDirectory="$built" && javac -proc:none -cp "$built/*" -d "$built" App.java
 }
 

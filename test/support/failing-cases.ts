@@ -1,6 +1,6 @@
 /** Plugins of fast-check that make a failing property print its case. vitest loads this file before every test file. */
 import { performance } from 'node:perf_hooks'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { watchInvariants } from '../../packages/core/src/base/errors/invariant.js'
 
 type Outcome = fc.PreconditionFailure | fc.PropertyFailure | null
@@ -8,7 +8,7 @@ type Outcome = fc.PreconditionFailure | fc.PropertyFailure | null
 /** How long a property may shrink a failing case. Without a limit, the test could time out before it prints one. */
 const MAX_SHRINK_MS = 30_000
 
-/** The run of a synchronous property must stay synchronous. */
+/** A synchronous case stays synchronous, so that no other code runs within it. */
 const mapOutcome = (outcome: Outcome | Promise<Outcome>, map: (outcome: Outcome) => Outcome) =>
   outcome instanceof Promise ? outcome.then(map) : map(outcome)
 
@@ -18,10 +18,10 @@ export const limitShrinking =
   () => {
     let stopsAt = Number.POSITIVE_INFINITY
     return {
-      decorateRun: (run) => (value) => {
+      decorateRun: (run) => (value, context) => {
         const startedAt = now()
         if (startedAt >= stopsAt) return new fc.PreconditionFailure(/* interruptExecution */ true)
-        return mapOutcome(run(value), (outcome) => {
+        return mapOutcome(run(value, context), (outcome) => {
           if (outcome && 'error' in outcome) stopsAt = Math.min(stopsAt, startedAt + maxMs)
           return outcome
         })
@@ -37,9 +37,9 @@ const failAtViolation: fc.Plugin<unknown> = () => {
   }
   return {
     afterAll: watchInvariants({ onViolation, isThorough: false }),
-    decorateRun: (run) => (value) => {
+    decorateRun: (run) => (value, context) => {
       violation = undefined
-      return mapOutcome(run(value), (outcome) => outcome ?? (violation ? { error: violation } : null))
+      return mapOutcome(run(value, context), (outcome) => outcome ?? (violation ? { error: violation } : null))
     },
   }
 }

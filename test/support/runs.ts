@@ -1,5 +1,5 @@
 /** The number of random runs, and their seeds. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /**
  * Tests use a fixed seed, so that a commit always has the same result. SOJOURN_SEED=random takes a new seed each time,

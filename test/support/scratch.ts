@@ -15,5 +15,5 @@ export const setup = async (project: TestProject): Promise<() => Promise<void>> 
   // The programs that tests start load the same modules hundreds of times.
   process.env.NODE_COMPILE_CACHE ??= join(scratch, 'compiled')
   project.provide('scratch', scratch)
-  return () => rm(scratch, { recursive: true, force: true })
+  return () => rm(scratch, { recursive: true, force: true, maxRetries: 5 })
 }

@@ -38,7 +38,7 @@ const throughSweep = async (api: Api, sessions: number, leastMs: number, send: (
   const start = performance.now()
   let { sweptBytes } = await api.call('sweeps')
   let sweptAt = Number.NEGATIVE_INFINITY
-  for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * Math.max(sessions, FULL.sessions); ) {
+  for (let sent = 0; sent < MAX_REQUESTS_PER_SESSION * Math.max(sessions, FULL.sessions);) {
     await send(sent)
     sent += BATCH_REQUESTS
     const sweeps = await api.call('sweeps')

@@ -110,6 +110,7 @@ const reportUsageErrors = (parser: Parser, path: string, entry?: CommandEntry): 
         .trim()
         // The parser quotes what it does not know, which may be a secret.
         .replace(/^(unknown option '--[\w-]+=|unknown option '-\w).+'/s, "$1…'")
+        .replace(/^(too many arguments.*? but got \d+):.*/s, '$1.')
         .replace(/^unknown command '(.*)'/s, (all, word) => (mayBeSecret(word) ? 'unknown command' : all))
         .replace('\n(Did you mean ', '; did you mean ')
         .replace(/\?\)$/, '?')

@@ -128,10 +128,7 @@ export class CallExchange implements TrackedConnection {
     this.#quota.setUnreadBytes(this.response.writableLength)
   }
 
-  /**
-   * Corks the socket, so that the answers of this tick and its microtasks are sent together. The response itself must
-   * not be corked: Node.js 22 would send its end before the answers.
-   */
+  /** Corks the socket, so that the answers of this tick and its microtasks are sent together. */
   #cork(): void {
     this.#isCorked = true
     const { socket } = this.response

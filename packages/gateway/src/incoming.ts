@@ -57,7 +57,7 @@ export class FrameReader {
   /** Handles messages, and pauses after each tick's share to see whether the client reads its answers. */
   #handleMessages(): void {
     try {
-      for (let frame = this.#frames[0]; frame !== undefined && !this.#isClosed; ) {
+      for (let frame = this.#frames[0]; frame !== undefined && !this.#isClosed;) {
         const { done, value } = frame.messages.next()
         if (done) {
           this.#frames.shift()

@@ -16,7 +16,7 @@ export const warnIgnored = (limit: 'maxHeaderBytes' | 'maxSameName'): void =>
  */
 export const findCookieValues = (header: string, name: string, maxSameName: number): string[] | undefined => {
   const values: string[] = []
-  for (let start = 0; start < header.length; ) {
+  for (let start = 0; start < header.length;) {
     const semicolon = header.indexOf(';', start)
     const end = semicolon < 0 ? header.length : semicolon
     const equals = header.indexOf('=', start)
@@ -36,7 +36,7 @@ export const cookiesContaining = (header: string, text: string): string => {
   const first = header.indexOf(text)
   if (first < 0) return ''
   let end = header.indexOf(';', first)
-  for (let next = first; end >= 0 && next >= 0; ) {
+  for (let next = first; end >= 0 && next >= 0;) {
     next = header.indexOf(text, end)
     if (next >= 0) end = header.indexOf(';', next)
   }
@@ -89,8 +89,7 @@ const formatLifetime = (livesForMs: number, now: number): string => {
 
 /** Headers of Node.js, of the Fetch standard, or of cloud functions, whose names may be in any case. */
 export type RequestHeaders =
-  | { get(name: string): string | null }
-  | { readonly [name: string]: string | readonly string[] | undefined }
+  { get(name: string): string | null } | { readonly [name: string]: string | readonly string[] | undefined }
 
 /**
  * Returns a header by its lower-case name. Repeated headers are joined, as HTTP specifies.

@@ -7,17 +7,7 @@ import { SojournError } from '@sojourn/core/internal'
  * `EdDSA`.
  */
 export type TokenAlgorithm =
-  | 'EdDSA'
-  | 'Ed25519'
-  | 'ES256'
-  | 'ES384'
-  | 'ES512'
-  | 'RS256'
-  | 'RS384'
-  | 'RS512'
-  | 'PS256'
-  | 'PS384'
-  | 'PS512'
+  'EdDSA' | 'Ed25519' | 'ES256' | 'ES384' | 'ES512' | 'RS256' | 'RS384' | 'RS512' | 'PS256' | 'PS384' | 'PS512'
 
 /** A test for the kind of key that an algorithm needs, and its description for error messages. */
 type KeyRequirement = readonly [fits: (key: KeyObject) => boolean, description: string]

@@ -93,7 +93,7 @@ const NO_KEY =
 
 /** The causes of a failed handshake, by OpenSSL's words for them. The first that matches applies. */
 const MISMATCHES = [
-  // A listener finds that the key's binder is wrong. Its alert is "illegal parameter" in Node.js 20.
+  // A listener finds that the key's binder is wrong. With an older OpenSSL, its alert is "illegal parameter".
   [/binder does not verify|alert (decrypt error|illegal parameter)/, 'LINK_SECRET', OTHER_SECRET],
   [/http request/, 'LINK_TLS', PLAIN_DIALER],
   [/wrong version number|packet length too long/, 'LINK_TLS', NO_TLS],

@@ -44,7 +44,7 @@ const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
   const file = openSync(path, 'r')
   try {
     const chunks: Buffer[] = []
-    for (let length = 0; length <= maxBytes; ) {
+    for (let length = 0; length <= maxBytes;) {
       const chunk = Buffer.alloc(CHUNK_BYTES)
       const count = readSync(file, chunk)
       if (count === 0) return Buffer.concat(chunks)

@@ -13,7 +13,6 @@ import { type ListeningAddress, listenOn } from './listening.js'
 import type { CreateServer } from './tls.js'
 import { type SocketConnection, type SocketHandler, WebSocketConnection } from './websocket.js'
 import { loadWs } from './websocket-library.js'
-import { webSocketOnlyRequests } from './websocket-upgrade.js'
 
 /** Handles the plain HTTP requests to a WebSocket listener. */
 export interface RequestHandler {
@@ -131,7 +130,8 @@ const createHttpServer = (
   const admitted = requests && new AdmittedConnections(budget, requests.maxConnections, 'maxConnections', isIdle)
   return createServer(
     {
-      IncomingMessage: webSocketOnlyRequests(),
+      // Java's HttpClient and `curl --http2` offer `Upgrade: h2c` with every request. A server may ignore that.
+      shouldUpgradeCallback: ({ headers }) => headers.upgrade?.toLowerCase() === 'websocket',
       headersTimeout: upgradeTimeoutMs,
       requestTimeout: upgradeTimeoutMs,
       keepAliveTimeout: requests ? IDLE_TIMEOUT_MS : upgradeTimeoutMs,

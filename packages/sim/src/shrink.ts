@@ -38,7 +38,7 @@ export const shrink = async (
     chunkSize = nextChunkSize(chunkSize)
   ) {
     // After a chunk is removed, the next one moves into its place, so the position advances only if the chunk stays.
-    for (let chunkStart = 0; chunkStart < smallestRun.plan.steps.length && runs < maxRuns; ) {
+    for (let chunkStart = 0; chunkStart < smallestRun.plan.steps.length && runs < maxRuns;) {
       const { steps } = smallestRun.plan
       const remainingSteps: readonly Step[] = [...steps.slice(0, chunkStart), ...steps.slice(chunkStart + chunkSize)]
       if (

@@ -61,7 +61,6 @@ export const holdWholeReply = (reply: FastifyReply): ReleaseReply => {
 
 /** Has the token of the reply that the running code is sending. Timers would keep the reply itself in memory. */
 const sender = new AsyncLocalStorage<symbol>()
-let repliesInFlight = 0
 
 const TOKEN = Symbol('sojourn.sender')
 
@@ -101,13 +100,5 @@ const sendAwaited = (reply: FastifyReply, proceed: () => void): void => {
     [TOKEN]: token,
     send: (payload: unknown) => sender.run(token, () => send.call(reply, payload)),
   })
-  // Before Node.js 24, an enabled storage slows down every promise of the process.
-  const onEnded = () => {
-    if (--repliesInFlight === 0) sender.disable()
-  }
-  repliesInFlight++
-  sender.run(token, () => {
-    whenEnded(reply, onEnded, onEnded)
-    proceed()
-  })
+  sender.run(token, proceed)
 }

@@ -88,7 +88,7 @@ export function* readMessages<T>(
   maxFrameBytes: number,
 ): Generator<T, undefined> {
   const source = checkSize(frame, maxFrameBytes)
-  for (let offset = 0; offset < source.length; ) {
+  for (let offset = 0; offset < source.length;) {
     const end = endOfValue(source, offset, MESSAGE_GRAMMAR)
     yield messages.check(unpackValidated(packr, source, offset, end))
     offset = end

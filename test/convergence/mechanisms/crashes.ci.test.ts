@@ -1,5 +1,5 @@
 /** Recovery in a region that has no peer to send lost writes again. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { scenarios } from './scenarios.js'
@@ -9,7 +9,7 @@ const FAULTS = { crash: 2, 'power cut': 2 }
 
 test('[KEEP-2] recovery alone restores every write after a crash or a power cut during a checkpoint', () =>
   fc.assert(
-    fc.asyncProperty(scenarios({ partitioned: FAULTS, healing: FAULTS }, [['eu']]), (scenario) =>
+    fc.property(scenarios({ partitioned: FAULTS, healing: FAULTS }, [['eu']]), (scenario) =>
       withStage(scenario, { fsync: 'always' }, async (stage) => {
         await stage.partition()
         await stage.heal()

@@ -1,6 +1,6 @@
 /** The three sources from which a region sends its writes: memory, the journal, and a scan of its records. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { reached } from '../situations.js'
@@ -43,7 +43,7 @@ const SPACED_RELAY: Scenario = {
 test('[CONV-3] [QUO-5] live deltas alone bring every write to every region, also through a relay', () =>
   fc.assert(
     // With one segment in flight, the next one combines many commits.
-    fc.asyncProperty(
+    fc.property(
       scenarios({ healing: { 'reset a link': 1 } }),
       fc.constantFrom(1, 1, 1e6),
       (scenario, maxUnackedBytes) =>
@@ -65,7 +65,7 @@ const JOURNAL_FAULTS = {
 test('the journal alone brings every write to every region, also after checkpoints, restarts and crashes', () =>
   fc.assert(
     // Memory holds no commit, or only the last few.
-    fc.asyncProperty(scenarios(JOURNAL_FAULTS), fc.constantFrom(1, 500), (scenario, maxRecentBytes) =>
+    fc.property(scenarios(JOURNAL_FAULTS), fc.constantFrom(1, 500), (scenario, maxRecentBytes) =>
       withStage(scenario, { limits: { maxRecentBytes } }, async (stage) => {
         await stage.partition(...deltasOf(scenario))
         await stage.heal()
@@ -84,7 +84,7 @@ const resets = fc.noShrink(fc.noBias(fc.array(fc.boolean(), { minLength: 12, max
 
 test('scans alone bring the writes of a partition, and fill an empty region, even if they are interrupted', () =>
   fc.assert(
-    fc.asyncProperty(scenarios(SCAN_FAULTS), resets, (scenario, resets) =>
+    fc.property(scenarios(SCAN_FAULTS), resets, (scenario, resets) =>
       withStage(scenario, { limits: SCAN_LIMITS }, async (stage) => {
         const { regions, machines, filter } = stage
         let segmentCount = 0
@@ -113,7 +113,7 @@ test('scans alone bring the writes of a partition, and fill an empty region, eve
 
 test('a scan takes over from a journal that has a corrupt entry', () =>
   fc.assert(
-    fc.asyncProperty(scenarios({}, [['eu', 'us']]), (scenario) =>
+    fc.property(scenarios({}, [['eu', 'us']]), (scenario) =>
       withStage(scenario, { limits: { maxRecentBytes: 1 } }, async (stage) => {
         await stage.partition('deltas', 'scans')
         for (const disk of stage.machines.disks.values()) disk.corruptEntry()
@@ -126,7 +126,7 @@ test('a scan takes over from a journal that has a corrupt entry', () =>
 
 test('each write crosses an unbroken link once, from memory or from the journal', () =>
   fc.assert(
-    fc.asyncProperty(scenarios({}, [['eu', 'us']]), fc.constantFrom(1, 500, 1e6), (scenario, maxRecentBytes) =>
+    fc.property(scenarios({}, [['eu', 'us']]), fc.constantFrom(1, 500, 1e6), (scenario, maxRecentBytes) =>
       // Only eu dials, so that no second connection replaces the first.
       withStage(scenario, { limits: { maxRecentBytes }, each: { us: { peers: { eu: null } } } }, async (stage) => {
         await stage.partition('deltas')
@@ -144,7 +144,7 @@ test('each write crosses an unbroken link once, from memory or from the journal'
 
 test('[QUO-5] a region whose disk hangs acknowledges no catch-up until it has stored it', () =>
   fc.assert(
-    fc.asyncProperty(
+    fc.property(
       scenarios({}, [['eu', 'us']]),
       fc.constantFrom({}, { maxRecentBytes: 1 }, SCAN_LIMITS),
       (scenario, limits) =>

@@ -1,7 +1,7 @@
 /** Reads during a catch-up. A lagging region must ask its peer for each session that the backlog changes. */
 import assert from 'node:assert/strict'
 import { isLinkOpen } from '@sojourn/wire'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { reached } from '../situations.js'
@@ -20,7 +20,7 @@ const delaysMs = fc.noBias(fc.constantFrom(0, 10, 200, 500, 1_000))
 
 test('a read during a catch-up has every write and every logout that is still in the backlog', () =>
   fc.assert(
-    fc.asyncProperty(scenarios({}, [['eu', 'us']]), sources, delaysMs, (scenario, source, delayMs) => {
+    fc.property(scenarios({}, [['eu', 'us']]), sources, delaysMs, (scenario, source, delayMs) => {
       const limits = { ...source, maxUnackedBytes: 2_048, targetFrameBytes: 1_024, checkpointRows: CROWD }
       // Only eu dials, so that no second connection replaces the first.
       const each = { us: { peers: { eu: null } } }

@@ -1,6 +1,6 @@
 /** Read repair and anti-entropy, between regions whose replication loses every write. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { scenarios } from './scenarios.js'
@@ -8,7 +8,7 @@ import { type Stage, withStage } from './stage.js'
 
 test('read repair alone brings every write and every logout to the regions that a read asks', () =>
   fc.assert(
-    fc.asyncProperty(scenarios(), (scenario) =>
+    fc.property(scenarios(), (scenario) =>
       withStage({ ...scenario, thirdLink: 'stays down' }, {}, async (stage) => {
         await stage.partition()
         await stage.heal()
@@ -54,7 +54,7 @@ const runAntiEntropy = async ({ filter, regions }: Stage): Promise<Set<string>> 
 
 test('anti-entropy alone brings every write and every logout to every region', () =>
   fc.assert(
-    fc.asyncProperty(scenarios(), (scenario) =>
+    fc.property(scenarios(), (scenario) =>
       withStage(scenario, {}, async (stage) => {
         await stage.partition()
         await stage.heal()
@@ -70,7 +70,7 @@ const MANY = 8_200
 
 test('anti-entropy finds the differences among thousands of sessions, and sends no other session', () =>
   fc.assert(
-    fc.asyncProperty(fc.noShrink(scenarios({}, [['eu', 'us']])), (scenario) =>
+    fc.property(fc.noShrink(scenarios({}, [['eu', 'us']])), (scenario) =>
       withStage(
         { ...scenario, readMs: 0, targetFrameBytes: 65_536 },
         { limits: { checkpointRows: MANY } },

@@ -1,5 +1,5 @@
 /** Random scenarios: regions write to a few sessions during a partition, and go on while it heals. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Name, weighted } from '../histories.js'
 
 /** So few that a cart often has equal items, and regions often add the same one. */

@@ -127,7 +127,7 @@ export class Namespace {
   }
 
   async untilPods(workload: string, isDone: (pods: Manifest[]) => boolean): Promise<void> {
-    for (const deadline = Date.now() + 300_000; !isDone(await this.podsOf(workload)); ) {
+    for (const deadline = Date.now() + 300_000; !isDone(await this.podsOf(workload));) {
       if (Date.now() > deadline) throw new Error(`${workload} does not settle:\n${await this.kubectl('get', 'pods')}`)
       await new Promise((resolve) => setTimeout(resolve, 1_000))
     }
@@ -177,10 +177,10 @@ export class Namespace {
       async report(moreAnswers = 200): Promise<Report> {
         const next = async (): Promise<Report> => {
           child.stdin.write('\n')
-          return JSON.parse((await lines.next()).value)
+          return JSON.parse((await lines.next()).value!)
         }
         const all = await next()
-        for (const goal = all.answered + moreAnswers; all.answered < goal && all.failures.length < 10_000; ) {
+        for (const goal = all.answered + moreAnswers; all.answered < goal && all.failures.length < 10_000;) {
           await new Promise((resolve) => setTimeout(resolve, 500))
           const { answered, failures, violations } = await next()
           all.answered += answered

@@ -1,6 +1,6 @@
 /**
  * The published package is complete, and works once installed. SOJOURN_PACKAGES=registry installs from the registry
- * instead of this repository's node_modules, and also tests other versions of Node.js.
+ * instead of this repository's node_modules.
  */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -32,7 +32,6 @@ const INSTALLING_MS = 300_000
 /** The other packages of the README's app, and its types. */
 const APP = ['express', 'express-session']
 const TYPES = ['@types/express', '@types/express-session']
-const OTHER_NODES = registry ? ['20', '22', '24'] : []
 /** The first version that lets CommonJS require ES modules. */
 const OLDEST_TYPESCRIPT = '5.8'
 /** Each file costs about half a millisecond at every start. Without chunks, there would be over 600. */
@@ -128,7 +127,7 @@ describe('the tarball', () => {
   })
 
   it('[PACK-1] the tarball declares its licence, engines and keywords, and contains no URLs', () => {
-    expect(manifest).toMatchObject({ license: 'MIT', engines: { node: '^20.19.0 || >=22.12.0' } })
+    expect(manifest).toMatchObject({ license: 'MIT', engines: { node: '>=26' } })
     expect(manifest.keywords).toContain('session-store')
     expect(packed('package.json')).not.toMatch(/https?:|git[+@]/)
   })
@@ -237,8 +236,8 @@ const installTool = async (name: string, version: string): Promise<string> => {
   return join(place, 'node_modules', name)
 }
 
-const countsViews = async (code: string, file: string, node?: string): Promise<void> => {
-  await using running = await runSnippet({ code }, { modules, file, node })
+const countsViews = async (code: string, file: string): Promise<void> => {
+  await using running = await runSnippet({ code }, { modules, file })
   const url = `http://localhost:${await running.port(3000)}`
   const browser = new Browser()
   expect(await browser.json('GET', url)).toEqual({ views: 1 })
@@ -287,18 +286,6 @@ describe('the installed package', () => {
       INSTALLING_MS,
     )
 
-  it.each(OTHER_NODES)(
-    "the README's app runs on Node.js %s",
-    async (major) => {
-      const platform = process.platform === 'win32' ? 'win' : process.platform
-      const node = join(await installTool(`node-${platform}-${process.arch}`, major), 'bin', 'node')
-      expect(await output(node, ['--version'])).toMatch(`v${major}.`)
-      await countsViews(app, 'app.mjs', node)
-      await countsViews(asCommonJs(app), 'app.cjs', node)
-    },
-    INSTALLING_MS,
-  )
-
   it('require and import return the same objects at every entry point', () => expectSameObjects(ENTRY_POINTS, modules))
 
   it("[PACK-8] the README's imports load few files, and no library that only other features need", async () => {
@@ -329,7 +316,7 @@ openRegion({ region: 'eu', location: ':memory:' }).then(async (sessions) => cons
     await writeFile(join(project, 'bundled.mjs'), code)
     const { compilation } = await promisify(createRequire(import.meta.url)('webpack'))({
       mode: 'none',
-      target: 'node20',
+      target: 'node26',
       context: project,
       entry: './bundled.mjs',
       externals: [...Object.keys(manifest.dependencies!), 'pg', 'ioredis', 'mongodb'],

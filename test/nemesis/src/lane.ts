@@ -51,7 +51,7 @@ export class Lane implements Flow {
     this.#faults = faults
     this.#carried = carried
     from.setNoDelay(true)
-    from.on('data', (chunk) => this.#take(chunk))
+    from.on('data', (chunk: Buffer) => this.#take(chunk))
     from.on('end', () => this.#take('end'))
     from.on('error', () => {})
     from.on('close', () => this.#take('close'))
@@ -120,7 +120,7 @@ export class Lane implements Flow {
       this.#waiting.length = 0
       this.#waitingBytes = 0
     }
-    for (let left = bytes; this.#waiting.length > 0; ) {
+    for (let left = bytes; this.#waiting.length > 0;) {
       let cargo = this.#waiting[0]!
       if (typeof cargo === 'string' || cargo.length <= left) this.#waiting.shift()
       else if (left === 0) break

@@ -46,7 +46,7 @@ export const atRate = async (
   work: (number: number, open: number) => Promise<unknown>,
 ): Promise<void> => {
   const open = new Set<Promise<unknown>>()
-  for (let number = 0, start = performance.now(); !signal.aborted; ) {
+  for (let number = 0, start = performance.now(); !signal.aborted;) {
     const started: Promise<unknown> = work(number++, open.size).then(() => open.delete(started))
     open.add(started)
     const waitMs = start + (1_000 * number) / perSecond - performance.now()

@@ -27,13 +27,13 @@ export const POST = async () => {
 
 const VERSIONS = {
   '15.5.31': { 'middleware.js': guard },
-  '16.5.2': { 'proxy.js': guard.replace(/^export const config.*$/m, '') },
+  '16.5.3': { 'proxy.js': guard.replace(/^export const config.*$/m, '') },
 }
 
 for (const [next, files] of Object.entries(VERSIONS)) {
   const project = await buildProject(
     'examples/next',
-    { next, react: '19.2.0', 'react-dom': '19.2.0' },
+    { next, react: '19.3.1', 'react-dom': '19.3.1' },
     { ...FILES, ...files },
   )
 

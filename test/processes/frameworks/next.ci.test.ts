@@ -4,8 +4,8 @@ import { describeExample } from '#support/adapters/example.js'
 import { describeProject } from '#support/adapters/project.js'
 import { EVERYTHING } from '#support/runs.js'
 
-const REACT = { react: '19.2.0', 'react-dom': '19.2.0' }
-const NEWEST = { next: '16.5.2', ...REACT }
+const REACT = { react: '19.3.1', 'react-dom': '19.3.1' }
+const NEWEST = { next: '16.5.3', ...REACT }
 const TRAITS = {
   hasLastingCookies: true,
   endings: { 'thrown-redirect': 'saved', 'thrown-refusal': 'saved', 'after-cancel': 'needs save', setsCookies: false },

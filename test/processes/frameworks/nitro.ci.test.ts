@@ -3,11 +3,11 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import type { Endings } from '#support/adapters/endings.js'
-import { describeProject, NODE_24, type Versions } from '#support/adapters/project.js'
+import { describeProject, type Versions } from '#support/adapters/project.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { EVERYTHING } from '#support/runs.js'
 
-await describeProject('h3 2', 'h3', { h3: '2.1.2', ...NODE_24 }, { endings: { 'thrown-refusal': 'saved' } })
+await describeProject('h3 2', 'h3', { h3: '2.1.2' }, { endings: { 'thrown-refusal': 'saved' } })
 
 const describeNitro = async (name: string, versions: Versions, directory: string, endings: Endings = {}) => {
   const config = `export default { ${directory}: 'server', compatibilityDate: '2026-01-01', routeRules: { '/cached': { swr: 60 } } }`
@@ -23,7 +23,7 @@ const describeNitro = async (name: string, versions: Versions, directory: string
 }
 
 if (EVERYTHING) {
-  await describeNitro('Nitro 3', { nitro: '3.0.261103-rc', rolldown: '1.2.19', ...NODE_24 }, 'serverDir')
+  await describeNitro('Nitro 3', { nitro: '3.0.261103-rc', rolldown: '1.6.0' }, 'serverDir')
   // h3 1 leaves the connection of a failed stream open, until the client cancels it.
-  await describeNitro('Nitro 2', { nitropack: '2.14.0', ...NODE_24 }, 'srcDir', { 'failed-stream': 'not possible' })
+  await describeNitro('Nitro 2', { nitropack: '2.14.0' }, 'srcDir', { 'failed-stream': 'not possible' })
 }

@@ -1,13 +1,13 @@
 /** A built Nuxt app with the files of the manual's page. With Nitro 3, Nuxt adapts the events that it passes on. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { emptyProject, NODE_24, startProject } from '#support/adapters/project.js'
+import { emptyProject, startProject } from '#support/adapters/project.js'
 import { writeFiles } from '#support/files.js'
 import { frameworkFiles } from '#support/pages/framework-files.js'
 import { output } from '#support/processes/program.js'
 
 /** Nuxt uses Nitro 3 if the app depends on `nitro`. */
-const dependencies = { nuxt: '4.7.1', nitro: '3.0.26123000', ...(process.version.startsWith('v20.') && NODE_24) }
+const dependencies = { nuxt: '4.7.1', nitro: '3.0.26123000' }
 const project = await emptyProject('nuxt-nitro-3', dependencies)
 
 const MIDDLEWARE = 'server/middleware/session.ts'

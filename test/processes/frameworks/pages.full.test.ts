@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { emptyProject, NODE_24, startProject, type Versions } from '#support/adapters/project.js'
+import { emptyProject, startProject, type Versions } from '#support/adapters/project.js'
 import { type Files, writeFiles } from '#support/files.js'
 import { compileAsNewProject } from '#support/pages/compiled.js'
 import { frameworkFiles } from '#support/pages/framework-files.js'
@@ -19,7 +19,6 @@ interface Scaffold {
   readonly files?: Files
 }
 
-const NODE = process.version.startsWith('v20.') ? NODE_24 : {}
 /** These frameworks bundle, so their imports have no endings. */
 const BUNDLER = ['--module', 'esnext', '--moduleResolution', 'bundler']
 
@@ -27,7 +26,7 @@ const SCAFFOLDS: Record<string, Scaffold> = {
   sveltekit: {
     section: 'SvelteKit',
     versions: {
-      '@sveltejs/kit': '3.5.3',
+      '@sveltejs/kit': '3.7.1',
       '@sveltejs/vite-plugin-svelte': '7',
       svelte: '5',
       vite: '8',
@@ -41,7 +40,7 @@ const SCAFFOLDS: Record<string, Scaffold> = {
   },
   next: {
     section: 'Next.js',
-    versions: { next: '16.5.2', react: '19.2.0', 'react-dom': '19.2.0', '@types/react': '19.2.0', typescript: '6' },
+    versions: { next: '16.5.3', react: '19.3.1', 'react-dom': '19.3.1', '@types/react': '19.2.0', typescript: '6' },
     start: 'next dev --hostname localhost',
   },
   'react-router': {
@@ -62,10 +61,10 @@ const SCAFFOLDS: Record<string, Scaffold> = {
         "import { reactRouter } from '@react-router/dev/vite'\nexport default { plugins: [reactRouter()] }",
     },
   },
-  astro: { section: 'Astro and unstorage', versions: { astro: '7.5.1' }, start: 'astro dev --port $PORT' },
+  astro: { section: 'Astro and unstorage', versions: { astro: '7.5.8' }, start: 'astro dev --port $PORT' },
   'better-auth': {
     section: 'Better Auth',
-    versions: { 'better-auth': '1.7.30' },
+    versions: { 'better-auth': '1.7.33' },
     start: 'BETTER_AUTH_URL=http://localhost:$PORT node --env-file=.env --experimental-strip-types server.js',
     files: {
       'server.js': `import { createServer } from 'node:http'
@@ -112,7 +111,7 @@ const expectSignUp = async (url: string): Promise<void> => {
 }
 
 for (const [name, { section, versions, start, files }] of Object.entries(SCAFFOLDS)) {
-  const project = await emptyProject(`${name}-page`, { ...versions, ...NODE })
+  const project = await emptyProject(`${name}-page`, versions)
 
   describe.skipIf(!project)(`the manual's section ${section}`, () => {
     it('[README-1] its files log a user in, with the secret from .env', { timeout: 300_000 }, async () => {

@@ -1,6 +1,6 @@
 /** React Router in framework mode, from the first version with middleware. */
 
-import { describeProject, NODE_24 } from '#support/adapters/project.js'
+import { describeProject } from '#support/adapters/project.js'
 import { EVERYTHING } from '#support/runs.js'
 
 const versions = (version: string) =>
@@ -11,7 +11,7 @@ const versions = (version: string) =>
 const FLAG_OF_7 = { 'react-router.config.js': 'export default { future: { v8_middleware: true } }' }
 const endings = { 'thrown-redirect': 'saved', 'thrown-refusal': 'saved' } as const
 
-await describeProject('React Router 8', 'react-router', { ...versions('8.5.5'), ...NODE_24 }, { endings })
+await describeProject('React Router 8', 'react-router', versions('8.5.5'), { endings })
 
 if (EVERYTHING) {
   await describeProject('React Router 7.9', 'react-router', versions('7.9.0'), { files: FLAG_OF_7 })

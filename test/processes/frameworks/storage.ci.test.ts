@@ -6,11 +6,11 @@ import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { buildProject, install, NODE_24, startProject } from '#support/adapters/project.js'
+import { buildProject, install, startProject } from '#support/adapters/project.js'
 import { openRegions } from '#support/regions/region.js'
 import { until } from '#support/until.js'
 
-const installed = await install('storage', { 'better-auth': '1.7.30', unstorage: '1.17.6' })
+const installed = await install('storage', { 'better-auth': '1.7.33', unstorage: '1.17.6' })
 
 /** Imports an installed package, which this repository does not have and whose types it does not know. */
 const load = (name: string) => import(pathToFileURL(createRequire(join(installed!, 'package.json')).resolve(name)).href)
@@ -78,7 +78,7 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
   })
 })
 
-const astro = await buildProject('test/frameworks/astro', { astro: '7.5.1', ...NODE_24 })
+const astro = await buildProject('test/frameworks/astro', { astro: '7.5.8' })
 
 it.skipIf(!astro)('Astro shows on the next page what a form has put into the session', async () => {
   const { url, stop } = await startProject(astro!)

@@ -1,7 +1,7 @@
 /** SvelteKit, in its oldest version and the newest of each major version. */
 
 import { describeExample } from '#support/adapters/example.js'
-import { describeProject, NODE_24 } from '#support/adapters/project.js'
+import { describeProject } from '#support/adapters/project.js'
 import { EVERYTHING } from '#support/runs.js'
 
 const OLDEST = {
@@ -15,7 +15,7 @@ const OLDEST_FILES = {
   'svelte.config.js': "import adapter from '@sveltejs/adapter-node'\nexport default { kit: { adapter: adapter() } }",
 }
 const LAST_2 = { '@sveltejs/kit': '2.70.4' }
-const NEWEST = { '@sveltejs/kit': '3.5.3', '@sveltejs/adapter-node': '6.0.6', ...NODE_24 }
+const NEWEST = { '@sveltejs/kit': '3.7.1', '@sveltejs/adapter-node': '6.0.7' }
 const endings = { 'thrown-error': 'reported', 'thrown-redirect': 'saved', 'thrown-refusal': 'saved' } as const
 
 await describeProject('SvelteKit 3', 'sveltekit', NEWEST, { endings })

@@ -65,7 +65,7 @@ it('servers move to another directory and 4 shards under load, and report their 
   await stopping
   for (const id of ids) expect((await client.get(id))?.data.n).toBe(rounds)
   const unseen = new Set(await Promise.all(ids.map(async () => (await client.create({})).handle)))
-  for (let text = ''; unseen.size > 0; ) {
+  for (let text = ''; unseen.size > 0;) {
     text = text.slice(-100) + Buffer.from((await stream.read()).value!)
     for (const handle of unseen) if (text.includes(handle)) unseen.delete(handle)
   }

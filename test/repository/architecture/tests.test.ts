@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { openReplica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { filesBelow, ROOT, readSource, resolveImport, type Source, sourceFiles, testFiles } from '#support/sources.js'
 import { until } from '#support/until.js'
@@ -49,6 +49,10 @@ describe('[CI-2] the tests', () => {
   it('fast-check has the seed of the run, also in a file that does not ask for it', () => {
     const { SOJOURN_SEED } = process.env
     expect(fc.readConfigureGlobal().seed === undefined).toBe(SOJOURN_SEED === 'random')
+  })
+
+  it('no test forgets to await a property, which would pass whatever it finds', () => {
+    expect(pathsOf(testFiles().map(readSource), /(?<!=>)\n *fc\.assert\(/)).toEqual([])
   })
 
   it('the name of every test file says its tier', () => {

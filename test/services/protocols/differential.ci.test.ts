@@ -1,7 +1,7 @@
 /** Sends the same random commands to Sojourn and to a real Redis or Memcached, and compares the replies. */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { run } from '#support/processes/program.js'
 import { type Flags, TOKENS } from '#support/regions/servers.js'

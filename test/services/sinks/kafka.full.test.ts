@@ -108,7 +108,7 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
     })
     onTestFinished(() => consumer.close(true))
     const stream = await consumer.consume({ topics: [topic], mode: 'earliest', autocommit: false, maxWaitTime: 100 })
-    const { key, value, headers } = (await stream[Symbol.asyncIterator]().next()).value
+    const { key, value, headers } = (await stream[Symbol.asyncIterator]().next()).value!
     expect([key, JSON.parse(value), headers.get('content-type')]).toEqual([
       sampleEvent(1).subject,
       sampleEvent(1),

@@ -23,11 +23,6 @@ import { describeEndings, type Endings } from './endings.js'
 /** Exact versions or ranges, by package. */
 export type Versions = { readonly [name: string]: string }
 
-/** For frameworks that refuse Node.js 20. The scripts of a project find the commands of its packages first. */
-export const NODE_24: Versions = {
-  [`node-${process.platform === 'darwin' ? 'bin-darwin' : 'linux'}-${process.arch}`]: '24',
-}
-
 /** Installed frameworks, kept between runs. */
 const CACHE = join(tmpdir(), 'sojourn-frameworks')
 const NPM = {

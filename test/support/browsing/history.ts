@@ -1,5 +1,5 @@
 /** Random histories of two browsers: rounds of requests that overlap, with time and faults between them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export const IDLE_MS = 1_800_000
 export const REMEMBERED_MS = 5 * IDLE_MS

@@ -1,6 +1,6 @@
 /** Generates random document changes of all kinds, for property tests. */
 import type * as A from '@automerge/automerge'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type Change,
   type ChangeLimits,
@@ -55,8 +55,7 @@ export const scalar: fc.Arbitrary<Scalar> = fc.oneof(
 
 /** The position of an operation: in the root, in a map made by the same change, or in an earlier map. */
 type Where =
-  | { readonly kind: 'root' }
-  | { readonly kind: 'made' | 'other'; readonly counter: number; readonly actor: string }
+  { readonly kind: 'root' } | { readonly kind: 'made' | 'other'; readonly counter: number; readonly actor: string }
 const where: fc.Arbitrary<Where> = fc.oneof(
   { weight: 3, arbitrary: fc.constant({ kind: 'root' as const }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('made' as const), counter: fc.nat(2 ** 31), actor }) },

@@ -1,5 +1,5 @@
 /** Random histories whose authors edit, replace and delete the same fields of the same objects. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { actorIds, type step as anyStep, play, type World } from './worlds.js'
 
 type Step = typeof anyStep extends fc.Arbitrary<infer S> ? S : never

@@ -12,7 +12,7 @@ import type {
   Timestamp,
 } from '@sojourn/core/internal'
 import { END_REASONS, encodeDetails, isMap, newIdleDeadline } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { SparedSession } from '../../../packages/core/src/crdt/record/cutoff.js'
 import { withCutoff } from '../../../packages/core/src/crdt/record/cutoff.js'
 import type { Identity } from '../../../packages/core/src/crdt/record/identity.js'

@@ -18,7 +18,7 @@ import {
   mutate,
   type Value,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ChangeHash, ChangeLimits } from '../../../packages/core/src/crdt/document/automerge/op.js'
 import { applyChange, changeFault, joinFolds, readinessOf } from '../../../packages/core/src/crdt/document/fold.js'
 import type { Mutation } from '../../../packages/core/src/crdt/document/mutate.js'

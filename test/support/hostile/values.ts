@@ -1,5 +1,5 @@
 /** Invalid MessagePack, byte by byte, and the values that each position must refuse. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 type Part = Uint8Array | number | boolean | null
 

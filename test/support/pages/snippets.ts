@@ -90,8 +90,6 @@ export interface RunOptions {
   readonly modules?: string
   /** The name of its file, whose extension determines the kind of module. Default: `snippet.mjs`. */
   readonly file?: string
-  /** The Node.js to use. Default: that of the tests. */
-  readonly node?: string | undefined
   /** Further files that its page describes, by name. */
   readonly files?: Readonly<Record<string, string>>
 }
@@ -118,14 +116,13 @@ export const emptyDirectory = async (modules = MODULES): Promise<string> => {
 /** Runs JavaScript unchanged, but with mapped ports, so that it never uses an occupied one. */
 export const runSnippet = async (
   { code }: Pick<Snippet, 'code'>,
-  { env = {}, ports = {}, modules, file = 'snippet.mjs', node = process.execPath, files = {} }: RunOptions = {},
+  { env = {}, ports = {}, modules, file = 'snippet.mjs', files = {} }: RunOptions = {},
 ): Promise<Running> => {
   const directory = await emptyDirectory(modules)
   for (const [name, content] of Object.entries({ ...files, [file]: code }))
     await writeFile(join(directory, name), content)
   const child: ChildProcess = fork(join(directory, file), {
     cwd: directory,
-    execPath: node,
     env: { ...BARE_ENV, ...env, TEST_PORTS: JSON.stringify(ports) },
     execArgv: ['--import', join(ROOT, 'test/support/pages/mapped-ports.mjs')],
     silent: true,

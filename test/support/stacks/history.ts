@@ -1,5 +1,5 @@
 /** Random stacks of middleware, and the requests that one browser sends through them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export const IDLE_MS = 1_800_000
 

@@ -63,19 +63,13 @@ export const PARTS: { readonly [name: string]: Part } = {
     commands: [`${VITEST} test/processes/frameworks`],
   },
   packages: {
-    about: 'the package as npm, pnpm, Yarn and Bun install it, also on other versions of Node.js',
+    about: 'the package as npm, pnpm, Yarn and Bun install it',
     commands: [`SOJOURN_PACKAGES=registry ${VITEST} test/deployment/packages`],
   },
   platforms: {
-    about: "the session API and the README's app on Node.js 20, 22 and 24, and the app on Windows",
+    about: "the README's app on Windows",
     needs: ['windows'],
-    commands: [
-      ...[20, 22, 24].map(
-        (major) =>
-          `bin=$(test/services/node.sh path ${major}) && PATH=$bin:$PATH ${VITEST} test/api test/processes/runtimes/platforms`,
-      ),
-      `${VITEST} test/deployment/platforms`,
-    ],
+    commands: [`${VITEST} test/deployment/platforms`],
   },
   engines: {
     about: 'the storage contract on every database',

@@ -10,7 +10,7 @@ import { exportDocument, mergeDocument } from '@sojourn/automerge'
 import type { AnyData } from '@sojourn/core'
 import { idsOf } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open } from '#support/regions/replica.js'
 import { runs } from '#support/runs.js'
@@ -234,7 +234,7 @@ class Shop {
 
 it('each edit of a document is stored or reported, and no other item changes', async () => {
   const sessions = await open()
-  const property = fc.asyncProperty(history, async (given) => {
+  const property = fc.property(history, async (given) => {
     const cart = given.products?.map((number) => SHAPES[given.shape](number))
     const { address } = given
     const { id } = await sessions.create({ ...(cart && { cart }), ...(address !== undefined && { address }) })
@@ -247,5 +247,5 @@ it('each edit of a document is stored or reported, and no other item changes', a
       else await shop.merge().then(() => shop.export())
     await shop.merge()
   })
-  await fc.assert(property, { numRuns: runs(160), unbiased: true })
+  await fc.assert(property, { numRuns: runs(160), plugins: [fc.unbiased()] })
 })

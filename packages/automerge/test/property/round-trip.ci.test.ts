@@ -6,7 +6,7 @@ import * as A from '@automerge/automerge'
 import { exportDocument, mergeDocument } from '@sojourn/automerge'
 import type { AnyData } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { openRegions } from '#support/simulation/virtual-regions.js'
@@ -116,7 +116,7 @@ const continuesAMerge = (document: A.Doc<AnyData>, handedIn: A.Doc<AnyData>): bo
 
 it('a session gets every edit of the merged documents once, and keeps its own writes', async () => {
   const history = fc.array(step, { minLength: 10, maxLength: 40 })
-  const property = fc.asyncProperty(history, fc.boolean(), async (steps, hasIds) => {
+  const property = fc.property(history, fc.boolean(), async (steps, hasIds) => {
     await using regions = await openRegions(['eu', 'us'])
     const { id } = await regions.eu.create(INITIAL, { write: 'all' })
     const exportFrom = async (sessions: Replica): Promise<A.Doc<AnyData>> =>

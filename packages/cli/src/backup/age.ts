@@ -17,24 +17,8 @@ const ARMOR = Buffer.from('-----BEGIN AGE ')
 /** A recipient takes about 150 bytes of the header, a post-quantum one about 1,700. */
 const MAX_HEADER_BYTES = 1024 * 1024
 
-/** Early releases of Node.js 20 warn that X25519 is experimental. Users cannot act on that, so it is suppressed. */
-const X25519_WARNING = /\bX25519\b.* experimental/
-
-const suppressX25519Warning = (): void => {
-  const emitWarning = process.emitWarning
-  process.emitWarning = (warning: string | Error, ...rest: unknown[]): void => {
-    if (!X25519_WARNING.test(String(warning))) Reflect.apply(emitWarning, process, [warning, ...rest])
-  }
-}
-
-let ageModule: Promise<typeof import('age-encryption')> | undefined
-
 /** Loads the library on demand, so that other commands start faster. */
-const loadAge = (): Promise<typeof import('age-encryption')> => {
-  if (ageModule === undefined) suppressX25519Warning()
-  ageModule ??= import('age-encryption')
-  return ageModule
-}
+const loadAge = () => import('age-encryption')
 
 /** Reads the lines of a key file with their line numbers, without comments and empty lines. */
 const readKeyLines = (path: string, flag: string): { readonly line: string; readonly number: number }[] =>

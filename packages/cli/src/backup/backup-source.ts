@@ -25,7 +25,7 @@ const chunkAt = async (file: FileHandle, position: number): Promise<Uint8Array> 
 }
 
 const chunksOf = async function* (file: FileHandle, onRead?: (bytes: number) => void): AsyncGenerator<Uint8Array> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const chunk = await chunkAt(file, position)
     if (chunk.length === 0) return
     position += chunk.length

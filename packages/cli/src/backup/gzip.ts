@@ -10,7 +10,7 @@ export const isGzip = (firstBytes: Uint8Array): boolean => GZIP_MAGIC.equals(fir
 /** Decompresses a stream, as fast as it is read. @throws STORE_CORRUPT, or the error of the stream */
 export const gunzip = async function* (compressed: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    // Each error also reaches the reader. With `compose`, Node.js 20 would throw that of a truncated stream uncaught.
+    // Each error also reaches the reader.
     yield* pipeline(compressed, createGunzip(), () => {})
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException

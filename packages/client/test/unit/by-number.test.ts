@@ -1,5 +1,5 @@
 /** The table in which a client looks up its pending calls by number. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { NumberTable } from '../../src/by-number.js'
@@ -12,10 +12,10 @@ interface Item {
 const item = (number: number): Item => ({ number, next: undefined })
 
 describe('the table of pending calls', () => {
-  test('[NET-2] the table of pending calls holds exactly those added and not deleted, even if they outnumber its slots', () => {
+  test('[NET-2] the table of pending calls holds exactly those added and not deleted, even if they outnumber its slots', async () => {
     // Adds an item, or deletes one of those in the table.
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(50)), { maxLength: 200 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(1, 2, 8), steps, (slots, todo) => {
         const table = new NumberTable<Item>(slots)
         const model = new Map<number, Item>()

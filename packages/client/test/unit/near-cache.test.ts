@@ -1,6 +1,6 @@
 /** The near cache as a data structure: lookup, invalidation and eviction. */
 import { sessionKey } from '@sojourn/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import type { Channel } from '../../src/channel.js'
@@ -25,7 +25,7 @@ const IDS = ['a', 'b', 'c'].flatMap((locator) =>
 )
 
 describe('the near cache', () => {
-  it('the near cache returns each entry by its full id until it is invalidated or evicted', () => {
+  it('the near cache returns each entry by its full id until it is invalidated or evicted', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), id: fc.nat(8), bytes: fc.nat(40) }),
       fc.record({ kind: fc.constant('get' as const), id: fc.nat(8), bytes: fc.constant(0) }),
@@ -35,7 +35,7 @@ describe('the near cache', () => {
       maxEntries: fc.integer({ min: 1, max: 9 }),
       maxBytes: fc.integer({ min: 40, max: 200 }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(bounds, fc.array(step, { maxLength: 60 }), ({ maxEntries, maxBytes }, steps) => {
         let now = 0
         const cache = new NearCache({ maxEntries, maxBytes }, { monotonic: () => (now += 4_000) })

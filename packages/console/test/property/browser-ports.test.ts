@@ -2,7 +2,7 @@
 import * as nodeBuffer from 'node:buffer'
 import * as nodeCrypto from 'node:crypto'
 import * as nodeZlib from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import * as buffer from '../../web/demo/platform/buffer.js'

@@ -51,7 +51,7 @@ export const ask = async <N extends ConsoleCall>(...call: Call<N>): Promise<Admi
 const split = async function* ({ body }: Response, separator: string): AsyncGenerator<string> {
   const reader = body!.pipeThrough(new TextDecoderStream()).getReader()
   try {
-    for (let rest = ''; ; ) {
+    for (let rest = ''; ;) {
       const { done, value } = await reader.read().catch(noAnswer)
       if (done) return
       const parts = (rest + value).split(separator)

@@ -38,7 +38,6 @@ const BUILD_OUTPUT = /[\\/](\.(?:next|output|nuxt|svelte-kit))[\\/]/
 
 /** Marks the calls of an app's `sessions` function, also after an `await` in it. */
 const adapterCall = isLongLived ? new asyncHooks!.AsyncLocalStorage<{ isRunning: boolean }>() : undefined
-let runningCalls = 0
 
 /** By kind, name and location. An entry leaves when its region closes, or fails to open. */
 const registered = keptAcrossReloads('registered', new Map<string, Registration>())
@@ -48,13 +47,10 @@ let isStopped = false
 /** Calls the app's `sessions` function. Meanwhile, {@link openShared} returns the regions that are open already. */
 export const callOpener = async <T>(open: () => T | PromiseLike<T>): Promise<T> => {
   const call = { isRunning: true }
-  runningCalls++
   try {
     return await (adapterCall ? adapterCall.run(call, open) : open())
   } finally {
     call.isRunning = false
-    // Before Node.js 24, an enabled storage slows down every promise of the process.
-    if (--runningCalls === 0) adapterCall?.disable()
   }
 }
 

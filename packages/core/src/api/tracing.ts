@@ -19,7 +19,7 @@ interface TracedCall {
   error?: Error & { readonly code: string }
 }
 
-const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
+const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<TracedCall>('sojourn')
 
 /**
  * Lists are not traced, because their consumer sets their pace. `recentEnds` is a poll that belongs to no request.

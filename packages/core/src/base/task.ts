@@ -67,7 +67,7 @@ export interface Deferred<T = void> {
   readonly reject: (error: unknown) => void
 }
 
-/** `Promise.withResolvers`, which Node.js 20 lacks. */
+/** Like `Promise.withResolvers`, which is missing if an app has replaced `Promise`, as with Bluebird. */
 export const deferred = <T = void>(): Deferred<T> => {
   let resolve!: (value: T) => void
   let reject!: (error: unknown) => void

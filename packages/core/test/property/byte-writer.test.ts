@@ -1,6 +1,6 @@
 /** `ByteWriter`, compared with a plain list of numbers for every way to take its content. */
 import { ByteWriter } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { hexAt } from '../../src/base/encoding/bytes.js'
@@ -45,9 +45,9 @@ const ENDS = {
 const end = fc.constantFrom('take', 'take', 'take', 'finish', 'borrow', 'moveTo')
 
 describe('ByteWriter', () => {
-  test('[REC-2] ByteWriter returns the bytes that were written, and never changes an earlier result', () => {
+  test('[REC-2] ByteWriter returns the bytes that were written, and never changes an earlier result', async () => {
     const contents = fc.array(fc.tuple(fc.array(write, { maxLength: 3 }), end), { maxLength: 40, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(1, 100, 512), contents, (initialBytes, all) => {
         const out = new ByteWriter(initialBytes)
         const results = all.map(([writes, how]) => {

@@ -1,5 +1,5 @@
 /** Property tests of the cache. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type Bookmark, Cache } from '../../src/base/cache.js'
@@ -18,8 +18,8 @@ const cacheOf = <V>(maxEntries: number, maxBytes: number, stepMs = 3_000) => {
 }
 
 describe('the cache', () => {
-  test('[BOUND-2] the cache returns the latest value of a key, and stays within its limits of entries and bytes', () => {
-    fc.assert(
+  test('[BOUND-2] the cache returns the latest value of a key, and stays within its limits of entries and bytes', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),
         fc.integer({ min: 1, max: 200 }),
@@ -51,10 +51,10 @@ describe('the cache', () => {
     )
   })
 
-  test("[REC-2] bookmarks (lookup shortcuts) do not change the cache's results, or keep evicted values in memory", () => {
+  test("[REC-2] bookmarks (lookup shortcuts) do not change the cache's results, or keep evicted values in memory", async () => {
     type Value = { size: number }
     const steps = fc.array(fc.tuple(step, fc.boolean()), { maxLength: 60, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 16 }), fc.integer({ min: 1, max: 500 }), steps, (most, bytes, all) => {
         const [plain, marked] = [cacheOf<Value>(most, bytes), cacheOf<Value>(most, bytes)]
         const bookmarks = new Map(all.map(([{ key }]): [string, Bookmark<Value>] => [key, { slot: undefined }]))

@@ -1,7 +1,7 @@
 /** The decoder of changes refuses malformed, oversized and non-canonical input. */
 import { deflateRawSync } from 'node:zlib'
 import * as A from '@automerge/automerge'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ACTORS, changeOf, LIMITS, ME, scalar } from '#support/documents/changes.js'
 import {
@@ -256,8 +256,8 @@ describe('decoding untrusted changes', () => {
       expect(accepts(bytes, { ...exact, [limit]: exact[limit] - 1 }), limit).toBe(false)
   })
 
-  test('decodeChange refuses a change with any bit flipped', () => {
-    fc.assert(
+  test('decodeChange refuses a change with any bit flipped', async () => {
+    await fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.nat(7), (change, at, bit) => {
         const bytes = encodeChange(change).bytes
         bytes[at % bytes.length]! ^= 1 << bit
@@ -267,8 +267,8 @@ describe('decoding untrusted changes', () => {
     )
   })
 
-  test('decodeChange refuses a change that is truncated or has extra bytes', () => {
-    fc.assert(
+  test('decodeChange refuses a change that is truncated or has extra bytes', async () => {
+    await fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 8 }), (change, at, tail) => {
         const { bytes } = encodeChange(change)
         expect(accepts(bytes.subarray(0, at % bytes.length))).toBe(false)
@@ -278,8 +278,8 @@ describe('decoding untrusted changes', () => {
     )
   })
 
-  test('decodeChange refuses random bytes, both as a chunk and as the content of a chunk', () => {
-    fc.assert(
+  test('decodeChange refuses random bytes, both as a chunk and as the content of a chunk', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(accepts(bytes)).toBe(false)
         expect(accepts(seal(bytes))).toBe(false)
@@ -290,10 +290,10 @@ describe('decoding untrusted changes', () => {
 
   // The forged checksum is right, so that the parser gets the damaged bytes. If it accepts them, they must be exactly
   // what the encoder writes for that change (`accepts` checks it).
-  test('decodeChange accepts a modified chunk only if it is the canonical encoding of another change', () => {
+  test('decodeChange accepts a modified chunk only if it is the canonical encoding of another change', async () => {
     const edit = fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'add'), at: fc.nat(), byte: fc.nat(255) })
     let accepted = 0
-    fc.assert(
+    await fc.assert(
       fc.property(changeOf(scalar, 3), fc.array(edit, { minLength: 1, maxLength: 3 }), (change, edits) => {
         const content = [...contentOf(encodeChange(change).bytes)]
         // Most of a change is hashes and texts; the edits hit the part after the dependencies.

@@ -1,6 +1,6 @@
 /** Sojourn's encoding of changes, compared with Automerge's. */
 import * as A from '@automerge/automerge'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   ACTORS,
@@ -138,8 +138,8 @@ const play = (steps: readonly Step[]): Written[] => {
 }
 
 describe('the Automerge format of changes', () => {
-  test('[DOC-1] encodeChange writes the bytes and the hash that Automerge writes', () => {
-    fc.assert(
+  test('[DOC-1] encodeChange writes the bytes and the hash that Automerge writes', async () => {
+    await fc.assert(
       fc.property(changeOf(jsonScalar), (change) => {
         const { bytes, hash } = encodeChange(change)
         const theirs = A.encodeChange(toAutomerge(change))
@@ -150,8 +150,8 @@ describe('the Automerge format of changes', () => {
     )
   })
 
-  test('[DOC-1] decodeChange returns the change that was encoded', () => {
-    fc.assert(
+  test('[DOC-1] decodeChange returns the change that was encoded', async () => {
+    await fc.assert(
       fc.property(changeOf(scalar), (change) => {
         const { bytes, hash } = encodeChange(change)
         const decoded = decodeChange(bytes, LIMITS)
@@ -163,8 +163,8 @@ describe('the Automerge format of changes', () => {
     )
   })
 
-  test('[DOC-1] Automerge decodes the same operations and hash from our bytes', () => {
-    fc.assert(
+  test('[DOC-1] Automerge decodes the same operations and hash from our bytes', async () => {
+    await fc.assert(
       fc.property(changeOf(scalar), (change) => {
         const { bytes, hash } = encodeChange(change)
         const { hash: theirHash, ...theirs } = A.decodeChange(bytes)
@@ -175,8 +175,8 @@ describe('the Automerge format of changes', () => {
     )
   })
 
-  test('[DOC-1] Automerge derives the same bytes again when it loads a saved document', () => {
-    fc.assert(
+  test('[DOC-1] Automerge derives the same bytes again when it loads a saved document', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 24 }), (steps) => {
         const log = play(steps)
         const [doc] = A.applyChanges(
@@ -240,9 +240,9 @@ describe('the Automerge format of changes', () => {
     expect(decodeChange(A.getLastLocalChange(doc)!, LIMITS).change).toStrictEqual(two)
   })
 
-  test('[DOC-1] the generator of test changes covers runs of nulls, repeated values and literals in the object columns', () => {
+  test('[DOC-1] the generator of test changes covers runs of nulls, repeated values and literals in the object columns', async () => {
     const seen = { nulls: 0, repetitions: 0, singles: 0, mixed: 0 }
-    for (const { ops } of fc.sample(changeOf(scalar), { numRuns: 400, seed: 9 })) {
+    for (const { ops } of await fc.sample(changeOf(scalar), { numRuns: 400, seed: 9 })) {
       const names = ops.map(({ obj }) => (obj ? idText(obj) : ''))
       const kinds = new Set(
         names.map((name, at) =>

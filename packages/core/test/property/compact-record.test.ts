@@ -12,7 +12,7 @@ import {
   touchSession,
   versionHash,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { comparable, newRecordOf } from '#support/documents/records.js'
 import { type Author, worlds } from '#support/documents/worlds.js'
@@ -24,8 +24,8 @@ const recordOf = ({ fold }: Author): LiveRecord => newRecordOf(fold, ACTOR)
 const rested = (record: LiveRecord): CompactRecord => compactRecordOf(record, encodeRecord(record)) as CompactRecord
 
 describe('compact records', () => {
-  test('[CONV-1] a record whose document stays encoded behaves like the decoded record in reads, versions and merges', () => {
-    fc.assert(
+  test('[CONV-1] a record whose document stays encoded behaves like the decoded record in reads, versions and merges', async () => {
+    await fc.assert(
       fc.property(worlds(20), ({ authors }) => {
         const records = authors.map(recordOf)
         // More than one, so that none is the most recently used.
@@ -45,8 +45,8 @@ describe('compact records', () => {
     )
   })
 
-  test('[CONV-1] touching a session keeps its document in encoded form', () => {
-    fc.assert(
+  test('[CONV-1] touching a session keeps its document in encoded form', async () => {
+    await fc.assert(
       fc.property(worlds(10), ({ authors }) => {
         const resting = rested(recordOf(authors[0]!))
         const touched = touchSession(resting, 40_000, { key: KEY, renewal: {}, author: ACTOR })

@@ -13,7 +13,7 @@ import {
   runDraft,
   sameValue,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   awkwardKey,
@@ -108,8 +108,8 @@ const planted = (data: Data, path: readonly string[], inArrays: number, value: u
 const path = fc.array(awkwardKey, { minLength: 1, maxLength: 4 })
 
 describe('invalid session data', () => {
-  test.each(REFUSED)('session data is refused, with the path of the value, if it contains %s', (_, make) => {
-    fc.assert(
+  test.each(REFUSED)('session data is refused, with the path of the value, if it contains %s', async (_, make) => {
+    await fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
         expect(error).toMatchObject({ code: 'INVALID_DATA', path: pointerTo(at) + '/0'.repeat(inArrays) })
@@ -121,8 +121,8 @@ describe('invalid session data', () => {
   test.each([
     ['an object in itself', cyclic],
     ['an array in itself', cyclicArray],
-  ])('session data is refused if it contains a cycle: %s', (_, make) => {
-    fc.assert(
+  ])('session data is refused if it contains a cycle: %s', async (_, make) => {
+    await fc.assert(
       fc.property(tree, path, fc.nat(3), (data, at, inArrays) => {
         const error = refusal(planted(data, at, inArrays, make()))
         expect(isSojournError(error, 'INVALID_DATA') && error.path?.startsWith(pointerTo(at))).toBe(true)
@@ -196,8 +196,8 @@ describe('invalid session data', () => {
     expect(refusal(data)).toMatchObject({ code: 'INVALID_DATA', path: '' })
   })
 
-  test('an invalid value is also refused when it is saved over existing data', () => {
-    fc.assert(
+  test('an invalid value is also refused when it is saved over existing data', async () => {
+    await fc.assert(
       fc.property(tree, path, fc.constantFrom(...REFUSED), (base, at, [, make]) => {
         expect(() => diff(base, planted(base, at, 0, make()), OPTIONS)).toThrow(
           expect.objectContaining({ code: 'INVALID_DATA', path: pointerTo(at) }),
@@ -214,8 +214,8 @@ describe('valid session data', () => {
     return changes.reduce(receive, EMPTY_FOLD)
   }
 
-  test('any tree of valid values is read back unchanged', () => {
-    fc.assert(
+  test('any tree of valid values is read back unchanged', async () => {
+    await fc.assert(
       fc.property(tree, (data) => {
         for (const shown of [dataOf(createdFold(data, ACTOR)), dataOf(travelled(data))]) {
           expect(shown).toEqual(data)
@@ -227,8 +227,8 @@ describe('valid session data', () => {
     )
   })
 
-  test('a valid value is read back unchanged from a field, from an array, and from an object in an array', () => {
-    fc.assert(
+  test('a valid value is read back unchanged from a field, from an array, and from an object in an array', async () => {
+    await fc.assert(
       fc.property(tree, (data) => {
         const all = { field: data, array: [data, [data]], object: [{ data }], ...data }
         expect(dataOf(travelled(all))).toEqual(all)
@@ -285,8 +285,8 @@ describe('valid session data', () => {
 })
 
 describe('draft functions', () => {
-  test('[REC-2] runDraft tells the objects that a draft function assigned from those that it edited in place', () => {
-    fc.assert(
+  test('[REC-2] runDraft tells the objects that a draft function assigned from those that it edited in place', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.boolean(), { maxLength: 40, size: 'max' }), (areAssigned) => {
         const data = Object.fromEntries(areAssigned.map((_, at) => [at, { n: 0 }]))
         const { next, isAssigned } = runDraft<typeof data>(data, (draft) => {

@@ -19,7 +19,7 @@ import {
   restoreIdleTimeout,
   touchSession,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
@@ -43,8 +43,8 @@ const creations = fc
 
 const ENDING = { key: '5e'.repeat(16), reason: 'logout', author, maxLifetimeMs: 6 } as const
 
-test('[END-1] [EXP-4] a tombstone is kept for as long as a renewal or a login elsewhere could keep its session live', () => {
-  fc.assert(
+test('[END-1] [EXP-4] a tombstone is kept for as long as a renewal or a login elsewhere could keep its session live', async () => {
+  await fc.assert(
     fc.property(creations, duration, (creation, age) => {
       const { idleTimeoutMs, lifetimeMs, prolongedMs, keptForMs = 0 } = creation
       const now = CREATED_AT + age
@@ -64,8 +64,8 @@ test('[END-1] [EXP-4] a tombstone is kept for as long as a renewal or a login el
   )
 })
 
-test('[END-1] [EXP-2] creating a session again replaces nothing, and at most renews one that has only idled out', () => {
-  fc.assert(
+test('[END-1] [EXP-2] creating a session again replaces nothing, and at most renews one that has only idled out', async () => {
+  await fc.assert(
     fc.property(
       creations,
       creations,
@@ -95,8 +95,8 @@ test('[END-1] [EXP-2] creating a session again replaces nothing, and at most ren
   )
 })
 
-test('[END-1] [EXP-2] [EXP-5] a touch renews only a live session, and writes only a deadline that has moved', () => {
-  fc.assert(
+test('[END-1] [EXP-2] [EXP-5] a touch renews only a live session, and writes only a deadline that has moved', async () => {
+  await fc.assert(
     fc.property(creations, fc.nat(6), fc.boolean(), (creation, age, isEnded) => {
       const now = CREATED_AT + age
       const record = (createSession(undefined, CREATED_AT, creation) as Decision).next as LiveRecord
@@ -115,14 +115,14 @@ test('[END-1] [EXP-2] [EXP-5] a touch renews only a live session, and writes onl
   )
 })
 
-test('the latest change of the idle timeout wins, whatever other regions renew meanwhile', () => {
+test('the latest change of the idle timeout wins, whatever other regions renew meanwhile', async () => {
   const step = fc.record({
     action: fc.constantFrom('renew', 'change', 'receive'),
     at: fc.nat(2),
     from: fc.nat(2),
     idleTimeoutMs: fc.constantFrom(1_000, 1_100, 9_000),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(actorIds, fc.array(step, { maxLength: 25, size: 'max' }), (actors, steps) => {
       const replicas = actors.map(() => newIdleDeadline(1_000, 0, author))
       let latestChoice = 1_000
@@ -150,9 +150,9 @@ test('the latest change of the idle timeout wins, whatever other regions renew m
   )
 })
 
-test('a change of the idle timeout or a renewal counts even in the millisecond of the previous write', () => {
+test('a change of the idle timeout or a renewal counts even in the millisecond of the previous write', async () => {
   const timeouts = fc.constantFrom(500, 2_000)
-  fc.assert(
+  await fc.assert(
     fc.property(
       actorIds,
       timeouts,
@@ -177,10 +177,10 @@ test('a change of the idle timeout or a renewal counts even in the millisecond o
   )
 })
 
-test('[CLOCK-2] a write follows the times that it has seen, unless they are more than a day ahead', () => {
+test('[CLOCK-2] a write follows the times that it has seen, unless they are more than a day ahead', async () => {
   const lead = fc.constantFrom(-DAY, -1, 0, 1, DAY - 1, DAY, DAY + 1, 2 * DAY)
   const counts = fc.constantFrom(0, 1, MAX_TIMESTAMP_COUNT - 1, MAX_TIMESTAMP_COUNT)
-  fc.assert(
+  await fc.assert(
     fc.property(
       lead,
       counts,

@@ -1,5 +1,5 @@
 /** Overlapping requests that edit a cart, with any choice of `counters`, `merge` and `atomic`. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   anyCartHandler,

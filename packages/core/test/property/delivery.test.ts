@@ -23,7 +23,7 @@ import {
   recordVersion,
   renewIdleDeadline,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import {
@@ -251,8 +251,8 @@ describe('readiness of received changes', () => {
     },
   )
 
-  test('[CONV-2] a change waits for the earlier changes of its author, and for every map that it edits', () => {
-    fc.assert(
+  test('[CONV-2] a change waits for the earlier changes of its author, and for every map that it edits', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 3 }),
         fc.array(fc.integer({ min: 8, max: 10 }), { maxLength: 3 }),
@@ -287,8 +287,8 @@ describe('readiness of received changes', () => {
 })
 
 describe('convergence', () => {
-  test('[CONV-2] replicas converge when deltas are lost, repeated or reordered, and whole records are exchanged afterwards', () => {
-    fc.assert(
+  test('[CONV-2] replicas converge when deltas are lost, repeated or reordered, and whole records are exchanged afterwards', async () => {
+    await fc.assert(
       fc.property(actorIds, maybeEnded, fc.shuffledSubarray([0, 1, 2], { minLength: 3 }), (actors, steps, order) => {
         const outcome = run(actors, steps)
         const ring = order.map((index) => outcome.replicas[index]!)
@@ -300,8 +300,8 @@ describe('convergence', () => {
     )
   })
 
-  test('[CONV-2] replicas converge when deltas arrive in any order and are retried until they apply', () => {
-    fc.assert(
+  test('[CONV-2] replicas converge when deltas arrive in any order and are retried until they apply', async () => {
+    await fc.assert(
       fc.property(actorIds, maybeEnded, fc.array(pick, { minLength: 1, maxLength: 30 }), (actors, steps, picks) => {
         const outcome = run(actors, steps)
         for (const replica of outcome.replicas) {

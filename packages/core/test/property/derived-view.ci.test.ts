@@ -8,7 +8,7 @@ import {
   mutate,
   type View,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { mapWorlds } from '#support/documents/map-worlds.js'
 import { createdFold, type World, worlds } from '#support/documents/worlds.js'
@@ -30,9 +30,9 @@ const expectSame = (derived: View, whole: View): void => {
 }
 
 /** Derives the data of each state from that of every other. */
-const countDerived = (arbitrary: fc.Arbitrary<World>, numRuns: number): number => {
+const countDerived = async (arbitrary: fc.Arbitrary<World>, numRuns: number): Promise<number> => {
   let derived = 0
-  fc.assert(
+  await fc.assert(
     fc.property(arbitrary, ({ states }) => {
       for (const { fold: before } of states)
         for (const { fold: after } of states) {
@@ -48,16 +48,16 @@ const countDerived = (arbitrary: fc.Arbitrary<World>, numRuns: number): number =
 }
 
 describe('incremental views', () => {
-  test('[CONV-1] deriveView returns the same data as a full rebuild, for any two states of a document', () => {
-    expect(countDerived(worlds(20), runs(400))).toBeGreaterThan(runs(1_000))
+  test('[CONV-1] deriveView returns the same data as a full rebuild, for any two states of a document', async () => {
+    expect(await countDerived(worlds(20), runs(400))).toBeGreaterThan(runs(1_000))
   })
 
-  test('[CONV-1] deriveView returns the same data as a full rebuild, however nested objects were changed', () => {
-    expect(countDerived(mapWorlds(5), runs(150))).toBeGreaterThan(runs(10_000))
+  test('[CONV-1] deriveView returns the same data as a full rebuild, however nested objects were changed', async () => {
+    expect(await countDerived(mapWorlds(5), runs(150))).toBeGreaterThan(runs(10_000))
   })
 
-  test('[CONV-1] deriveView stays correct when each of many views is derived from the previous one', () => {
-    fc.assert(
+  test('[CONV-1] deriveView stays correct when each of many views is derived from the previous one', async () => {
+    await fc.assert(
       fc.property(mapWorlds(10), ({ states }) => {
         let last: { readonly fold: FoldedDocument; readonly view: View } | undefined
         for (const { fold } of states) {

@@ -10,7 +10,7 @@ import {
   type Registers,
   type Scalar,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CHANGE_LIMITS, dataOf, play, receive, worlds } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
@@ -98,8 +98,8 @@ const reordered = (log: ReadonlyMap<ChangeHash, ChangeDelta>, picks: readonly nu
 }
 
 describe('compatibility with Automerge', () => {
-  test("[DOC-1] each writer's document has the same values, conflicts and heads as Automerge's", () => {
-    fc.assert(
+  test("[DOC-1] each writer's document has the same values, conflicts and heads as Automerge's", async () => {
+    await fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors)
           withDoc(bytesOf(history), (doc) => {
@@ -110,8 +110,8 @@ describe('compatibility with Automerge', () => {
     )
   })
 
-  test('[DOC-1] a document is the same for every order of changes that the protocol allows', () => {
-    fc.assert(
+  test('[DOC-1] a document is the same for every order of changes that the protocol allows', async () => {
+    await fc.assert(
       fc.property(worlds(30), fc.array(fc.nat(99), { minLength: 1, maxLength: 20 }), ({ log }, picks) => {
         const order = reordered(log, picks)
         withDoc(bytesOf(log), (doc) => {
@@ -128,8 +128,8 @@ describe('compatibility with Automerge', () => {
     )
   })
 
-  test('[DOC-1] a document keeps its heads when Automerge saves and reloads it', () => {
-    fc.assert(
+  test('[DOC-1] a document keeps its heads when Automerge saves and reloads it', async () => {
+    await fc.assert(
       fc.property(worlds(30), ({ log }) => {
         withDoc(bytesOf(log), (doc) => {
           const loaded = A.load<Record<string, unknown>>(A.save(doc))

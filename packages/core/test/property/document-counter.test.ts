@@ -10,7 +10,7 @@ import {
   isSojournError,
   mutate,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import {
@@ -43,9 +43,9 @@ describe('increments', () => {
   const field = fc.array(awkwardKey, { minLength: 1, maxLength: 3 })
   const amount = fc.integer({ min: -1_000, max: 1_000 })
 
-  test('[DOC-3] concurrent increments add up, even if each of them creates the missing field', () => {
+  test('[DOC-3] concurrent increments add up, even if each of them creates the missing field', async () => {
     const move = fc.record({ who: fc.nat(2), by: fc.option(amount, { nil: undefined }), from: fc.nat(2) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         field,
         fc.option(amount, { nil: undefined }),
@@ -71,8 +71,8 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] an increment wins or loses against a concurrent assignment, and is never added to the assigned value', () => {
-    fc.assert(
+  test('[DOC-3] an increment wins or loses against a concurrent assignment, and is never added to the assigned value', async () => {
+    await fc.assert(
       fc.property(
         field,
         fc.option(amount, { nil: undefined }),
@@ -93,10 +93,10 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] increments near 2^53 give the same sum in every order, also after encoding and decoding', () => {
+  test('[DOC-3] increments near 2^53 give the same sum in every order, also after encoding and decoding', async () => {
     const huge = fc.oneof(fc.maxSafeInteger(), fc.constantFrom(2 ** 53 - 1, 1 - 2 ** 53, 1, -1))
     const move = fc.record({ who: fc.nat(2), by: huge, from: fc.nat(2) })
-    fc.assert(
+    await fc.assert(
       fc.property(huge, fc.array(move, { maxLength: 12 }), actorIds, (start, moves, actors) => {
         const origin = createdFold({ n: start }, actors[0]!)
         const folds = [origin, origin, origin]
@@ -116,7 +116,7 @@ describe('increments', () => {
     )
   })
 
-  test('a counter keeps its exact sum beyond 2^53, while reads show the nearest safe integer', () => {
+  test('a counter keeps its exact sum beyond 2^53, while reads show the nearest safe integer', async () => {
     const max = Number.MAX_SAFE_INTEGER
     const start = fc.oneof(fc.integer({ min: max - 50, max }), fc.integer({ min: -max, max: 50 - max }), fc.integer())
     // No actor alone can add more than 2^53.
@@ -127,7 +127,7 @@ describe('increments', () => {
     const move = fc.record({ who: fc.nat(2), by, from: fc.nat(2) })
     const shown = (sum: bigint) => Number(sum > BigInt(max) ? max : sum < -BigInt(max) ? -max : sum)
     const size = (sum: bigint) => (sum < 0n ? -sum : sum)
-    fc.assert(
+    await fc.assert(
       fc.property(start, fc.array(move, { maxLength: 20 }), actorIds, (begin, moves, actors) => {
         const origin = createdFold({ n: begin }, actors[0]!)
         const folds = [origin, origin, origin]
@@ -168,10 +168,10 @@ describe('increments', () => {
     )
   })
 
-  test('a counter that has overflowed accepts every increment toward 0', () => {
+  test('a counter that has overflowed accepts every increment toward 0', async () => {
     const max = Number.MAX_SAFE_INTEGER
     const step = fc.oneof(fc.integer({ min: 1, max }), fc.constantFrom(max, max - 1, 5))
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(1, -1),
         fc.array(step, { minLength: 1, maxLength: 8 }),
@@ -207,8 +207,8 @@ describe('increments', () => {
     expect(dataOf(fold)).toEqual(next)
   })
 
-  test('[DOC-3] assigning a field in `counters` writes the difference as an increment', () => {
-    fc.assert(
+  test('[DOC-3] assigning a field in `counters` writes the difference as an increment', async () => {
+    await fc.assert(
       fc.property(field, amount, amount, fc.boolean(), actorIds, (path, one, two, absent, [creator, first, second]) => {
         const base: Data = absent ? {} : withField({}, path, 100)
         const origin = createdFold(base, creator!)

@@ -1,6 +1,6 @@
 /** A document that is encoded directly from data has the same bytes and errors as one that is built by edits. */
 import { createDocument, type DiffOptions, EMPTY_FOLD, editsFor, encodeRecord, mutate } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '#support/documents/worlds.js'
@@ -35,8 +35,8 @@ const expectSame = (data: unknown, options: DiffOptions): void => {
 const tree = dataTrees(awkwardKey, 6)
 
 describe('the fast path for new documents', () => {
-  test('[REC-2] createDocument writes the same bytes as the general write path, whichever objects are atomic', () => {
-    fc.assert(
+  test('[REC-2] createDocument writes the same bytes as the general write path, whichever objects are atomic', async () => {
+    await fc.assert(
       fc.property(tree, fc.array(fc.nat(99), { maxLength: 3 }), (data, picks) => {
         const paths = pathsOf(data).map(pointerTo)
         const atomic = new Set(picks.flatMap((pick) => paths[pick % paths.length] ?? []))
@@ -53,7 +53,7 @@ describe('the fast path for new documents', () => {
       expectSame(data, { maxDepth: MAX_DEPTH })
   })
 
-  test('createDocument throws the same error as the general write path for invalid values and at each limit', () => {
+  test('createDocument throws the same error as the general write path for invalid values and at each limit', async () => {
     const wrong = fc.constantFrom<unknown>(
       undefined,
       Number.NaN,
@@ -63,7 +63,7 @@ describe('the fast path for new documents', () => {
       new Array(3),
       new Date(Number.NaN),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         tree,
         wrong,

@@ -1,7 +1,7 @@
 /** Saving an object as the edits between two versions of it, and how concurrent edits merge. */
 import type { Data, Edit, FoldedDocument } from '@sojourn/core/internal'
 import { diff, isPlainObject, mutate, sameValue } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   actorIds,
@@ -41,8 +41,8 @@ const bothWays = (base: Data, nexts: readonly [Data, Data], actors: readonly str
 }
 
 describe('saving an object as a difference', () => {
-  test('[DOC-2] diff returns edits that turn the data that was read into the new data', () => {
-    fc.assert(
+  test('[DOC-2] diff returns edits that turn the data that was read into the new data', async () => {
+    await fc.assert(
       fc.property(tree, tree, actorIds, (base, next, [creator, author]) => {
         const fold = createdFold(base, creator!)
         expect(dataOf(fold)).toEqual(base)
@@ -53,8 +53,8 @@ describe('saving an object as a difference', () => {
     )
   })
 
-  test('[DOC-2] saving data stores exactly that data, even if the document holds conflicting values', () => {
-    fc.assert(
+  test('[DOC-2] saving data stores exactly that data, even if the document holds conflicting values', async () => {
+    await fc.assert(
       fc.property(
         worlds(25),
         dataTrees(fc.constantFrom('a', 'b', 'a/b', '~', 'é'), 3),
@@ -74,9 +74,9 @@ describe('saving an object as a difference', () => {
     )
   })
 
-  test('[DOC-2] concurrent saves that edit different fields are all kept', () => {
+  test('[DOC-2] concurrent saves that edit different fields are all kept', async () => {
     const change = fc.record({ who: fc.nat(1), value: fc.option(fc.oneof(leaf, tree), { nil: undefined }) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         tree,
         fc.array(change, { minLength: 1, maxLength: 12 }),
@@ -114,9 +114,9 @@ describe('concurrent edits of objects', () => {
   const fields = fc.dictionary(awkwardKey, leaf, { maxKeys: 4, noNullPrototype: true })
   const scalar = leaf.filter((value) => !isPlainObject(value))
 
-  test('[DOC-4] an edit inside an object is dropped if the object is concurrently replaced or deleted', () => {
+  test('[DOC-4] an edit inside an object is dropped if the object is concurrently replaced or deleted', async () => {
     const instead = fc.oneof(scalar, tree)
-    fc.assert(
+    await fc.assert(
       fc.property(
         fields,
         fc.option(instead, { nil: undefined }),
@@ -144,8 +144,8 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] an object that two writers create concurrently keeps the fields of both', () => {
-    fc.assert(
+  test('[DOC-4] an object that two writers create concurrently keeps the fields of both', async () => {
+    await fc.assert(
       fc.property(
         fields,
         fields,
@@ -163,8 +163,8 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] an object stays, empty, when concurrent writers together delete all of its fields', () => {
-    fc.assert(
+  test('[DOC-4] an object stays, empty, when concurrent writers together delete all of its fields', async () => {
+    await fc.assert(
       fc.property(
         fields,
         fc.array(fc.nat(1), { minLength: 4, maxLength: 4 }),
@@ -184,8 +184,8 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] deleting a field does not revive an object that another writer has replaced or deleted', () => {
-    fc.assert(
+  test('[DOC-4] deleting a field does not revive an object that another writer has replaced or deleted', async () => {
+    await fc.assert(
       fc.property(fields, fc.option(scalar, { nil: undefined }), awkwardKey, actorIds, (inner, value, key, actors) => {
         const base: Data = { o: { ...inner, [key]: true } }
         const next: Data = value === undefined ? {} : { o: value }

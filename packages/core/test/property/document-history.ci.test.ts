@@ -1,7 +1,7 @@
 /** A fold (the merged state of a document) depends only on the set of its changes, not on how they arrived. */
 import type { ChangeDelta, FoldedDocument } from '@sojourn/core/internal'
 import { decodeChange, EMPTY_FOLD, MapNode } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { foldByDefinition } from '#support/documents/fold-definition.js'
 import { mapWorlds } from '#support/documents/map-worlds.js'
@@ -19,8 +19,8 @@ const nodesOf = (registers: FoldedDocument['registers']): MapNode[] =>
     .flatMap(({ value }) => (value instanceof MapNode ? [value, ...nodesOf(value.registers)] : []))
 
 describe('documents without history (folds)', () => {
-  test('[CONV-2] after any edits and merges, a document equals the result of replaying its whole history', () => {
-    fc.assert(
+  test('[CONV-2] after any edits and merges, a document equals the result of replaying its whole history', async () => {
+    await fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors) expect(fold).toEqual(foldByDefinition(history))
       }),
@@ -28,8 +28,8 @@ describe('documents without history (folds)', () => {
     )
   })
 
-  test('[CONV-1] merging two documents gives the same result as replaying both histories', () => {
-    fc.assert(
+  test('[CONV-1] merging two documents gives the same result as replaying both histories', async () => {
+    await fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
         const b = states[j % states.length]!
@@ -39,8 +39,8 @@ describe('documents without history (folds)', () => {
     )
   })
 
-  test('[CONV-2] a document ends up the same whether it receives another one change by change or as a whole', () => {
-    fc.assert(
+  test('[CONV-2] a document ends up the same whether it receives another one change by change or as a whole', async () => {
+    await fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
         const b = states[j % states.length]!
@@ -50,9 +50,9 @@ describe('documents without history (folds)', () => {
     )
   })
 
-  test('[CONV-2] a document is the same for every causal order of its changes', () => {
+  test('[CONV-2] a document is the same for every causal order of its changes', async () => {
     const ranks = fc.array(fc.nat(9_999), { minLength: 1, maxLength: 40 })
-    fc.assert(
+    await fc.assert(
       fc.property(worlds(40), ranks, ({ log, states }, order) => {
         const waiting = [...log.values()]
         let fold = EMPTY_FOLD
@@ -71,9 +71,9 @@ describe('documents without history (folds)', () => {
     )
   })
 
-  test('[CONV-1] merging documents is associative, commutative and idempotent, also for overwritten initial values', () => {
+  test('[CONV-1] merging documents is associative, commutative and idempotent, also for overwritten initial values', async () => {
     const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
-    fc.assert(
+    await fc.assert(
       fc.property(worlds(40), three, ({ states }, picks) => {
         const [a, b, c] = picks.map((pick) => states[pick % states.length]!.fold) as [
           FoldedDocument,
@@ -91,9 +91,9 @@ describe('documents without history (folds)', () => {
     )
   })
 
-  test('[CONV-1] the generator of test histories covers replaced, conflicting and overwritten maps', () => {
+  test('[CONV-1] the generator of test histories covers replaced, conflicting and overwritten maps', async () => {
     const met = { replaced: 0, beside: 0, besideScalar: 0, lost: 0, lostMap: 0, twoOfOneKey: 0, deep: 0 }
-    for (const { states } of fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
+    for (const { states } of await fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
       const nodes = states.flatMap(({ fold }) => nodesOf(fold.registers))
       const lost = nodes.flatMap((node) => [...node.overwritten.values()])
       const registers = states.flatMap(({ fold }) => [

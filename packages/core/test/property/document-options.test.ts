@@ -14,7 +14,7 @@ import {
   mutate,
   type Value,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { foldByDefinition } from '#support/documents/fold-definition.js'
 import {
@@ -170,8 +170,8 @@ const take = (authors: readonly Author[], step: Step): void => {
 }
 
 describe('writers with different options', () => {
-  test("[CONV-2] writers with different options accept each other's writes and converge", () => {
-    fc.assert(
+  test("[CONV-2] writers with different options accept each other's writes and converge", async () => {
+    await fc.assert(
       fc.property(actorIds, fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), (actors, steps) => {
         const authors = actors.map((actor) => new Author(actor))
         for (const one of steps) take(authors, one)

@@ -11,7 +11,7 @@ import {
   setInView,
   type Value,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { anyHandler, anySession } from '#support/documents/handlers.js'
 import type { Draft } from '#support/documents/list-world.js'
@@ -105,10 +105,10 @@ const expectSplicedChange = (fold: FoldedDocument, delta: ChangeDelta): boolean 
   return true
 }
 
-test('[REC-2] the draft of an update equals the data that was read, and shares no object with it', () => {
+test('[REC-2] the draft of an update equals the data that was read, and shares no object with it', async () => {
   const objectsIn = (value: unknown): object[] =>
     typeof value === 'object' && value !== null ? [value, ...Object.values(value).flatMap(objectsIn)] : []
-  fc.assert(
+  await fc.assert(
     fc.property(both(20), ({ states }) => {
       const { data } = materialize(states.at(-1)!.fold)
       const { next, isAssigned } = runDraft(data, () => {})
@@ -122,9 +122,9 @@ test('[REC-2] the draft of an update equals the data that was read, and shares n
 })
 
 describe('editing an encoded document in place', () => {
-  test('[REC-2] a local edit in place gives the same change, bytes and data as the general write path', () => {
+  test('[REC-2] a local edit in place gives the same change, bytes and data as the general write path', async () => {
     let count = 0
-    fc.assert(
+    await fc.assert(
       fc.property(both(20), changes, fc.boolean(), ({ states, authors }, draws, isOurs) => {
         for (const [index, state] of states.entries()) {
           const fold = rested(state.fold)
@@ -139,9 +139,9 @@ describe('editing an encoded document in place', () => {
     expect(count).toBeGreaterThan(runs(300))
   })
 
-  test("[REC-2] a peer's change that is applied in place gives the same bytes and data as the general write path", () => {
+  test("[REC-2] a peer's change that is applied in place gives the same bytes and data as the general write path", async () => {
     let count = 0
-    fc.assert(
+    await fc.assert(
       fc.property(both(20), changes, ({ states }, draws) => {
         for (const state of states) {
           const fold = rested(state.fold)
@@ -205,9 +205,9 @@ describe('editing an encoded document in place', () => {
 describe('editing an encoded list in place', () => {
   const OPTIONS = [{}, {}, { merge: new Set(['/cart', '/roles']) }, { counters: pointerSet(['/cart/*/count']) }]
 
-  test('[REC-2] an edit of a list gives the same change, bytes and data as the general write path', () => {
+  test('[REC-2] an edit of a list gives the same change, bytes and data as the general write path', async () => {
     let count = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), fc.constantFrom(...OPTIONS), fc.boolean(), (seed, options, isNested) => {
         const random = seeded(seed)
         const session = anySession(random)

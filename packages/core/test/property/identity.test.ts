@@ -25,7 +25,7 @@ import {
   type Timestamp,
   versionHash,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cutoffs, exceptions, identities, newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
@@ -81,9 +81,9 @@ describe('the secrets of a session id', () => {
     return regions as [Uint8Array, Uint8Array, Uint8Array]
   })
 
-  test("[CONV-1] merging a session's secrets is associative, commutative and idempotent, even after some were evicted", () => {
+  test("[CONV-1] merging a session's secrets is associative, commutative and idempotent, even after some were evicted", async () => {
     let largest = 0
-    fc.assert(
+    await fc.assert(
       fc.property(made, ([a, b, c]) => {
         const ab = joinCredentials(a, b)!
         const all = joinCredentials(ab, c)!
@@ -152,9 +152,9 @@ describe('the secrets of a session id', () => {
     expect(matchSecret(supersede(made, secretOf(1), secretOf(2), 200, 0), secretOf(1), 200)).toBe('reused')
   })
 
-  test('[CRED-2] after any rotations and merges, a secret opens its session only if it was not superseded', () => {
+  test('[CRED-2] after any rotations and merges, a secret opens its session only if it was not superseded', async () => {
     const step = fc.record({ at: fc.nat(2), shown: fc.nat(99), join: fc.option(fc.nat(2), { nil: undefined }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
         const regions = ACTORS.map(() => base(0))
         // The secrets that each region knows, and those that were replaced.
@@ -187,7 +187,7 @@ describe('the secrets of a session id', () => {
     )
   })
 
-  test('[CRED-3] a secret from before a login never opens the logged-in session, even if another region rotates it', () => {
+  test('[CRED-3] a secret from before a login never opens the logged-in session, even if another region rotates it', async () => {
     const elevated = (record: SessionRecord, secret: number, now: number, actor: string) =>
       nextOf(
         elevateSession(record, now, {
@@ -204,10 +204,8 @@ describe('the secrets of a session id', () => {
           author: actor,
         }),
       ) as LiveRecord
-    const authentication = fc.sample(
-      identities.filter((one) => one?.authentication !== undefined),
-      1,
-    )[0]!.authentication!
+    const authenticated = identities.filter((one) => one?.authentication !== undefined)
+    const authentication = (await fc.sample(authenticated, { numRuns: 1 }))[0]!.authentication!
     const before = base(0)
     const login = elevated(before, 1, NOW, ACTORS[1]!)
     // Somebody who still has the old secret rotates it elsewhere, at the same time or later by the clock.
@@ -281,8 +279,8 @@ describe('prolongations among logins, corrections of the user and rotations', ()
     return regions as [LiveRecord, LiveRecord, LiveRecord]
   }
 
-  test('[CONV-1] [CRED-2] converge, change no login, and can be repeated if a login has overtaken them', () => {
-    fc.assert(
+  test('[CONV-1] [CRED-2] converge, change no login, and can be repeated if a login has overtaken them', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 15, maxLength: 30 }), (steps) => {
         const [a, b, c] = play(steps)
         const all = join(join(a, b), c)
@@ -324,8 +322,8 @@ test('a login or rotation in a region whose clock is days behind does not end th
 })
 
 describe('cutoffs (logging a user out everywhere)', () => {
-  test("[CONV-1] merging a user's logout cutoffs is associative, commutative and idempotent", () => {
-    fc.assert(
+  test("[CONV-1] merging a user's logout cutoffs is associative, commutative and idempotent", async () => {
+    await fc.assert(
       fc.property(cutoffs, cutoffs, cutoffs, (a, b, c) => {
         const ab = joinCutoffs(a, b)!
         expect(joinCutoffs(a, a)).toBe(a)
@@ -337,13 +335,13 @@ describe('cutoffs (logging a user out everywhere)', () => {
     )
   })
 
-  test('logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
+  test('logout cutoffs survive encoding, and different cutoffs give their record different versions', async () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
       end: { reason: 'revoked', timestamp: { time: 1, count: 0, actor: ACTORS[0]! }, retainUntil: 9 },
       cutoff,
     })
-    fc.assert(
+    await fc.assert(
       fc.property(cutoffs, cutoffs, fc.nat(), fc.nat(255), (a, b, at, byte) => {
         const [one, other] = [tombstone(a), tombstone(b)]
         const bytes = encodeRecord(one)
@@ -370,8 +368,8 @@ describe('cutoffs (logging a user out everywhere)', () => {
     .tuple(timestamp, exceptions([0, 1, 2].map(keyOf), timestamp))
     .map(([at, except]) => ({ timestamp: at, reason: 'revoked', except, retainUntil: 1_000 }))
 
-  test('[CUT-1] a logout cutoff ends the sessions that logged in at or before it, except those that it exempts', () => {
-    fc.assert(
+  test('[CUT-1] a logout cutoff ends the sessions that logged in at or before it, except those that it exempts', async () => {
+    await fc.assert(
       fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), timestamp, fc.nat(2), (entries, login, n) => {
         const cutoff = entries.reduce<Cutoff | undefined>((made, each) => withCutoff(made, SUBJECT, each), undefined)!
         const known = entries.flatMap(({ except }) => except.filter(({ key }) => key === keyOf(n)))

@@ -11,7 +11,7 @@ import {
   orderOf,
   readView,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { anyObject, moveAnything } from '#support/documents/key-moves.js'
 import { type Declared, type ListRegion, listRegions, meet } from '#support/documents/list-world.js'

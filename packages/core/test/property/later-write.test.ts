@@ -21,7 +21,7 @@ import {
   pointerSet,
   recordVersion,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { actorIds, dataOf, MAX_DEPTH, withField, withoutField } from '#support/documents/worlds.js'
 import { runs } from '#support/runs.js'
@@ -82,7 +82,7 @@ const contendersFor = (field: string[], known: ReadonlySet<ModelWrite>): ModelWr
     .filter((one, _, all) => !all.some(({ seen }) => seen.has(one)))
     .sort((a, b) => a.time - b.time || (a.author < b.author ? -1 : 1))
 
-test('[LATER-1] the later of concurrent writes wins all their common fields, and a slow clock never loses against what it has seen', () => {
+test('[LATER-1] the later of concurrent writes wins all their common fields, and a slow clock never loses against what it has seen', async () => {
   const step = fc.record({
     action: fc.constantFrom('write', 'write', 'receive deltas', 'receive the record'),
     at: fc.nat(2),
@@ -90,7 +90,7 @@ test('[LATER-1] the later of concurrent writes wins all their common fields, and
     fields: fc.subarray(FIELDS, { minLength: 1 }),
     clockError: fc.nat(3),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(actorIds, fc.array(step, { maxLength: 20, size: 'max' }), (authors, steps) => {
       const initial: Data = { address: {} }
       const replicas = authors.map((author) => ({ author, record: created(initial), known: new Set<ModelWrite>() }))
@@ -122,7 +122,7 @@ test('[LATER-1] the later of concurrent writes wins all their common fields, and
   )
 })
 
-test('[DOC-6] [DOC-9] objects that two regions create merge unless they disagree or are atomic, and otherwise the later one wins', () => {
+test('[DOC-6] [DOC-9] objects that two regions create merge unless they disagree or are atomic, and otherwise the later one wins', async () => {
   // These values are easily confused.
   const ids: Data[string][] = [
     0,
@@ -138,7 +138,7 @@ test('[DOC-6] [DOC-9] objects that two regions create merge unless they disagree
     Uint8Array.of(),
     {},
   ]
-  fc.assert(
+  await fc.assert(
     fc.property(actorIds, fc.constantFrom(...ids), fc.constantFrom([], [], ['/user'], ['']), (authors, id, atomic) => {
       const assign = (user: Data, now: number) =>
         write(created({}), { user }, { author: authors[now]!, now, atomic: [...atomic] })
@@ -155,7 +155,7 @@ test('[DOC-6] [DOC-9] objects that two regions create merge unless they disagree
   )
 })
 
-test("[CONV-2] a write stores exactly its data, order of keys and renewal, and its delta gives a peer the writer's record", () => {
+test("[CONV-2] a write stores exactly its data, order of keys and renewal, and its delta gives a peer the writer's record", async () => {
   const edit = fc.oneof(
     fc.tuple(fc.constantFrom(...FIELDS), fc.constantFrom('a', 'b', undefined)),
     fc.tuple(fc.constant(['cart']), fc.option(fc.subarray(['tea', 'cup', 'pot']), { freq: 3, nil: undefined })),
@@ -166,7 +166,7 @@ test("[CONV-2] a write stores exactly its data, order of keys and renewal, and i
     touch: fc.boolean(),
     isDecoded: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       let data: Data = { theme: 'a', cart: ['tea'], address: {} }
       let record = created(data)
@@ -195,25 +195,30 @@ test("[CONV-2] a write stores exactly its data, order of keys and renewal, and i
   )
 })
 
-test('[DOC-3] an increment after concurrent assignments is added to the winner, with or without times', () => {
-  fc.assert(
-    fc.property(actorIds, fc.boolean(), fc.infiniteStream(fc.nat(2)), (authors, hasTimes, numbers) => {
-      const assignments = authors.map((author, index) => {
-        // Further fields give the counter a higher operation number.
-        const fields = ['a', 'b'].slice(numbers.next().value)
-        const data = { ...Object.fromEntries(fields.map((field) => [field, 0])), views: 10 * index }
-        const now = 1 + numbers.next().value
-        // Stores of the formats 3 and 4 have changes without a time.
-        const options = hasTimes ? { timeAfter: () => now } : {}
-        const { fold } = mutate(created({}).document, author, diff({}, data, OPTIONS), options)!
-        return { fold, views: data.views, rank: `${hasTimes ? now : fields.length} ${author}` }
-      })
-      const document = assignments.map(({ fold }) => fold).reduce((a, b) => joinFolds(a, b))
-      const { fold } = mutate(document, authors[0]!, incrementEdits(dataOf(document), '/views', 1))!
-      const other = mutate(document, authors[1]!, incrementEdits(dataOf(document), '/clicks', 1))!.fold
-      for (const merged of [fold, joinFolds(fold, other), joinFolds(other, fold)])
-        assert.equal(dataOf(merged).views, assignments.reduce((a, b) => (a.rank > b.rank ? a : b)).views + 1)
-    }),
+test('[DOC-3] an increment after concurrent assignments is added to the winner, with or without times', async () => {
+  await fc.assert(
+    fc.property(
+      actorIds,
+      fc.boolean(),
+      fc.iterator(fc.nat(2), { minLength: Number.POSITIVE_INFINITY }),
+      (authors, hasTimes, numbers) => {
+        const assignments = authors.map((author, index) => {
+          // Further fields give the counter a higher operation number.
+          const fields = ['a', 'b'].slice(numbers.next().value!)
+          const data = { ...Object.fromEntries(fields.map((field) => [field, 0])), views: 10 * index }
+          const now = 1 + numbers.next().value!
+          // Stores of the formats 3 and 4 have changes without a time.
+          const options = hasTimes ? { timeAfter: () => now } : {}
+          const { fold } = mutate(created({}).document, author, diff({}, data, OPTIONS), options)!
+          return { fold, views: data.views, rank: `${hasTimes ? now : fields.length} ${author}` }
+        })
+        const document = assignments.map(({ fold }) => fold).reduce((a, b) => joinFolds(a, b))
+        const { fold } = mutate(document, authors[0]!, incrementEdits(dataOf(document), '/views', 1))!
+        const other = mutate(document, authors[1]!, incrementEdits(dataOf(document), '/clicks', 1))!.fold
+        for (const merged of [fold, joinFolds(fold, other), joinFolds(other, fold)])
+          assert.equal(dataOf(merged).views, assignments.reduce((a, b) => (a.rank > b.rank ? a : b)).views + 1)
+      },
+    ),
     { numRuns: runs(200) },
   )
 })

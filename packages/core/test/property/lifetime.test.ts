@@ -15,7 +15,7 @@ import {
   renewIdleDeadline,
   type Timestamp,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf, records } from '#support/documents/records.js'
 import { runs } from '#support/runs.js'
@@ -115,8 +115,8 @@ const live = (list: readonly Step[]): void => {
 }
 
 describe('expiry', () => {
-  test('[EXP-1] a session is expired from its idle or absolute deadline on, and not before', () => {
-    fc.assert(
+  test('[EXP-1] a session is expired from its idle or absolute deadline on, and not before', async () => {
+    await fc.assert(
       fc.property(records, fc.nat(999), fc.nat(12_000), ({ list }, pick, now) => {
         const record = list[pick % list.length]!
         const shows = record.kind === 'live' && now < record.idle.deadline && now < record.limit.deadline
@@ -129,8 +129,8 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-1] a merged session is expired once the lifetime of its latest login, or every idle deadline, has passed', () => {
-    fc.assert(
+  test('[EXP-1] a merged session is expired once the lifetime of its latest login, or every idle deadline, has passed', async () => {
+    await fc.assert(
       fc.property(
         records,
         fc.array(fc.nat(999), { minLength: 1, maxLength: 6 }),
@@ -154,8 +154,8 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-2] no order of touches, ends and purges revives a session', () => {
-    fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
+  test('[EXP-2] no order of touches, ends and purges revives a session', async () => {
+    await fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
   })
 
   // A shorter timeout gives a later timestamp an earlier deadline. The session must not be purged while another replica
@@ -168,15 +168,15 @@ describe('expiry', () => {
     { kind: 'deliver', at: 0, from: 1 },
   ]
 
-  test('[EXP-2] a touch that changes the idle timeout never leads to a revived session', () => {
-    fc.assert(fc.property(steps(fc.constantFrom(undefined, 5, 20, IDLE, 400)), live), {
+  test('[EXP-2] a touch that changes the idle timeout never leads to a revived session', async () => {
+    await fc.assert(fc.property(steps(fc.constantFrom(undefined, 5, 20, IDLE, 400)), live), {
       numRuns: runs(3_000),
       examples: [[shortened]],
     })
   })
 
-  test('[EXP-2] a renewal from another region revives a session that has expired here, even after it was purged', () => {
-    fc.assert(
+  test('[EXP-2] a renewal from another region revives a session that has expired here, even after it was purged', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: IDLE - 1 }), fc.boolean(), (use, purged) => {
         const session = created(0)
         const renewed: LiveRecord = { ...session, idle: renewIdleDeadline(session.idle, use, ACTORS[1]!) }
@@ -200,9 +200,9 @@ describe('the idle deadline', () => {
     fc.record({ idle: fc.constant(idle), gaps: fc.array(gap(idle), { maxLength: 40 }) }),
   )
 
-  test('a session in regular use never reaches its idle deadline, although most uses are not written', () => {
+  test('a session in regular use never reaches its idle deadline, although most uses are not written', async () => {
     const set = fc.option(fc.oneof(fc.constant(0), fc.nat(2 * IDLE)), { nil: undefined })
-    fc.assert(
+    await fc.assert(
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
         const longest = Math.min(granularityMs ?? idle / 20, idle)
         let now = 1_000
@@ -221,10 +221,10 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('a session in regular use in several regions never reaches its idle deadline if they exchange renewals', () => {
+  test('a session in regular use in several regions never reaches its idle deadline if they exchange renewals', async () => {
     const use = fc.tuple(fc.nat(2), fc.nat(IDLE - 1))
     const rounds = fc.array(fc.array(use, { minLength: 1, maxLength: 4 }), { maxLength: 12 })
-    fc.assert(
+    await fc.assert(
       fc.property(rounds, (list) => {
         let last = 0
         let idle = newIdleDeadline(IDLE, last, ACTORS[0]!)
@@ -246,8 +246,8 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('a renewal is written only when it moves the idle deadline by more than the granularity', () => {
-    fc.assert(
+  test('a renewal is written only when it moves the idle deadline by more than the granularity', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 20, max: 10 ** 9 }),
         fc.nat(10 ** 6),
@@ -265,9 +265,9 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[CONV-1] a renewal gets a later timestamp than the previous one, even if the clock goes back', () => {
+  test('[CONV-1] a renewal gets a later timestamp than the previous one, even if the clock goes back', async () => {
     const clock = fc.array(fc.tuple(fc.nat(2), fc.nat(50)), { minLength: 1, maxLength: 30 })
-    fc.assert(
+    await fc.assert(
       fc.property(clock, (events) => {
         let previous: Timestamp | undefined
         for (const [who, time] of events) {

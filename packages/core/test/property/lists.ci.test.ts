@@ -2,7 +2,7 @@
 import * as A from '@automerge/automerge'
 import type { Registers } from '@sojourn/core/internal'
 import { decodeRecord, encodeRecord, isMap, materialize } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   byId,

@@ -1,7 +1,7 @@
 /** How concurrent edits of objects merge, checked against a model that keeps every operation. */
 import type { ChangeDelta, Data, FoldedDocument, Op, OpId, Value } from '@sojourn/core/internal'
 import { decodeChange, diff, EMPTY_FOLD, isPlainObject, materialize, mutate, sameValue } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   CHANGE_LIMITS,
@@ -250,9 +250,9 @@ const agreed = (writers: readonly Writer[]): { readonly fold: FoldedDocument; re
 }
 
 describe('merged objects', () => {
-  test('merged objects show the same data as a model that keeps every operation', () => {
+  test('merged objects show the same data as a model that keeps every operation', async () => {
     let merged = 0
-    fc.assert(
+    await fc.assert(
       fc.property(schedules, ({ count, steps }) => {
         const writers = play(count, steps)
         for (const { fold, history } of writers) expect(viewOf(fold)).toEqual(new Model(history.values()).view())
@@ -269,8 +269,8 @@ describe('merged objects', () => {
     expect(merged).toBeGreaterThan(runs(10))
   })
 
-  test('[DOC-6] two concurrently assigned objects that disagree on a field are never mixed', () => {
-    fc.assert(
+  test('[DOC-6] two concurrently assigned objects that disagree on a field are never mixed', async () => {
+    await fc.assert(
       fc.property(schedules, ({ count, steps }) => {
         const { model } = agreed(play(count, steps))
         model.view([ROOT], (maps) => {
@@ -286,13 +286,13 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-6] of two users that were assigned to a field concurrently, exactly one is visible, with its later edits', () => {
+  test('[DOC-6] of two users that were assigned to a field concurrently, exactly one is visible, with its later edits', async () => {
     const user = fc.record(
       { id: fc.nat(2), name: fc.constantFrom('ada', 'bob'), admin: fc.boolean() },
       { requiredKeys: ['id'] },
     )
     const edit = fc.record({ who: fc.nat(1), key: fc.constantFrom('name', 'seen'), value: fc.nat(9) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.option(user, { nil: undefined }),
         user,
@@ -324,8 +324,8 @@ describe('merged objects', () => {
     )
   })
 
-  test('a field that was written to a replaced object never appears in the object that replaced it', () => {
-    fc.assert(
+  test('a field that was written to a replaced object never appears in the object that replaced it', async () => {
+    await fc.assert(
       fc.property(object, object, object, fc.boolean(), (start, put, edits, isDeleted) => {
         fc.pre(!sameValue(start, put))
         const [a, b] = [newWriter(WRITERS[0]!), newWriter(WRITERS[1]!)]
@@ -346,7 +346,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('carts that were created concurrently keep all their items, and their counters add up', () => {
+  test('carts that were created concurrently keep all their items, and their counters add up', async () => {
     const items = fc.dictionary(fc.constantFrom('tea', 'milk', 'rice', 'salt'), fc.constant(1), {
       maxKeys: 3,
       noNullPrototype: true,
@@ -354,8 +354,8 @@ describe('merged objects', () => {
     const adds = fc.array(fc.constantFrom('jam', 'oil', 'figs'), { maxLength: 3 })
     const counts = fc.array(fc.integer({ min: 1, max: 5 }), { maxLength: 3 })
     const own = fc.record({ items, adds, counts })
-    fc.assert(
-      fc.property(own, own, own, (...owns) => {
+    await fc.assert(
+      fc.property(fc.tuple(own, own, own), (owns) => {
         const writers = WRITERS.map(newWriter)
         let sum = 0
         const all: Record<string, Value> = {}

@@ -1,6 +1,6 @@
 /** Overlapping requests with the default options, compared with the same requests in sequence. */
 import { isDeepStrictEqual } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   anyHandler,

@@ -11,7 +11,7 @@ import {
   mutate,
   runDraft,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { anyHandler, anySession } from '#support/documents/handlers.js'
 import type { Draft, Change as Handler } from '#support/documents/list-world.js'
@@ -112,9 +112,9 @@ const changeOf = ({ bytes }: ChangeDelta): Change => decodeChange(bytes, CHANGE_
 const deltaOf = (change: Change): ChangeDelta => ({ bytes: encodeChange(change).bytes, context: [] })
 const countOf = (paths: readonly string[], path: string): number => paths.filter((each) => each === path).length
 
-test("[REC-2] a peer's edit of a list gives the same bytes on both paths, also if it is concurrent or known", () => {
+test("[REC-2] a peer's edit of a list gives the same bytes on both paths, also if it is concurrent or known", async () => {
   const paths: string[] = []
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       for (const { delta, ...folds } of writesOf(seeded(seed)))
         for (const fold of Object.values(folds)) paths.push(expectSameOutcome(fold, delta))
@@ -124,9 +124,9 @@ test("[REC-2] a peer's edit of a list gives the same bytes on both paths, also i
   expect(countOf(paths, 'in place')).toBeGreaterThan(runs(100))
 })
 
-test('[REC-2] a forged edit of a list gives the same bytes, or the same refusal, on both paths', () => {
+test('[REC-2] a forged edit of a list gives the same bytes, or the same refusal, on both paths', async () => {
   const paths: string[] = []
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       const random = seeded(seed)
       for (const { delta, before } of writesOf(random)) {

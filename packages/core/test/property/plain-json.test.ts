@@ -1,5 +1,5 @@
 /** Compares the quick check of stored JSON with the full parser. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { isPlainJson } from '../../src/crdt/document/plain-json.js'
@@ -22,8 +22,8 @@ const damagedJson = fc
 const randomJson = fc.array(fc.constantFrom(...PIECES), { maxLength: 6 }).map((pieces) => `[${pieces.join('')}]`)
 
 describe('[REC-2] the quick check of stored JSON', () => {
-  it('accepts nothing that the full parser refuses', () => {
-    fc.assert(
+  it('accepts nothing that the full parser refuses', async () => {
+    await fc.assert(
       fc.property(fc.oneof(damagedJson, randomJson), (text) => {
         if (isPlainJson(Buffer.from(text), 0, 'array')) expect(dataFromJson({ items: JSON.parse(text) })).toBeDefined()
       }),

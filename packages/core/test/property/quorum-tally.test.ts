@@ -1,14 +1,14 @@
 /** The arithmetic of quorums, compared with sets of regions. */
 import assert from 'node:assert/strict'
 import { isAboveLocal, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { runs } from '#support/runs.js'
 
 const sizes = fc.integer({ min: 1, max: 7 })
 
-test('[QUO-1] a majority is the smallest quorum that overlaps every other, and no level exceeds the cluster', () => {
-  fc.assert(
+test('[QUO-1] a majority is the smallest quorum that overlaps every other, and no level exceeds the cluster', async () => {
+  await fc.assert(
     fc.property(
       sizes,
       fc.nat(16).map((halves) => halves / 2),
@@ -26,8 +26,8 @@ test('[QUO-1] a majority is the smallest quorum that overlaps every other, and n
   )
 })
 
-test('[QUO-1] a quorum counts each region once, and is decided as soon as enough have answered or too few are left', () => {
-  fc.assert(
+test('[QUO-1] a quorum counts each region once, and is decided as soon as enough have answered or too few are left', async () => {
+  await fc.assert(
     fc.property(
       sizes,
       fc.nat(),

@@ -8,7 +8,7 @@ import {
   mutate,
   newIdleDeadline,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ends, leases, limits, records } from '#support/documents/records.js'
 import {
@@ -75,8 +75,8 @@ const expectRefusedOrUsable = (bytes: Uint8Array, known: SessionRecord): void =>
 }
 
 describe('the encoding of records', () => {
-  test('decodeRecord returns the record that was encoded', () => {
-    fc.assert(
+  test('decodeRecord returns the record that was encoded', async () => {
+    await fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
         const read = decode(bytes)
@@ -103,8 +103,8 @@ describe('the encoding of records', () => {
     expect(dataOf(read.document)).toEqual(data)
   })
 
-  test('an encoded tombstone takes at most 48 bytes', () => {
-    fc.assert(
+  test('an encoded tombstone takes at most 48 bytes', async () => {
+    await fc.assert(
       fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, retainUntil, count) => {
         const bytes = encodeRecord({
           kind: 'ended',
@@ -123,8 +123,8 @@ describe('decoding damaged records', () => {
     { minLength: 1, maxLength: 4 },
   )
 
-  test('decodeRecord accepts damaged bytes only if they are the canonical encoding of another record', () => {
-    fc.assert(
+  test('decodeRecord accepts damaged bytes only if they are the canonical encoding of another record', async () => {
+    await fc.assert(
       fc.property(record, damage, (written, blows) => {
         const bytes = [...encodeRecord(written)]
         for (const { kind, at, byte } of blows) {
@@ -142,8 +142,8 @@ describe('decoding damaged records', () => {
     )
   })
 
-  test('decodeRecord refuses a record that is truncated or has extra bytes', () => {
-    fc.assert(
+  test('decodeRecord refuses a record that is truncated or has extra bytes', async () => {
+    await fc.assert(
       fc.property(record, fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 9 }), (written, at, tail) => {
         const bytes = encodeRecord(written)
         const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
@@ -161,9 +161,9 @@ describe('decoding damaged records', () => {
     )
   })
 
-  test('decodeRecord refuses random bytes unless they form a valid record', () => {
+  test('decodeRecord refuses random bytes unless they form a valid record', async () => {
     const bytes = fc.tuple(fc.constantFrom(0, 1, 2), fc.uint8Array({ maxLength: 200 }))
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, record, ([kind, rest], known) => {
         expectRefusedOrUsable(Uint8Array.of(kind, ...rest), known)
       }),

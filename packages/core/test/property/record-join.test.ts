@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { End, IdleDeadline, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
 import { END_REASONS, isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cutoffs, ends, identities, leases, limits, type Records, records } from '#support/documents/records.js'
 import { createdFold, dataOf } from '#support/documents/worlds.js'
@@ -13,8 +13,8 @@ const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
 const pick = ({ list }: Records, index: number): SessionRecord => list[index % list.length]!
 
 describe('merging records', () => {
-  test('[CONV-1] merging records is associative, commutative and idempotent', () => {
-    fc.assert(
+  test('[CONV-1] merging records is associative, commutative and idempotent', async () => {
+    await fc.assert(
       fc.property(records, three, (all, picks) => {
         const [a, b, c] = picks.map((index) => pick(all, index)) as [SessionRecord, SessionRecord, SessionRecord]
         const ab = joinRecords(a, b)
@@ -27,8 +27,8 @@ describe('merging records', () => {
     )
   })
 
-  test('[CONV-1] merging records gives the same record and data in any order and with any repetition', () => {
-    fc.assert(
+  test('[CONV-1] merging records gives the same record and data in any order and with any repetition', async () => {
+    await fc.assert(
       fc.property(records, fc.array(fc.nat(999), { maxLength: 20 }), (all, extra) => {
         const inOrder = all.list.reduce(joinRecords)
         const mixed = [...extra.map((index) => pick(all, index)), ...all.list.toReversed()].reduce(joinRecords)
@@ -40,7 +40,7 @@ describe('merging records', () => {
     )
   })
 
-  test('[CONV-1] two records have the same version if and only if they are equal', () => {
+  test('[CONV-1] two records have the same version if and only if they are equal', async () => {
     const isEqual = (a: SessionRecord, b: SessionRecord): boolean => {
       try {
         expect(a).toEqual(b)
@@ -49,7 +49,7 @@ describe('merging records', () => {
         return false
       }
     }
-    fc.assert(
+    await fc.assert(
       fc.property(records, three, (all, picks) => {
         const [a, b, c] = picks.map((index) => pick(all, index)) as [SessionRecord, SessionRecord, SessionRecord]
         const joined = [a, b, c, joinRecords(a, b), joinRecords(b, a), joinRecords(b, c)]
@@ -110,8 +110,8 @@ describe('records that are almost equal', () => {
   const later = <T extends End | IdleDeadline>(part: T): T[] =>
     larger(part.timestamp, 'time', 'count').map((timestamp) => ({ ...part, timestamp }))
 
-  test('[CONV-1] records that differ in a single field are told apart, and their merge follows the rule of that field', () => {
-    fc.assert(
+  test('[CONV-1] records that differ in a single field are told apart, and their merge follows the rule of that field', async () => {
+    await fc.assert(
       fc.property(leases, limits, identities, ends, cutoffs, (idle, limit, identity, end, cutoff) => {
         const live: LiveRecord = { kind: 'live', document: createdFold({ a: 1 }, ACTOR), idle, limit, identity }
         const ended: SessionRecord = { kind: 'ended', end }
@@ -144,8 +144,8 @@ describe('records that are almost equal', () => {
 })
 
 describe('ended sessions', () => {
-  test('[END-1] an ended session stays ended, in whatever order it is merged with other copies', () => {
-    fc.assert(
+  test('[END-1] an ended session stays ended, in whatever order it is merged with other copies', async () => {
+    await fc.assert(
       fc.property(
         records,
         ends,

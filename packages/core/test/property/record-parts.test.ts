@@ -13,7 +13,7 @@ import {
   touchSession,
   versionHash,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '#support/documents/records.js'
 import { createdFold } from '#support/documents/worlds.js'
@@ -46,8 +46,8 @@ const ended = (others?: UnknownParts): SessionRecord => ({
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))
 
 describe('record parts from a newer version', () => {
-  test('unknown parts of a record are kept when the session is written, touched or rotated', () => {
-    fc.assert(
+  test('unknown parts of a record are kept when the session is written, touched or rotated', async () => {
+    await fc.assert(
       fc.property(parts, (others) => {
         for (const made of [live(others), ended(others)]) expect(decodeRecord(encodeRecord(made))).toEqual(made)
         const touched = touchSession(live(others), 30_000, { key: KEY, renewal: {}, author: ACTOR })
@@ -60,8 +60,8 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test('merging the unknown parts of records is associative, commutative and idempotent', () => {
-    fc.assert(
+  test('merging the unknown parts of records is associative, commutative and idempotent', async () => {
+    await fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
         expect(joinRecords(joinRecords(a, b), c)).toEqual(joinRecords(a, joinRecords(b, c)))
@@ -78,8 +78,8 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test('unknown parts of a record count toward its version', () => {
-    fc.assert(
+  test('unknown parts of a record count toward its version', async () => {
+    await fc.assert(
       fc.property(record, record, (a, b) => {
         const isSame = Buffer.compare(encodeRecord(a), encodeRecord(b)) === 0
         expect(sameRecord(a, b)).toBe(isSame)

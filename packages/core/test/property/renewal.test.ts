@@ -1,6 +1,6 @@
 /** The idle deadline after a renewal, with arbitrary clocks. */
 import { type IdleDeadline, joinIdleDeadlines, renewIdleDeadline } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 
@@ -16,8 +16,8 @@ const idle = fc
     return { timestamp: { time, count, actor }, idleTimeoutMs, deadline, retainUntil: deadline + more }
   })
 
-it('a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', () => {
-  fc.assert(
+it('a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', async () => {
+  await fc.assert(
     fc.property(idle, time, fc.constantFrom(...ACTORS), fc.option(idleTimeoutMs), (idle, now, actor, granularityMs) => {
       const renewal = { granularityMs: granularityMs ?? undefined, isClockVerified: false }
       const renewed = renewIdleDeadline(idle, now, actor, renewal)

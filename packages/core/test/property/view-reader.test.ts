@@ -1,7 +1,7 @@
 /** Views that are read directly from a document's bytes, compared with those of the general path. */
 import type { Data, FoldedDocument, View } from '@sojourn/core/internal'
 import { diff, materialize, readView, setInView } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { mapWorlds } from '#support/documents/map-worlds.js'
 import { ACTOR, bytesOf, isFrozenThrough, listStates } from '#support/documents/views.js'
@@ -16,15 +16,15 @@ const expectSameView = (fold: FoldedDocument): void => {
 }
 
 describe('a view that is read from the bytes', () => {
-  test('[CONV-1] has the data, order and identities of the general path, for any objects', () => {
+  test('[CONV-1] has the data, order and identities of the general path, for any objects', async () => {
     const property = fc.property(fc.oneof(worlds(20), mapWorlds(5)), ({ states }) => {
       for (const { fold } of states) expectSameView(fold)
     })
-    fc.assert(property, { numRuns: runs(500) })
+    await fc.assert(property, { numRuns: runs(500) })
   })
 
-  test('[CONV-1] has the data, order and identities of the general path, for any lists', () => {
-    fc.assert(
+  test('[CONV-1] has the data, order and identities of the general path, for any lists', async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => listStates(seed).forEach(expectSameView)),
       { numRuns: runs(300) },
     )

@@ -5,7 +5,6 @@
 
 import type { RowWrite } from '@sojourn/core/internal'
 import { toHex } from '@sojourn/core/internal'
-import { groupBy } from '../shared/group-by.js'
 import { hashCode } from './binary.js'
 import type { ReadValues, ValueChanges } from './values.js'
 
@@ -22,7 +21,7 @@ export const updateKeyLists = async (
   shard: number,
   rows: readonly RowWrite[],
 ): Promise<void> => {
-  const groups = [...groupBy(rows, ({ key }) => listKey(shard, hashCode(toHex(key)) & (LISTS_PER_SHARD - 1)))]
+  const groups = [...Map.groupBy(rows, ({ key }) => listKey(shard, hashCode(toHex(key)) & (LISTS_PER_SHARD - 1)))]
   const lists = await read(groups.map(([name]) => name))
   for (const [index, [name, writes]] of groups.entries()) {
     const keys = new Set(decodeKeyList(lists[index]))

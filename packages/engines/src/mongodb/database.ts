@@ -15,7 +15,6 @@ import type {
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
-import { groupBy } from '../shared/group-by.js'
 import {
   HeartbeatLeases,
   type HeartbeatListing,
@@ -235,7 +234,7 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
       const found = await rowVersions(session)
         .find({ key: { $in: keys } }, { batchSize: 2 * keys.length + 1 })
         .toArray()
-      const byKey = groupBy(found, ({ key }) => key)
+      const byKey = Map.groupBy(found, ({ key }) => key)
       return Promise.all(wanted.map(({ opening }, at) => opening.rows.latestValueOf(session, byKey.get(keys[at]!))))
     })
   }

@@ -18,7 +18,6 @@ import type {
 } from '../shared/database.js'
 import { storeError } from '../shared/failure.js'
 import { fencingErrorOf } from '../shared/fencing.js'
-import { groupBy } from '../shared/group-by.js'
 import {
   HeartbeatLeases,
   type HeartbeatListing,
@@ -212,7 +211,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   async readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
-    const shards = [...groupBy(keys, ({ opening }) => opening.shard)]
+    const shards = [...Map.groupBy(keys, ({ opening }) => opening.shard)]
     const calls = shards.map(([tag, shardKeys]) => ({
       script: SCRIPTS.read,
       tag,

@@ -6,7 +6,6 @@ import { allSettled } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { isTransientFailure, storeError } from '../shared/failure.js'
 import { connectToFirstReady } from '../shared/first-ready.js'
-import { groupBy } from '../shared/group-by.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { type ConnectionOptions, RedisConnection, type ScriptCall } from './connection.js'
 
@@ -65,7 +64,7 @@ export class RedisSession implements DatabaseSession {
 
   /** Sends each call to its last known node. A redirected call gets no result, and is sent again in the next round. */
   async #sendRound(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
-    const groups = groupBy(calls, ({ tag }) => this.connectionFor(tag))
+    const groups = Map.groupBy(calls, ({ tag }) => this.connectionFor(tag))
     await Promise.all(
       [...groups].map(async ([connection, group]) => {
         for (const [index, reply] of (await (await connection).run(group)).entries())

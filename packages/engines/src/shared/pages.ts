@@ -8,7 +8,7 @@ export const PAGE_BYTES = 2 ** 22
 export const paginate = async function* <T>(
   fetchPageAfter: (last: T | undefined) => Promise<T[]>,
 ): AsyncGenerator<T[]> {
-  for (let page = await fetchPageAfter(undefined); page.length > 0; ) {
+  for (let page = await fetchPageAfter(undefined); page.length > 0;) {
     const nextPage = fetchPageAfter(page.at(-1))
     // Avoids an unhandled rejection while the caller is busy. The `await` below still throws the error.
     nextPage.catch(() => {})

@@ -155,7 +155,7 @@ class ShardJournal implements Journal {
   async sync(): Promise<void> {}
 
   async *read(after: number): AsyncGenerator<readonly JournalEntry[]> {
-    for (let last = after; ; ) {
+    for (let last = after; ;) {
       const entries = await this.#requests.database.readEntries(this.#opening, Math.max(last, this.#firstEntry - 1))
       if (entries.length === 0) return
       yield entries

@@ -62,7 +62,7 @@ const compete = async (regains: (id: string) => boolean) => {
       const opening = await leases.open(0, `${id} ${time.now}`)
       if (opening === undefined) continue
       totals.openings++
-      for (let isLate = false, hasUsed = false; ; ) {
+      for (let isLate = false, hasUsed = false; ;) {
         const askedAt = time.now
         const wantedMs = regains(id) ? LEASE_MS * random.int(1, 2) : undefined
         heldUntil.set(id, Math.min(heldUntil.get(id) ?? 0, askedAt + (wantedMs ?? LEASE_MS)))

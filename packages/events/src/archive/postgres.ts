@@ -66,7 +66,7 @@ export const postgresStore = async (url: string, destination: Destination): Prom
       )
     },
     async erase(subject) {
-      for (let total = 0; ; ) {
+      for (let total = 0; ;) {
         const count = await deleteBatch('subject = $1', subject)
         if (count === 0) return total
         total += count

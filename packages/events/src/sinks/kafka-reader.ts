@@ -58,7 +58,7 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
   try {
     for (const [partition, firstOffset] of (await listOffsets(ListOffsetTimestamps.EARLIEST)).entries()) {
       const endOffset = (await listOffsets(ListOffsetTimestamps.LATEST))[partition]!
-      for (let offset = firstOffset; offset < endOffset; )
+      for (let offset = firstOffset; offset < endOffset;)
         for (const batch of await source.run(() => fetchBatches(partition, offset))) {
           yield eventsIn(batch, offset, partition)
           // Compaction may have removed the last records of a batch, but leaves its range of offsets.

@@ -22,7 +22,7 @@ export const addSnappyFraming = (codec: Codec): void => {
     const bytes = Buffer.isBuffer(data) ? data : data.buffer
     if (!MAGIC.equals(bytes.subarray(0, MAGIC.length))) return decompressSync(data)
     const blocks: Buffer[] = []
-    for (let offset = HEADER_BYTES; offset < bytes.length; ) {
+    for (let offset = HEADER_BYTES; offset < bytes.length;) {
       const start = offset + LENGTH_BYTES
       offset = start + bytes.readUInt32BE(offset)
       blocks.push(decompressSync(bytes.subarray(start, offset)))

@@ -21,7 +21,6 @@ import {
   SessionMiddleware,
   type SessionOwner,
 } from '@sojourn/middleware'
-import { useDictionaryMode } from '../dictionary-mode.js'
 import { isAnsweredPoll, isHandshake, isSocket, sendByStub } from '../handshake.js'
 import type { SojournStoreOptions } from '../options.js'
 import { SojournStore } from '../store/sojourn-store.js'
@@ -100,7 +99,6 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
         "is middleware for Express, and got no `next`. Import your framework's, such as sojourn/koa",
       )
     const sessionRequest: SessionRequest = request
-    useDictionaryMode(request)
     const read = sessionRequest[READ]
     const isRetry = read === 'failed' && isSocket(request, response)
     if (!middleware.tagOnce(request) && !isRetry) {

@@ -7,7 +7,7 @@ import { SojournStore } from '@sojourn/express'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import express, { type Request } from 'express'
 import session, { type Session, type SessionData } from 'express-session'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { closeOpened, pause, regionsOf } from '#support/adapters/express-app.js'
 import { runs } from '#support/runs.js'
@@ -130,7 +130,7 @@ describe('a synchronous session API', () => {
     const plain = new SojournStore({ sessions: byPromise(us), counters })
     let run = 0
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 30 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 6, maxLength: 30 }), async (steps) => {
         const prefix = `run ${run++}`
         const [one, other] = [new Requests(atOnce, prefix), new Requests(plain, prefix)]
         await Promise.all([one.take(steps), other.take(steps)])

@@ -1,6 +1,6 @@
 /** The bodies, headers and connections with which the HTTP clients of other languages call a server. */
 import { gzipSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, it } from 'vitest'
 import { AS_READER, linesOf, ROUTES, requestOf, serveHttp, startRequest } from '#support/regions/http-calls.js'
 import { Gate, Opened } from '#support/regions/serve.js'
@@ -30,8 +30,8 @@ describe.each(ROUTES)('the body of POST %s', (route) => {
 
   it('every number that JavaScript writes passes, and so do long fractions and digits in strings', async () => {
     const { call } = await serveHttp(opened)
-    const doubles = fc.sample(fc.double({ noNaN: true, noDefaultInfinity: true }), 500)
-    const integers = fc.sample(fc.bigInt(-(2n ** 72n), 2n ** 72n), 500).map(Number)
+    const doubles = await fc.sample(fc.double({ noNaN: true, noDefaultInfinity: true }), { numRuns: 500 })
+    const integers = (await fc.sample(fc.bigInt(-(2n ** 72n), 2n ** 72n), { numRuns: 500 })).map(Number)
     const texts = ['9007199254740993', 'say "9007199254740993"', '\\', '\\" 9007199254740993']
     const json = JSON.stringify({ doubles, integers, texts, '9007199254740993': 2 ** 53 })
     expect((await call(route, 'create', `{"data":${json}}`)).result.data).toEqual(JSON.parse(json))

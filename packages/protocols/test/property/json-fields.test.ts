@@ -1,5 +1,5 @@
 /** Property test of writing merged fields back into the text of a JSON object. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { applyFields, parseFields, TEXT_LEAVES } from '../../src/keyspace/json-fields.js'
@@ -35,12 +35,12 @@ const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
   ),
 }))
 
-it('writing fields into a JSON text yields exactly those fields, and unchanged fields leave the text as is', () => {
+it('writing fields into a JSON text yields exactly those fields, and unchanged fields leave the text as is', async () => {
   const property = fc.property(object, object, (written, other) => {
     expect(applyFields(written, parseFields(written)!, TEXT_LEAVES)).toBe(written)
     const shown = applyFields(written, parseFields(other)!, TEXT_LEAVES)
     expect(JSON.parse(shown)).toEqual(JSON.parse(other))
     expect(parseFields(shown)).toEqual(parseFields(other))
   })
-  fc.assert(property, { numRuns: runs(1_500) })
+  await fc.assert(property, { numRuns: runs(1_500) })
 })

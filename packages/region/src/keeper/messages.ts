@@ -28,8 +28,7 @@ export interface Assignment {
 }
 
 export type KeeperRequest =
-  | { readonly name: 'samples' }
-  | { readonly name: 'rekey'; readonly encryption: Encryption | undefined }
+  { readonly name: 'samples' } | { readonly name: 'rekey'; readonly encryption: Encryption | undefined }
 
 export type ToKeeper =
   | { readonly type: 'wishes'; readonly wishes: Wishes }

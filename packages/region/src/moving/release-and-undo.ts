@@ -22,7 +22,7 @@ type Location = RegionOptions['location']
 /** Returns a location and those of its splits. Unlike `readHistory`, it stops at a lost one instead of failing. */
 const readReachableHistory = async (settings: RegionSettings, root?: StorageLocation): Promise<UsedLocation[]> => {
   const history: UsedLocation[] = []
-  for (let location = root; location && (await location.exists()); ) {
+  for (let location = root; location && (await location.exists());) {
     const state = await withMetadata(settings, location, (metadata) => metadata.readAll())
     history.push({ location, ...state })
     location = state.departure?.isSplit ? root!.split?.(state.departure.shards) : undefined

@@ -19,7 +19,7 @@ const measured = async (options: Partial<RegionOptions> = {}, registry: Registry
 
 const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
 
-describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('a registry of @prometheus-io/client', () => {
+describe('a registry of @prometheus-io/client', () => {
   it('@prometheus-io/client reports the same series as prom-client, also for OpenMetrics and several workers', async () => {
     const client = await import('@prometheus-io/client')
     const { sessions, registry: former } = await measured()

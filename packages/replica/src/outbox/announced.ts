@@ -27,7 +27,7 @@ export class AnnouncedSessions {
   /** Loads the announcements of the earlier runs, and has checkpoints save them. @throws STORE_FAILED, STORE_CORRUPT */
   async load(): Promise<void> {
     const { memos, annotations } = this.#context.store
-    for (const reader = new ByteReader(memos.outbox.stored, 'STORE_CORRUPT'); reader.left > 0; )
+    for (const reader = new ByteReader(memos.outbox.stored, 'STORE_CORRUPT'); reader.left > 0;)
       this.add(reader.hex(KEY_BYTES))
     for await (const entries of annotations.read(memos.checkpoint, annotations.head))
       for (const { kind, key, sender } of entries.flatMap((entry) =>

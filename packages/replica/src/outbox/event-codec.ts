@@ -30,7 +30,7 @@ export const writeEvent = (writer: ByteWriter, event: OutboxEvent): void => {
 export const decodeEvents = (annotation: Uint8Array): OutboxEvent[] => {
   const events: OutboxEvent[] = []
   if (annotation.length === 0) return events
-  for (const reader = new ByteReader(annotation, 'STORE_CORRUPT'); reader.left > 0; ) events.push(readEvent(reader))
+  for (const reader = new ByteReader(annotation, 'STORE_CORRUPT'); reader.left > 0;) events.push(readEvent(reader))
   return events
 }
 

@@ -120,7 +120,7 @@ export class EventReader {
    */
   async lastEntryBefore(time: number): Promise<number> {
     let low = 0
-    for (let high = time > 0 ? this.#context.store.annotations.head : 0; low < high; ) {
+    for (let high = time > 0 ? this.#context.store.annotations.head : 0; low < high;) {
       const middle = Math.floor((low + high) / 2)
       // Not every entry has a time, so probe with the next chunk of entries that do.
       const timedEntries = await this.#timedEntriesAfter(middle, high)

@@ -40,7 +40,7 @@ export class RecordDelivery extends Delivery {
   async #nextBatch(cursor: FeedCursor, endSequence: number): Promise<{ events: CloudEvent[]; sequence: number }> {
     const { store, publisher } = this.options
     const events: CloudEvent[] = []
-    for (let bytes = 0; ; ) {
+    for (let bytes = 0; ;) {
       await store.loadAhead(cursor, events.length)
       const next = store.index.nextInFeed(cursor)
       if (next === undefined) return { events, sequence: endSequence }

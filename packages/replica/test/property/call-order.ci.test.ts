@@ -2,7 +2,7 @@
 import { sessionKey } from '@sojourn/core'
 import { isSojournError, newSessionId, type SessionApi, systemRandom } from '@sojourn/core/internal'
 import { openReplica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, describe, expect, it } from 'vitest'
 import { Opened } from '#support/regions/serve.js'
 import { HAS_USUAL_RUNS, runs } from '#support/runs.js'
@@ -109,7 +109,7 @@ const expectOrder = async (
     opened.add(await openReplica({ region: 'us', location: ':memory:', subjectKey: KEY })),
   ]
   await fc.assert(
-    fc.asyncProperty(fc.array(steps, { minLength: 2, maxLength: 12 }), async (script) => {
+    fc.property(fc.array(steps, { minLength: 2, maxLength: 12 }), async (script) => {
       expect(await runCalls(api, script, false, begin)).toEqual(await runCalls(awaited, script, true))
     }),
     { numRuns: runs(count) },

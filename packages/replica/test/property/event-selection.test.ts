@@ -1,6 +1,6 @@
 /** Tests how the `data` pointers of a sink select session data. */
 import { type Data, isAtOrBelow, pointerSet } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { select, selectionOf } from '../../src/outbox/selection.js'
@@ -32,8 +32,8 @@ describe('session data in events', () => {
     expect(selected(session, ['/cart/1'])).toEqual({ cart: { 1: 'gift' } })
   })
 
-  it("an event contains exactly the values that its sink's pointers match, whatever other sinks select", () => {
-    fc.assert(
+  it("an event contains exactly the values that its sink's pointers match, whatever other sinks select", async () => {
+    await fc.assert(
       fc.property(data, pointers, pointers, (session, own, others) => {
         const allowed = numbersIn(session).filter(([at]) => isAtOrBelow(pointerSet(own)!, at))
         expect(numbersIn(selected(session, own)).sort()).toEqual(allowed.sort())

@@ -1,7 +1,7 @@
 /** Property test: if only one region writes, the write level changes no result. */
 import { isSojournError, sleep, type UpdateOptions } from '@sojourn/core/internal'
 import type { Replica } from '@sojourn/replica'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, vi } from 'vitest'
 import { runs } from '#support/runs.js'
 import { withRegions } from '#support/simulation/virtual-regions.js'
@@ -11,7 +11,7 @@ class Price {
 }
 
 const fieldsOf = (value: fc.Arbitrary<unknown>) =>
-  fc.dictionary(fc.constantFrom('a', 'b'), value, { maxKeys: 2, noNullPrototype: true })
+  fc.dictionary(fc.constantFrom<string>('a', 'b'), value, { maxKeys: 2, noNullPrototype: true })
 const usual = fc.constantFrom(null, 0, 1)
 const rare = fc.constantFrom<unknown>(
   undefined,
@@ -99,7 +99,7 @@ const examples: [History][] = [
 it('overlapping calls of one region give the same data and events at `majority` as at `local`', () =>
   withRegions(['eu', 'us', 'ap'], { seed: 1 }, ({ eu }) =>
     fc.assert(
-      fc.asyncProperty(history, async (calls) => {
+      fc.property(history, async (calls) => {
         expect(await outcomeOf(eu, calls, 'majority')).toStrictEqual(await outcomeOf(eu, calls, 'local'))
       }),
       { numRuns: runs(200), examples },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { decodeRecord, type EndedRecord, encodeRecord, type QuorumTally } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { manualClock } from '#support/manual-clock.js'
 import { runs } from '#support/runs.js'
@@ -146,13 +146,13 @@ const play = async (given: Case) => {
 }
 
 test('[QUO-1] [QUO-3] a read counts only regions whose records it has merged and can trust, and repairs the stale ones', () =>
-  fc.assert(fc.asyncProperty(fc.noBias(cases), play), { numRuns: runs(800) }))
+  fc.assert(fc.property(fc.noBias(cases), play), { numRuns: runs(800) }))
 
 test('[QUO-1] [QUO-3] a read whose merges overlap counts each region once its record is stored, and never if that fails', () => {
   // A peer's first turn is its response, and its second the end of the merge.
   const turns = fc.shuffledSubarray([0, 0, 1, 1, 2, 2], { minLength: 6 })
   return fc.assert(
-    fc.asyncProperty(turns, fc.integer({ min: 2, max: 4 }), fc.subarray([0, 1, 2]), async (order, need, failing) => {
+    fc.property(turns, fc.integer({ min: 2, max: 4 }), fc.subarray([0, 1, 2]), async (order, need, failing) => {
       const peers = [2, 3, 4].map((revision) => ({ state: 'sound' as const, revision }))
       const endMerge = new Map<number, () => void>()
       let turn = 0

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { type EndedRecord, encodeRecord } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { manualClock } from '#support/manual-clock.js'
 import { runs } from '#support/runs.js'
@@ -81,7 +81,7 @@ test('[CONV-3] a search finds a record through other regions, also beside a sile
     .shuffledSubarray(NAMES, { minLength: 4 })
     .map((names) => names.map((name, index) => name + names.at(index - 1)))
   return fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.noBias(fc.oneof(fc.subarray(LINKS), rings)),
       fc.option(others, { nil: undefined, freq: 2 }),
       async (links, silent) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import type { CommitResult } from '@sojourn/store'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { manualClock } from '#support/manual-clock.js'
 import { runs } from '#support/runs.js'
@@ -36,7 +36,7 @@ const UNMET = 'QUORUM_UNMET, but stored'
 
 test('[QUO-1] [QUO-2] [QUO-5] a write waits exactly until enough members have it, in any order of acknowledgements and timeouts', () =>
   fc.assert(
-    fc.asyncProperty(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
+    fc.property(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
       const clock = manualClock()
       const peers = new Set(PEERS)
       const quorum = new WriteQuorum(

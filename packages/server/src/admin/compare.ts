@@ -131,7 +131,7 @@ class Comparison {
   async #awaitSuspects(): Promise<void> {
     const { clock, waitMs, pause } = this.#options
     const deadline = clock.monotonic() + waitMs
-    for (let isLastPass = false; !isLastPass && this.#suspectCount > 0; ) {
+    for (let isLastPass = false; !isLastPass && this.#suspectCount > 0;) {
       const leftMs = Math.max(0, deadline - clock.monotonic())
       this.#progress.report(
         () => `${differingText(this.#suspectCount)}; looking again for ${Math.ceil(leftMs / 1_000)} s`,

@@ -85,7 +85,7 @@ class Cursor {
     // The last journal entry of each shard at its first read. Reading stops there, even under continuous writes.
     const lastEntries = new Map<number, number>()
     const { shardCount } = wholeRegion
-    for (const shardsToRead = Array.from({ length: shardCount }, (_, shard) => shard); shardsToRead.length > 0; ) {
+    for (const shardsToRead = Array.from({ length: shardCount }, (_, shard) => shard); shardsToRead.length > 0;) {
       const request = { time: this.#startTime, places: this.#offsets, kinds: this.#kinds, sink }
       // A sink takes one batch at a time, and the caller should get progress after each.
       const shards = shardsToRead.splice(0, sink === undefined ? SHARDS_PER_BATCH : 1)
@@ -130,7 +130,7 @@ export const streamEvents = async (
   // Seek to the end before the response starts, so that the caller misses no event that it causes afterwards.
   if (start === 'now') for await (const skipped of cursor.readBatches()) Array.from(skipped)
   return (async function* () {
-    for (let positionSentAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
+    for (let positionSentAt = Number.NEGATIVE_INFINITY; !signal.aborted;) {
       for await (const events of cursor.readBatches()) {
         if (signal.aborted) return
         for (const { event, origin } of events) yield { id: cursor.position, data: { ...event, origin } }

@@ -1,15 +1,14 @@
 /**
  * Preloaded with `--import` into a process that is to run with the seeded (deliberate) bug that `SOJOURN_SIM_MUTATION`
- * names. It patches the bug's TypeScript files in memory, and lets mutation-hooks.ts load them in place of their
- * compiled files. Types are stripped, not checked, so a bug may leave a variable unused.
+ * names. It patches the bug's TypeScript files in memory, and loads them in place of their compiled files, which
+ * stay unchanged on disk. Types are stripped, not checked, so a bug may leave a variable unused.
  */
-import nodeModule from 'node:module'
+import { registerHooks } from 'node:module'
 import { transformSync } from 'rolldown/utils'
-import { initialize, load } from './mutation-hooks.js'
 import { bugNamed, explainStaleBug, patchSources, REPOSITORY } from './mutations.js'
 
 /** The options of tsconfig.base.json that affect the JavaScript. */
-const COMPILER_OPTIONS = { target: 'es2023', typescript: { onlyRemoveTypeImports: true } }
+const COMPILER_OPTIONS = { target: 'es2025', typescript: { onlyRemoveTypeImports: true } }
 
 const compile = (path: string, source: string): string => {
   const { code, errors } = transformSync(path, source, COMPILER_OPTIONS)
@@ -26,9 +25,10 @@ if (name) {
   const { sources, problems } = patchSources(bug)
   if (problems.length > 0) throw new Error(explainStaleBug(bug, problems))
   const codeByUrl = new Map([...sources].map(([path, source]) => [compiledUrlOf(path), compile(path, source)]))
-  // Node.js 26 deprecates `register`, and Node.js 20 lacks its successor.
-  const { registerHooks } = nodeModule as { registerHooks?: (hooks: object) => void }
-  initialize(codeByUrl)
-  if (registerHooks) registerHooks({ load })
-  else nodeModule.register('./mutation-hooks.js', import.meta.url, { data: codeByUrl })
+  registerHooks({
+    load(url, context, next) {
+      const source = codeByUrl.get(url)
+      return source === undefined ? next(url, context) : { format: 'module', source, shortCircuit: true }
+    },
+  })
 }

@@ -62,12 +62,6 @@ const DEADLINE_TOLERANCE_MS = 1_250
 
 const KINDS_CAUSED_BY_CALLS = ['created', 'updated', 'elevated', 'rotated', 'ended']
 
-const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<string, T[]> => {
-  const groups = new Map<string, T[]>()
-  for (const item of items) groups.set(nameOf(item), [...(groups.get(nameOf(item)) ?? []), item])
-  return groups
-}
-
 const transitionOf = ({ kind, handle }: TransitionAttempt | ReceivedEvent): string => `${kind} of ${handle}`
 /** Counts events without their repeated deliveries. */
 const countDistinct = (events: readonly ReceivedEvent[] = []): number => new Set(events.map(({ id }) => id)).size
@@ -77,18 +71,18 @@ const deadlineOf = ({ data }: ReceivedEvent): number => Date.parse(data.expiresA
 
 /** Groups the events by session, region and sink, without the region that may have lost data. */
 const streamsOf = ({ received, victim }: EventHistory) =>
-  groupBy(
+  Map.groupBy(
     received.filter(({ region }) => region !== victim),
     ({ sink, region, handle }) => `${handle} from ${region} to ${sink}`,
   )
 
 /** [EVENT-1] Every acknowledged transition reaches the shared sink, and an update does so with its data. */
 const checkAtLeastOnce = function* (history: EventHistory): Iterable<Violation> {
-  const eventsByTransition = groupBy(sharedSinkEvents(history), transitionOf)
+  const eventsByTransition = Map.groupBy(sharedSinkEvents(history), transitionOf)
   const durableAttempts = history.attempts.filter(
     ({ isAcknowledged, region }) => isAcknowledged && region !== history.victim,
   )
-  for (const [transition, calls] of groupBy(durableAttempts, transitionOf)) {
+  for (const [transition, calls] of Map.groupBy(durableAttempts, transitionOf)) {
     const count = countDistinct(eventsByTransition.get(transition))
     if (count < calls.length)
       yield { rule: 'EVENT-1', what: `${transition}: ${calls.length} were acknowledged, ${count} delivered` }
@@ -100,9 +94,9 @@ const checkAtLeastOnce = function* (history: EventHistory): Iterable<Violation> 
 
 /** [EVENT-2] [EVENT-7] Every event has a cause, comes no earlier than it, and carries only the allowed data. */
 const checkNothingInvented = function* ({ attempts, received }: EventHistory): Iterable<Violation> {
-  const calls = groupBy(attempts, transitionOf)
+  const calls = Map.groupBy(attempts, transitionOf)
   const unansweredSteps = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
-  for (const [transition, events] of groupBy(received, transitionOf)) {
+  for (const [transition, events] of Map.groupBy(received, transitionOf)) {
     const { kind, data } = events[0]!
     // A creation that was not answered has no known handle, so its event is matched by the step in its data.
     const callCount = calls.get(transition)?.length ?? Number(unansweredSteps.includes(data.session?.step as number))
@@ -154,7 +148,7 @@ const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
   }
   // Two kinds may be repeated even without faults: `ended`, see [EVENT-3], and `revived`, which comes from each region
   // whose clock passed the deadline before a renewal arrived, see [EVENT-5].
-  const repeats = [...groupBy(sharedEvents, ({ id }) => id).values()].filter(
+  const repeats = [...Map.groupBy(sharedEvents, ({ id }) => id).values()].filter(
     ([first, second]) =>
       second && first!.kind !== 'ended' && first!.kind !== 'revived' && !mayBeFetched(history, first!.handle),
   )
@@ -166,7 +160,7 @@ const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
  * [EVENT-5] Every session ends with an `ended` or `expired` event, and one that lives on after an expiry is revived.
  */
 const checkExpiries = function* (history: EventHistory): Iterable<Violation> {
-  const eventsByTransition = groupBy(sharedSinkEvents(history), transitionOf)
+  const eventsByTransition = Map.groupBy(sharedSinkEvents(history), transitionOf)
   for (const [stream, events] of streamsOf(history)) {
     const { handle } = events[0]!
     const deadline = history.survivors.get(handle)

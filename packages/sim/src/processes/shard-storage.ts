@@ -115,7 +115,7 @@ export class SimulatedShardStorage implements Storage {
   }
 
   async *#read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let lastReadEntry = after; ; ) {
+    for (let lastReadEntry = after; ;) {
       const page = await this.#query(({ entries, dropped }) => {
         const start = Math.max(0, lastReadEntry - dropped)
         return entries
@@ -144,7 +144,7 @@ export class SimulatedShardStorage implements Storage {
   }
 
   async *#scan(): AsyncIterable<readonly Row[]> {
-    for (let lastReadKey = ''; ; ) {
+    for (let lastReadKey = ''; ;) {
       const page = await this.#query(({ rows }) =>
         [...rows.keys()]
           .filter((key) => key > lastReadKey)

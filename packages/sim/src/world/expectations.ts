@@ -180,7 +180,7 @@ class SessionLog {
     const replaced = new Set<unknown>()
     for (const write of writes) {
       if (write.field !== field || write.foundElsewhere) continue
-      for (let replacedValue = write.found; replacedValue !== undefined && !replaced.has(replacedValue); ) {
+      for (let replacedValue = write.found; replacedValue !== undefined && !replaced.has(replacedValue);) {
         replaced.add(replacedValue)
         const earlierWrite = this.#writeByValue.get(replacedValue as string)
         replacedValue = earlierWrite?.field === field && !earlierWrite.foundElsewhere ? earlierWrite.found : undefined

@@ -227,13 +227,7 @@ export interface TriggeredStep {
 }
 
 export type Step =
-  | OperationStep
-  | FaultStep
-  | ClientFaultStep
-  | ProcessFaultStep
-  | BatchStep
-  | AccountStep
-  | TriggeredStep
+  OperationStep | FaultStep | ClientFaultStep | ProcessFaultStep | BatchStep | AccountStep | TriggeredStep
 
 /** Options that may differ between regions, and between starts of a region. */
 export type PlannedOptions = Partial<

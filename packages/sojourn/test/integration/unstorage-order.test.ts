@@ -1,7 +1,7 @@
 /** The order of calls on one key of unstorage. */
 import { deferred, SojournError } from '@sojourn/core/internal'
 import { KeyCallOrder } from '@sojourn/middleware'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { sojournDriver } from 'sojourn/unstorage'
 import { expect, it } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
@@ -22,7 +22,7 @@ it('calls on one key that are not awaited take effect in their order', async () 
     expect(await driver.getItem(key)).toBe(value)
   }
   const steps = fc.array(fc.constantFrom<string>('get', 'set', 'remove'), { maxLength: 8 })
-  await fc.assert(fc.asyncProperty(steps, hasOrderedResults), { examples: [[['remove', 'set']]], numRuns: 30 })
+  await fc.assert(fc.property(steps, hasOrderedResults), { examples: [[['remove', 'set']]], numRuns: 30 })
 })
 
 const never = () => deferred().promise

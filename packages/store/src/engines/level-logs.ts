@@ -61,7 +61,7 @@ const readManifestEnd = async (directory: string): Promise<ManifestEnd> => {
     end.isTorn = head === undefined
     if (head?.[0] !== TAG.log) return
     const reader = new ByteReader(head, 'STORE_CORRUPT')
-    for (let tag = 0; tag !== TAG.lastSequence; ) {
+    for (let tag = 0; tag !== TAG.lastSequence;) {
       tag = reader.uint()
       const value = reader.uint()
       if (tag === TAG.log) end.log = value

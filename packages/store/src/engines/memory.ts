@@ -28,7 +28,7 @@ class MemoryJournal implements Required<Journal> {
   async sync(): Promise<void> {}
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let lastYielded = after; lastYielded < this.head; ) {
+    for (let lastYielded = after; lastYielded < this.head;) {
       // The array index of the next entry to yield, or 0 if that entry was dropped.
       const start = Math.max(0, lastYielded - this.head + this.#entries.length)
       const chunk = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)

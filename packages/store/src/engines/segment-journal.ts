@@ -216,7 +216,7 @@ export class SegmentJournal implements Required<Journal> {
   }
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let lastRead = after; lastRead < this.#head; ) {
+    for (let lastRead = after; lastRead < this.#head;) {
       // Segments may be added or dropped during a read. If the next entry was dropped, the first remaining one follows.
       const index = Math.max(
         0,
@@ -303,7 +303,7 @@ const syncDirectory = async (directory: string): Promise<void> => {
 
 /** Loops until all bytes are written. When a disk fills up, a write may be partial, and only the next one fails. */
 const writeAll = (file: number, bytes: Buffer, length: number, offset: number): void => {
-  for (let written = 0; written < length; )
+  for (let written = 0; written < length;)
     written += writeSync(file, bytes, written, length - written, offset + written)
 }
 

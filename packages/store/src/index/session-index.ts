@@ -361,7 +361,7 @@ export class SessionIndex {
 
   /** Encodes the unsaved entries in chunks, between which the index may change. */
   *packUnsaved(isSkipped: (key: SessionKey) => boolean): Iterable<Uint8Array> {
-    for (let slot = 0; slot < this.#firstUnusedSlot; ) {
+    for (let slot = 0; slot < this.#firstUnusedSlot;) {
       const slots: number[] = []
       for (; slot < this.#firstUnusedSlot && slots.length < SLOTS_PER_CHUNK; slot++)
         if (this.#columns.flags[slot]! & FLAG.unsaved && !isSkipped(this.#columns.keyAt(slot))) slots.push(slot)

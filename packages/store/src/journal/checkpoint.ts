@@ -260,7 +260,7 @@ export class Checkpoint {
       await yieldToLoop(clock)
     }
     const keys = [...this.#changes.keys()]
-    for (let start = 0; start < keys.length; ) {
+    for (let start = 0; start < keys.length;) {
       const batch = this.#firstBatchOf(keys.slice(start, start + this.#rowsPerBatch))
       start += batch.length
       await this.#writeBatch(batch)

@@ -31,7 +31,7 @@ export const wipe = async (storage: Storage, checkWanted: () => void, keys?: rea
   for (const chunk of keys ?? (await keysToWipe(storage, checkWanted))) {
     checkWanted()
     const writes: RowWrite[] = []
-    for (const reader = new ByteReader(chunk, 'STORE_CORRUPT'); reader.left > 0; )
+    for (const reader = new ByteReader(chunk, 'STORE_CORRUPT'); reader.left > 0;)
       writes.push({ type: 'del', key: reader.bytes(reader.left) })
     await rows.write(writes, false)
   }

@@ -25,7 +25,7 @@ const handClock = () => {
     },
   }
   const pass = async (hours: number) => {
-    for (const end = passed + hours * HOUR_MS; passed < end; ) {
+    for (const end = passed + hours * HOUR_MS; passed < end;) {
       passed += STEP_MS
       for (const timer of timers)
         if (timer.at <= passed) {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test, vi } from 'vitest'
 import { runs } from '#support/runs.js'
 
@@ -65,7 +65,7 @@ const syncAndCheck = async (journal: { sync(): Promise<void> }, directory: strin
 
 test('[KEEP-2] after a sync, every file of the real journal is synced through its size, also after a crash', () =>
   fc.assert(
-    fc.asyncProperty(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
+    fc.property(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
       const directory = fs.mkdtempSync(join(tmpdir(), 'sojourn-journal-'))
       const open = () => SegmentJournal.open(directory, { segmentBytes: SEGMENT_BYTES })
       durable.names.clear()

@@ -1,6 +1,6 @@
 /** Property tests of store recovery after crashes, power loss, full disks and corruption. */
 import type { Edit, Row } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { HAS_USUAL_RUNS, runs } from '#support/runs.js'
 import { SPLIT_LIMITS } from '#support/stores/split-limits.js'
@@ -130,7 +130,7 @@ describe('[STORE-4] recovery', () => {
   test('a reopened store has every record in a state that it once had, and none older than its last durable one', async () => {
     let sweptBytes = 0
     await fc.assert(
-      fc.asyncProperty(options, fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), async (given, steps) => {
+      fc.property(options, fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), async (given, steps) => {
         const world = new StoreWorld(given)
         await world.open()
         // Otherwise, most histories would end before a row is replaced.
@@ -188,20 +188,16 @@ describe('[STORE-4] recovery', () => {
     )
     const round = fc.tuple(fc.array(busy, { minLength: 1, maxLength: 3 }), fc.constantFrom(0, 1, 3, 6, 60))
     await fc.assert(
-      fc.asyncProperty(
-        fc.nat(),
-        fc.array(round, { minLength: 1, maxLength: 12, size: 'max' }),
-        async (seed, rounds) => {
-          const limits = { checkpointBytes: 1, checkpointRows: 1 }
-          const world = new StoreWorld({ seed, fsync: 'never', limits, appendMs: 0, isRemote: false })
-          await world.open()
-          for (const [calls, ms] of rounds) {
-            for (const each of calls) await perform(world, each)
-            await world.time.advance(ms)
-          }
-          await restart(world, 'power')
-        },
-      ),
+      fc.property(fc.nat(), fc.array(round, { minLength: 1, maxLength: 12, size: 'max' }), async (seed, rounds) => {
+        const limits = { checkpointBytes: 1, checkpointRows: 1 }
+        const world = new StoreWorld({ seed, fsync: 'never', limits, appendMs: 0, isRemote: false })
+        await world.open()
+        for (const [calls, ms] of rounds) {
+          for (const each of calls) await perform(world, each)
+          await world.time.advance(ms)
+        }
+        await restart(world, 'power')
+      }),
       { numRuns: runs(200) },
     )
   })
@@ -209,7 +205,7 @@ describe('[STORE-4] recovery', () => {
   test('checkpoints start by themselves, also after a full disk, and leave nothing to replay', async () => {
     const calls = fc.array(call, { maxLength: 20, size: 'max' })
     await fc.assert(
-      fc.asyncProperty(options, calls, fc.boolean(), async (given, calls, isFull) => {
+      fc.property(options, calls, fc.boolean(), async (given, calls, isFull) => {
         const world = new StoreWorld({ ...given, limits: { ...given.limits, checkpointBytes: 1 } })
         await world.open()
         if (isFull) world.disk.fullParts.add('rows')
@@ -240,7 +236,7 @@ describe('[STORE-4] recovery', () => {
     })
     const damages = fc.oneof(fc.array(damage, { minLength: 1, maxLength: 3 }), fc.constant('tear' as const))
     await fc.assert(
-      fc.asyncProperty(options, calls, damages, calls, async (given, before, done, after) => {
+      fc.property(options, calls, damages, calls, async (given, before, done, after) => {
         const world = new StoreWorld(given)
         const play = async (steps: readonly (Call | { do: 'wait'; ms: number })[]) => {
           for (const each of steps)
@@ -273,26 +269,21 @@ describe('[STORE-4] recovery', () => {
 
   test('a store loses nothing if the tail of its journal is torn after a clean close', async () => {
     await fc.assert(
-      fc.asyncProperty(
-        options,
-        fc.nat(20),
-        fc.array(call, { minLength: 1, maxLength: 20 }),
-        async (given, n, calls) => {
-          const world = new StoreWorld(given)
-          await world.open()
-          for (let count = 0; count <= n; count++) {
-            await world.create(keyOf(count), 40)
-            await world.time.advance(1)
-          }
-          await world.stop('close')
-          world.disk.truncateJournal()
-          await world.open()
-          await world.verify('close')
-          for (const each of calls) await perform(world, each)
-          await world.time.advance(20)
-          await restart(world, 'kill')
-        },
-      ),
+      fc.property(options, fc.nat(20), fc.array(call, { minLength: 1, maxLength: 20 }), async (given, n, calls) => {
+        const world = new StoreWorld(given)
+        await world.open()
+        for (let count = 0; count <= n; count++) {
+          await world.create(keyOf(count), 40)
+          await world.time.advance(1)
+        }
+        await world.stop('close')
+        world.disk.truncateJournal()
+        await world.open()
+        await world.verify('close')
+        for (const each of calls) await perform(world, each)
+        await world.time.advance(20)
+        await restart(world, 'kill')
+      }),
       { numRuns: runs(40) },
     )
   })
@@ -365,7 +356,7 @@ describe.each(['always', 'everysec', 'never'] as const)('[KEEP-2] fsync: %s', (f
       end: fc.constantFrom<End | undefined>(undefined, undefined, undefined, 'kill', 'off', 'power'),
     })
     await fc.assert(
-      fc.asyncProperty(options, fc.array(round, { minLength: 3, maxLength: 8 }), async (given, rounds) => {
+      fc.property(options, fc.array(round, { minLength: 3, maxLength: 8 }), async (given, rounds) => {
         // Small limits would start checkpoints, whose syncs hide a missing one.
         const world = new StoreWorld({ ...given, fsync, limits: {} })
         await world.open()
@@ -420,7 +411,7 @@ describe('recovery with key rotation', () => {
     )
     const steps = fc.array(sealedStep, { minLength: 1, maxLength: 60, size: 'max' })
     await fc.assert(
-      fc.asyncProperty(options, steps, async (given, steps) => {
+      fc.property(options, steps, async (given, steps) => {
         const world = new StoreWorld({ ...given, isSealed: true })
         await world.open()
         for (const each of steps) {

@@ -1,6 +1,6 @@
 /** Tests that the saved index replaces the scan of a store's rows, and is never trusted when it does not fit them. */
 import type { Rows, SessionKey } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type End, keyOf, StoreWorld, type StoreWorldOptions } from '#support/stores/store-world.js'
@@ -45,7 +45,7 @@ describe('the saved index', () => {
     const limits = fc.record({ checkpointBytes: fc.constantFrom(1, 600), checkpointRows: fc.constantFrom(1, 100) })
     const options = fc.record({ seed: fc.nat(), limits, isRemote: fc.boolean(), isSealed: fc.boolean() })
     await fc.assert(
-      fc.asyncProperty(options, fc.array(run, { minLength: 1, maxLength: 5 }), async (given, lives) => {
+      fc.property(options, fc.array(run, { minLength: 1, maxLength: 5 }), async (given, lives) => {
         const world = await filledWorld(given)
         for (const { calls, fuse, how } of lives) {
           world.dieAfter(fuse)

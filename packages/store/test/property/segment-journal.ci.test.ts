@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import { mountSmall } from '#support/stores/small-disk.js'
@@ -129,7 +129,7 @@ const flips = fc.array(fc.record({ entry: fc.nat(), bit: fc.nat(), mayBeHeader: 
 describe('torn writes', () => {
   test('a torn journal ends at its last complete entry wherever it is torn, and accepts further appends', async () => {
     await fc.assert(
-      fc.asyncProperty(entries, async (list) => {
+      fc.property(entries, async (list) => {
         const bytes = await written(list)
         const bounds = boundsOf(list)
         expect(bytes.length).toBe(bounds.at(-1))
@@ -188,7 +188,7 @@ describe('torn writes', () => {
 
   test('the journal ignores zeros or stale bytes that a power loss left after its last entry', async () => {
     await fc.assert(
-      fc.asyncProperty(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
+      fc.property(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
         const bytes = await written(list)
         for (const rest of [rubbish, Buffer.alloc(zeros), Buffer.concat([Buffer.alloc(zeros), rubbish])])
           await using(holding(Buffer.concat([bytes, rest])), async (journal) => {
@@ -210,7 +210,7 @@ describe('torn writes', () => {
 describe('damaged entries', () => {
   test('the journal reports damaged entries by number, and no other entry is lost or altered', async () => {
     await fc.assert(
-      fc.asyncProperty(entries, flips, async (list, places) => {
+      fc.property(entries, flips, async (list, places) => {
         const bytes = await written(list)
         const bounds = boundsOf(list)
         const damaged = new Set<number>()
@@ -299,7 +299,7 @@ describe('journal segments', () => {
 
   test('the journal keeps every entry that was appended and not dropped, across syncs and reopens', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }),
         fc.integer({ min: HEADER_BYTES + 1, max: 200 }),
         async (steps, segmentBytes) => {

@@ -1,6 +1,6 @@
 /** Property tests that compare the session index with a plain map. */
 import type { SessionKey } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '#support/runs.js'
 import type { IndexChange } from '../../src/index/index-entry.js'
@@ -303,8 +303,8 @@ class Pair {
 }
 
 describe('the session index', () => {
-  test('the index answers every query like a plain map of the records, after any sequence of operations', () => {
-    fc.assert(
+  test('the index answers every query like a plain map of the records, after any sequence of operations', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { minLength: 1, maxLength: 120, size: 'max' }),
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),
@@ -322,7 +322,7 @@ describe('the session index', () => {
     )
   })
 
-  test('the index sorts records that were loaded in any order into the order of their commits', () => {
+  test('the index sorts records that were loaded in any order into the order of their commits', async () => {
     const sequences = fc.uniqueArray(
       fc.oneof(
         fc.nat(100),
@@ -331,7 +331,7 @@ describe('the session index', () => {
       ),
       { maxLength: 200 },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(sequences, fc.nat(), (list, after) => {
         const index = new SessionIndex(1)
         const known = {
@@ -359,8 +359,8 @@ describe('the session index', () => {
     )
   })
 
-  test('the index lists a snapshot of its keys while records are added and removed', () => {
-    fc.assert(
+  test('the index lists a snapshot of its keys while records are added and removed', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }), fc.nat(255), (steps, random) => {
         const pair = new Pair(random)
         for (const each of steps) pair.take(each)

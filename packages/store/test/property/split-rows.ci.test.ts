@@ -7,7 +7,7 @@ import {
   SojournError,
   SPLIT_FORMAT,
 } from '@sojourn/core/internal'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '#support/runs.js'
 import { type Seeded, seeded } from '#support/seeded.js'
@@ -409,7 +409,7 @@ class World {
 
 it('split rows behave like a plain map under failed writes, crashes and reads during a sweep, and damage affects only its own record', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(), fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (seed, steps) => {
+    fc.property(fc.nat(), fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (seed, steps) => {
       const world = new World(seed)
       await world.open()
       for (const each of steps) await world.perform(each)
@@ -453,9 +453,9 @@ it.each([1, 16])(
   },
 )
 
-it('a patch restores its row, and takes little more than the bytes that have changed', () => {
+it('a patch restores its row, and takes little more than the bytes that have changed', async () => {
   const edit = fc.record({ at: fc.nat(4_500), removed: fc.nat(80), added: fc.nat(40) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.array(edit, { maxLength: 4 }), (seed, edits) => {
       const random = seeded(seed)
       const base = random.bytes(4_500)

@@ -1,7 +1,7 @@
 /** Encoding and decoding of the client protocol's messages and of session data. */
 import { ByteWriter, isSojournError } from '@sojourn/core/internal'
 import { decodeData, encodeData, readFromClient, readFromServer, writeFromClient, writeFromServer } from '@sojourn/wire'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { HOSTILE_DATA, spoiled } from '#support/hostile/values.js'
 import { runs } from '#support/runs.js'
@@ -220,8 +220,8 @@ describe.each(ways)('client protocol: messages from %s', (_who, arbitrary, write
     return out.finish()
   }
 
-  it('a frame with any number of messages decodes to the messages that were encoded', () => {
-    fc.assert(
+  it('a frame with any number of messages decodes to the messages that were encoded', async () => {
+    await fc.assert(
       fc.property(fc.array(arbitrary, { maxLength: 5 }), (messages) => {
         expect([...read(encode(messages), 1_000_000)]).toEqual(messages)
       }),
@@ -229,8 +229,8 @@ describe.each(ways)('client protocol: messages from %s', (_who, arbitrary, write
     )
   })
 
-  it('a frame with changed, missing or extra bytes decodes to valid messages or fails with FRAME_INVALID', () => {
-    fc.assert(
+  it('a frame with changed, missing or extra bytes decodes to valid messages or fails with FRAME_INVALID', async () => {
+    await fc.assert(
       fc.property(spoiled(arbitrary.map((said) => encode([said]))), (bad) => {
         try {
           for (const each of read(bad, 1_000_000)) expect(each).toHaveProperty('type')
@@ -266,8 +266,8 @@ describe('encoding of session data', () => {
   }))
   const data = fc.dictionary(key, value, { maxKeys: 6, noNullPrototype: true })
 
-  it('encoded session data decodes to the same values', () => {
-    fc.assert(
+  it('encoded session data decodes to the same values', async () => {
+    await fc.assert(
       fc.property(data, (value) => {
         expect(decodeData(encodeData(value))).toStrictEqual(value)
       }),
@@ -275,8 +275,8 @@ describe('encoding of session data', () => {
     )
   })
 
-  it('encoded session data keeps the order of its keys', () => {
-    fc.assert(
+  it('encoded session data keeps the order of its keys', async () => {
+    await fc.assert(
       fc.property(data, (value) => {
         expect(JSON.stringify(decodeData(encodeData(value)))).toBe(JSON.stringify(value))
       }),
@@ -299,12 +299,12 @@ describe('encoding of session data', () => {
     },
   )
 
-  it('arbitrary bytes decode to valid session data or fail with FRAME_INVALID', () => {
+  it('arbitrary bytes decode to valid session data or fail with FRAME_INVALID', async () => {
     const changed = fc.tuple(data, fc.nat(), fc.nat(255)).map(([some, at, byte]) => {
       const good = encodeData(some)
       return good.with(at % good.length, byte)
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 100 }), changed), (some) => {
         try {
           expect(holdsDataOnly(decodeData(some))).toBe(true)

@@ -1,7 +1,7 @@
 /** Encoding and decoding of the messages between regions. */
 import { isSojournError } from '@sojourn/core/internal'
 import { decodeMessage, encodeMessage, LANES, type Message } from '@sojourn/wire'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { array, bin, HOSTILE_VALUES, spoiled } from '#support/hostile/values.js'
 import { runs } from '#support/runs.js'
@@ -119,8 +119,8 @@ const any = fc.oneof(...Object.values(MESSAGES))
 const read = (frame: Uint8Array) => decodeMessage(frame, 1_000_000)
 
 describe('messages between regions', () => {
-  it('a message between regions decodes to what was encoded', () => {
-    fc.assert(
+  it('a message between regions decodes to what was encoded', async () => {
+    await fc.assert(
       fc.property(any, (said) => {
         expect(read(encodeMessage(said))).toEqual(said)
       }),
@@ -128,8 +128,8 @@ describe('messages between regions', () => {
     )
   })
 
-  it('a damaged message either is the exact encoding of another message, or fails with FRAME_INVALID', () => {
-    fc.assert(
+  it('a damaged message either is the exact encoding of another message, or fails with FRAME_INVALID', async () => {
+    await fc.assert(
       fc.property(spoiled(any.map(encodeMessage)), (bad) => {
         try {
           expect([...encodeMessage(read(bad))]).toEqual([...bad])
@@ -141,8 +141,8 @@ describe('messages between regions', () => {
     )
   })
 
-  it('decoding random bytes as a message fails with FRAME_INVALID', () => {
-    fc.assert(
+  it('decoding random bytes as a message fails with FRAME_INVALID', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
           expect([...encodeMessage(read(noise))]).toEqual([...noise])

@@ -9,8 +9,6 @@ import type { Region } from '@sojourn/region'
 
 const SOURCES = new URL('../../framework-shops/', import.meta.url)
 const ADAPTERS = new URL('../../../../packages/sojourn/dist/', import.meta.url).href
-/** The oldest version of Node.js on which Astro runs. */
-const MIN_NODE = 22
 
 /** For each kind of shop, a function that creates its app in a region. */
 export type Shops = { readonly [kind: string]: (sessions: Region) => RequestListener }
@@ -26,11 +24,7 @@ const build = async (cwd: string): Promise<{ loadShops(adapters: string): Promis
 let built: ReturnType<typeof build> | undefined
 
 /** Returns shops without users. @param directory holds the build of the first call, and must last for the run */
-export const frameworkShops = async (directory: string, log: (text: string) => void): Promise<Shops> => {
-  if (Number.parseInt(process.versions.node, 10) < MIN_NODE) {
-    log(`SKIPPED: the shops with Better Auth and Astro need Node.js ${MIN_NODE}`)
-    return {}
-  }
+export const frameworkShops = async (directory: string): Promise<Shops> => {
   built ??= build(join(directory, 'framework-shops'))
   return (await built).loadShops(ADAPTERS)
 }

@@ -91,7 +91,7 @@ export class Travel {
 
   async #open(directory: string): Promise<void> {
     const { createApp } = (await import(APP)) as { createApp(kind: Kind, sessions: Region): RequestListener }
-    const shops = await frameworkShops(directory, this.#log)
+    const shops = await frameworkShops(directory)
     this.#kinds.push(...Object.keys(shops))
     const secret = randomBytes(32).toString('base64url')
     this.#wan = await Wan.open((name) => this.#regions.get(name as Name)?.address)

@@ -216,7 +216,7 @@ export class Users {
     user.isBusy = false
     if (!isKnown || !(await this.#logOut(user))) return undefined
     await linked
-    for (const start = performance.now(); ; ) {
+    for (const start = performance.now(); ;) {
       const isRefused = (await this.#shop.request(user, to))?.user === null
       const ms = performance.now() - start
       if (isRefused) return ms

@@ -68,7 +68,7 @@ export const agree = async (
   ms: number,
 ): Promise<string | undefined> => {
   const until = now() + ms
-  for (let looks = 0; ; ) {
+  for (let looks = 0; ;) {
     const why = await watch.disagreement()
     looks = why === undefined ? looks + 1 : 0
     if (looks >= LOOKS) return undefined

@@ -109,7 +109,7 @@ export class Shoppers {
 
   /** Reads in a region until something has arrived there. */
   async #await(visit: Visit, region: RegionName, what: string, hasArrived: () => boolean): Promise<void> {
-    for (let outdated = 0; !hasArrived() && Date.now() < visit.until && (await this.#think(visit.random)); ) {
+    for (let outdated = 0; !hasArrived() && Date.now() < visit.until && (await this.#think(visit.random));) {
       if ((await this.#shop.request(visit, region)) && this.#isCalm()) outdated++
       if (outdated > MAX_OUTDATED) return this.#shop.report(visit, `[CONV-5] ${region} does not get ${what}`)
     }

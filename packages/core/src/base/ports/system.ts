@@ -25,18 +25,18 @@ const ANY_CONTEXT: AsyncContext = { runInAsyncScope: (work) => work() }
 /** Returns the caller's present context. */
 export const captureContext = (): AsyncContext => (isLongLived ? new asyncHooks!.AsyncResource('sojourn') : ANY_CONTEXT)
 
-/** The symbols under which an `AsyncResource` keeps the stores of its creator: since Node.js 24, and before. */
-const STORE_SYMBOLS = ['context_frame', 'kResourceStore']
+/** Describes the symbol under which an `AsyncResource` keeps the stores of its creator. */
+const STORE_SYMBOL = 'context_frame'
 
 /**
  * Returns a context in which no `AsyncLocalStorage` has a store. The context in which this module loads would not do,
  * because Next.js loads it during a request. Node.js has no API for an empty context, so this clears a captured one. A
- * runtime without those symbols keeps the captured context.
+ * runtime without that symbol keeps the captured context.
  */
 const createEmptyContext = (): AsyncContext => {
   const context = captureContext()
   for (const symbol of Object.getOwnPropertySymbols(context))
-    if (STORE_SYMBOLS.includes(symbol.description!)) Reflect.set(context, symbol, undefined)
+    if (symbol.description === STORE_SYMBOL) Reflect.set(context, symbol, undefined)
   return context
 }
 

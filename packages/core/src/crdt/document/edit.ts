@@ -58,8 +58,7 @@ export interface ListEdit extends EditBase {
 
 /** The edits of the element that was read at index `from`, or a new element. */
 export type ElementEdit =
-  | { readonly from: number; readonly edits: readonly Edit[] }
-  | { readonly from: undefined; readonly value: Content }
+  { readonly from: number; readonly edits: readonly Edit[] } | { readonly from: undefined; readonly value: Content }
 
 /** Replaces all data with one value. */
 export interface WholeEdit extends EditBase {

@@ -97,7 +97,7 @@ export const sliceEncodedParts = (
   let document: Uint8Array | undefined
   let credentials: Credentials | undefined
   // The first byte is the kind.
-  for (let at = 1; at < encoded.length && credentials === undefined; ) {
+  for (let at = 1; at < encoded.length && credentials === undefined;) {
     const tag = uintAt(encoded, at)
     const lengthAt = afterUint(encoded, at)
     const start = afterUint(encoded, lengthAt)
@@ -165,7 +165,7 @@ interface OptionalParts {
 const readOptionalParts = (reader: ByteReader, kind: number): OptionalParts => {
   const parts: OptionalParts = {}
   let others: Map<number, Uint8Array> | undefined
-  for (let previousTag: number = PART.end; reader.left > 0; ) {
+  for (let previousTag: number = PART.end; reader.left > 0;) {
     const tag = reader.uint(MAX_TAG)
     if (tag <= previousTag) reader.fail('a part is out of order')
     previousTag = tag

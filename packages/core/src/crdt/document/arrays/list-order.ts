@@ -118,8 +118,7 @@ export const seedOf = (ids: readonly string[] | undefined, uniqueToken: () => st
 
 /** An element of the list after the edit. */
 export type OrderedElement =
-  | { readonly element: Element; readonly isMoved: boolean }
-  | { readonly element: undefined; readonly value: Content }
+  { readonly element: Element; readonly isMoved: boolean } | { readonly element: undefined; readonly value: Content }
 
 /**
  * Returns the list after an edit. New and moved elements follow the nearest preceding element that has not moved. Those

@@ -44,7 +44,7 @@ const prefixBetween = (left: string | undefined, right: string | undefined): str
   }
   // Copy digits from `left` until there is room for a digit between the two positions.
   let prefix = ''
-  for (let upperBound = right; prefix.length < MAX_PREFIX_DIGITS; ) {
+  for (let upperBound = right; prefix.length < MAX_PREFIX_DIGITS;) {
     const low = digitAt(left ?? '', prefix.length)
     const high = upperBound === undefined ? BASE : digitAt(upperBound, prefix.length)
     if (high < low || high < 0) return undefined

@@ -188,7 +188,7 @@ class ViewReader extends DocumentCursor {
     const at = this.at - length
     orGiveUp(length > 0)
     let hash = length
-    for (let index = Math.min(length, MAX_RECENT_KEY_BYTES); index-- > 0; ) hash = (hash * 31 + bytes[at + index]!) | 0
+    for (let index = Math.min(length, MAX_RECENT_KEY_BYTES); index-- > 0;) hash = (hash * 31 + bytes[at + index]!) | 0
     hash &= recentKeys.length - 1
     if (keyEquals(bytes, at, length, recentKeys[hash]!)) return recentKeys[hash]!
     const key = textAt(this.#buffer, at, length)
