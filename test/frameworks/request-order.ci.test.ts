@@ -402,6 +402,16 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect((await (await shop(mount, await open())).overlap(setHint(''), setHint('next'))).hint).toBe('')
   })
 
+  it.each<[string, Handler]>([
+    ['never uses', (data) => Object.assign(data, { path: '/' })],
+    ['assigns without a read', (data) => Object.assign(data, { tokens: { isValid: true } })],
+  ])('[ORDER-4] without subject, a page does not undo a logout by false in a field that it %s', async (_, page) => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data, { tokens: { isValid: true } }))
+    const logOut: Handler = (data) => Object.assign(data.tokens, { isValid: false })
+    expect((await app.overlap(both(view, logOut), both(view, page))).tokens).toEqual({ isValid: false })
+  })
+
   it('[ORDER-4] without subject, an emptied message drops no save that only assigns the next one', async () => {
     const say =
       (hint: string): Handler =>

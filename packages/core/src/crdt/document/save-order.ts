@@ -254,10 +254,12 @@ export class OverlappingSave {
     const isAssigned = (key: string) => writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
     const undoesClearing = (key: string) =>
       withRemovals(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) !== fieldIn(next, key)
+    // An app empties a message once it is shown, and assigns the next one without a look.
+    const isNextMessage = (key: string) => fieldIn(stored, key) === '' && writes.includes(key) && !this.#hasRead(key)
     const mustStay = (key: string) =>
       bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
       (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
-      (uses.mayLogOut && !uses.prevails && this.#hasRead(key) && undoesClearing(key)) ||
+      (uses.mayLogOut && !uses.prevails && !isNextMessage(key) && undoesClearing(key)) ||
       isReplaced(key) ||
       // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
       (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
