@@ -13,6 +13,8 @@ export const openPostgres = async (address: string, table: string): Promise<Impo
   const quotedTable = table.split('.').map(pg.escapeIdentifier).join('.')
   const onError = rethrowAsUnavailable(`PostgreSQL at ${hostOf(address)}`)
   const client = new pg.Client({ connectionString: address, connectionTimeoutMillis: CONNECT_TIMEOUT_MS })
+  // Before 8.23.1, pg does not pass an IP address to TLS, so Deno checks the certificate against "localhost".
+  if (typeof client.ssl === 'object') Object.assign(client.ssl, { host: client.host })
   if (!client.host.startsWith('/')) useSharedLookup(client.connection.stream as Socket)
   // This event can be ignored, because each pending query gets the error too.
   client.on('error', () => {})

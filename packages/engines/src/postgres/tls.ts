@@ -71,6 +71,8 @@ export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOp
   const { sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslcrl, minVersion, maxVersion } = settings
   if (sslmode === 'disable' || host.startsWith('/')) return [false]
   const tlsOptions: ConnectionOptions = {
+    // Drivers before 8.23.1 omit an IP address, and Deno then checks the certificate against "localhost".
+    host,
     ...(sslrootcert !== undefined && { ca: readText(sslrootcert, 'sslrootcert') }),
     ...(sslcert !== undefined && { cert: readText(sslcert, 'sslcert') }),
     ...(sslkey !== undefined && { key: readText(sslkey, 'sslkey') }),
