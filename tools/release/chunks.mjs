@@ -27,6 +27,7 @@ const chunkNameOf = (name, lastModule) => (name === 'dist' && lastModule.split(s
 /** Returns the modules that an entry file loads at once. */
 const modulesOf = (chunks, entry) => {
   const chunkAt = (path) => chunks.find(({ fileName }) => fileName === path)
+  if (!chunkAt(entry)) throw new Error(`${entry} is no entry point, so no chunks can be grouped by it`)
   const loaded = new Set([chunkAt(entry)])
   for (const chunk of loaded) for (const path of chunk?.imports ?? []) loaded.add(chunkAt(path))
   return new Set([...loaded].flatMap((chunk) => chunk?.moduleIds ?? []))
@@ -38,7 +39,7 @@ const modulesOf = (chunks, entry) => {
  * modules run anywhere, so they do no harm to an entry point that needs only some. A module joins its first group.
  */
 const portableGroupsOf = (chunks) => {
-  const portable = modulesOf(chunks, 'client/dist/edge.js')
+  const portable = modulesOf(chunks, 'sojourn/dist/edge.js')
   const sharedWith = (entry) => {
     const modules = modulesOf(chunks, entry)
     return (id) => portable.has(id) && modules.has(id)
@@ -46,7 +47,7 @@ const portableGroupsOf = (chunks) => {
   return [
     { name: 'basics', test: sharedWith('cli/dist/index.js') },
     { name: 'session-data', test: sharedWith('sojourn/dist/express.js') },
-    { name: 'session-calls', test: sharedWith('sojourn/dist/replica.js') },
+    { name: 'session-calls', test: sharedWith('sojourn/dist/region.js') },
   ]
 }
 
@@ -72,7 +73,8 @@ export const bundleIntoChunks = async (lib, modules, publicEntries) => {
       preserveEntrySignatures: 'strict',
       // An inlined path would show a hidden import to the app's bundler.
       optimization: { inlineConst: false },
-      checks: { bundlerTimings: false },
+      // Both are advice on speed, which whoever packs the package cannot act on.
+      checks: { bundlerTimings: false, ineffectiveChunkOptimization: false },
       plugins: [
         { name: 'rebase-paths', transform: rebasePaths },
         { name: 'resolve-included', resolveId: resolveIncluded },
