@@ -4,6 +4,7 @@
  */
 import { AsyncLocalStorage, executionAsyncResource } from 'node:async_hooks'
 import type { Http2ServerResponse } from 'node:http2'
+import { finished } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 
 /** Ends the wait for the save. `proceed` hands the reply on to the later `onSend` hooks, or to the error handler. */
@@ -21,10 +22,12 @@ const pretendSent = (reply: FastifyReply, then: FastifyReply['then']): (() => vo
   }
 }
 
-/** Like `reply.then`, which would wait forever for an HTTP/2 response that has already closed. */
+/** Like `reply.then`, which would wait forever if the client has left, or an HTTP/2 response has already closed. */
 const whenEnded = (reply: FastifyReply, ...[onEnded, onFailed]: Parameters<FastifyReply['then']>): void => {
   if ((reply.raw as unknown as Partial<Http2ServerResponse>).stream?.destroyed) void Promise.resolve().then(onEnded)
-  else reply.then(onEnded, onFailed)
+  else if (reply.sent) onEnded()
+  else
+    finished(reply.raw, (error) => (error && error.code !== 'ERR_STREAM_PREMATURE_CLOSE' ? onFailed(error) : onEnded()))
 }
 
 /** Holds a reply whose payload is a stream. As without sessions, `await reply` waits for the end of the response. */

@@ -358,9 +358,8 @@ await sessions.close()`
   })
 
   it('the package loads with the same exports where ES modules cannot be required, as in Jest', async () => {
-    // Nest, and the newest Hono and React Router, are ES modules only. The lockfile has earlier versions of those two.
-    const leftOut = registry ? /nest|hono|react-router/ : /nest/
-    const doors = ENTRY_POINTS.filter((door) => !leftOut.test(door))
+    // Nest, Hono and React Router are ES modules only.
+    const doors = ENTRY_POINTS.filter((door) => !/nest|hono|react-router/.test(door))
     const code = `const check = async (door) => {
   const [required, imported] = [require(door), await import(door)]
   for (const name in imported) if (typeof required[name] !== typeof imported[name]) console.log(door, name)

@@ -45,8 +45,10 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
     code: applyDiff(afterPostgres.includes(diff) ? onPostgres : production, diff.code),
   }))
   expect(apps.length + grown.length).toBeGreaterThan(13)
+  // Hono gives a body the type `unknown`, unless the app names one.
+  const typed = (code: string) => annotated(code).replace('c.req.json()', 'c.req.json<{ username: string }>()')
   const asFiles = (list: typeof apps): Files =>
-    Object.fromEntries(list.map(({ page, line, code }) => [`${basename(page)}-${line}.ts`, annotated(code)]))
+    Object.fromEntries(list.map(({ page, line, code }) => [`${basename(page)}-${line}.ts`, typed(code)]))
   const options = annotated(filesOf('docs/guide/frameworks.md')['session.mjs']!)
   const others = asFiles([...apps.filter(({ page }) => !page.endsWith('express-session.md')), ...grown])
   // As with express-session, an app declares its fields. The apps of the guides to servers count views.
