@@ -44,13 +44,10 @@ describe.skipIf(!(await hasPostgres()))('the archive in PostgreSQL', () => {
   })
 })
 
-/** The real server if it is installed, otherwise one that speaks its protocol. */
-const mongodb = (await hasService('mongod')) ? 'mongod' : 'mongodb'
-
-describe.skipIf(!(await hasService(mongodb)))(`the archive in MongoDB, by ${mongodb}.sh`, () => {
+describe.skipIf(!(await hasService('mongod')))('the archive in MongoDB', () => {
   let server: RunningService
   beforeAll(async () => {
-    server = await startService(mongodb)
+    server = await startService('mongod')
   })
   afterAll(() => server[Symbol.asyncDispose]())
 

@@ -73,7 +73,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   engines: {
     about: 'the storage contract on every database',
-    needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'mongodb', 'ferretdb', 'ignite'],
+    needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'ferretdb', 'ignite'],
     commands: [`${VITEST} test/services/postgres test/services/engines`],
   },
   services: {
