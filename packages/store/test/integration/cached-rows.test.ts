@@ -165,12 +165,12 @@ describe('the changed rows of a directory', () => {
 
   it('are written early if the free space could not take them all', async () => {
     const { eu, ids, store } = await fill(128 * ROW_BYTES)
-    const { checkpoints } = store()
+    const { rows } = store().checkpoints
     for (const id of ids) {
       await eu.runtime.store.whenWritable()
       await eu.update(id, { n: 1 })
     }
-    expect(store().checkpoints).not.toEqual(checkpoints)
+    await until(() => store().checkpoints.rows > rows, 'a checkpoint')
   })
 
   it('are written when the store outgrows the cache, and refuse no write meanwhile', async () => {
