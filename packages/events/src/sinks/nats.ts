@@ -2,7 +2,7 @@
 import type * as JetStream from '@nats-io/jetstream'
 import type * as Nats from '@nats-io/transport-node'
 import { EVENT_TYPE_PREFIX, type EventSink, eventKind, refuseOption, type SettingsOf } from '@sojourn/core/internal'
-import { readText } from '@sojourn/net'
+import { checkIdentityOr, readText } from '@sojourn/net'
 import { certificatesOf, passwordOf, usesTls } from './credentials.js'
 import { createSink } from './destination.js'
 import { loadJetStream, loadNats } from './drivers.js'
@@ -28,6 +28,17 @@ const authOptionsOf = (nats: typeof Nats, url: BrokerUrl, settings: NatsSettings
   if (url.user && pass) return { user: url.user, pass }
   const token = url.user || pass
   return token ? { token } : {}
+}
+
+/**
+ * Builds the TLS options. Before 3.5, the driver does not pass a server's IP address to TLS, and Deno then checks the
+ * certificate against "localhost". We check it against the configured hosts instead.
+ */
+const tlsOf = ({ hosts }: BrokerUrl, settings: NatsSettings) => {
+  const listed = hosts.map(({ host }) => host)
+  const checkServerIdentity: ReturnType<typeof checkIdentityOr> = (host, certificate) =>
+    host === 'localhost' ? checkIdentityOr(listed)(listed[0]!, certificate) : checkIdentityOr([])(host, certificate)
+  return { ...certificatesOf(settings), checkServerIdentity }
 }
 
 const ensureStream = async ({ streams }: JetStream.JetStreamManager, prefix: string, settings: NatsSettings) => {
@@ -62,7 +73,7 @@ export const natsSink = (options: NatsOptions): EventSink => {
       reconnect: false,
       noAsyncTraces: true,
       ...authOptionsOf(nats, url, settings),
-      ...(usesTls(settings) && { tls: certificatesOf(settings) }),
+      ...(usesTls(settings) && { tls: tlsOf(url, settings) }),
     })
     destination.addResource(connection, () => connection.close())
     const stream = jetstream(connection, { timeout: REQUEST_TIMEOUT_MS })
