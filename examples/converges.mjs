@@ -1,6 +1,6 @@
 /**
  * A property test for your own session: runs random requests in three partitioned regions, heals the partition, and
- * checks the merged session. Install `fast-check`, and run `node converges.mjs`.
+ * checks the merged session. Install `fast-check` 5 or later, and run `node converges.mjs`.
  *
  * It prints nothing if the property holds. Without `counters`, it fails with two views in different regions, one of
  * which is lost.

@@ -32,9 +32,9 @@ const underHono =
 
 describeFramework('Fetch', underFetch)
 for (const module of withOldVersions('hono-4.5')) describeFramework('Hono 4.5', underHono(module))
-describeFramework('Hono 4', underHono('hono'))
+describeFramework('Hono', underHono('hono'))
 describeFramework('Fetch over HTTP/2', overHttp2(underFetch))
-describeFramework('Hono 4 over HTTP/2', overHttp2(underHono('hono')))
+describeFramework('Hono over HTTP/2', overHttp2(underHono('hono')))
 
 describe('sessionHandler for the Fetch API', () => {
   type Shop = { user?: string; cart?: string }

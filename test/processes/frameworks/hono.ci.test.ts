@@ -1,10 +1,10 @@
-/** The newest Hono, which needs a newer Node.js. test/frameworks runs Hono 4. */
+/** Hono 4, and the example on the newest Hono. test/frameworks runs the newest and the oldest. */
 
 import { buildProject, describeProject } from '#support/adapters/project.js'
 import { describeRestart, withCloseReport } from '#support/adapters/restart.js'
 import { EVERYTHING } from '#support/runs.js'
 
-await describeProject('Hono 5', 'hono', { hono: '5.0.9' }, { endings: {} })
+await describeProject('Hono 4', 'hono', { hono: '4.13.27' }, { endings: {} })
 
 if (EVERYTHING) {
   const shop = 'test/frameworks/hono-shop'

@@ -65,7 +65,7 @@ const SCAFFOLDS: Record<string, Scaffold> = {
   'better-auth': {
     section: 'Better Auth',
     versions: { 'better-auth': '1.7.33' },
-    start: 'BETTER_AUTH_URL=http://localhost:$PORT node --env-file=.env --experimental-strip-types server.js',
+    start: 'BETTER_AUTH_URL=http://localhost:$PORT node --env-file=.env server.js',
     files: {
       'server.js': `import { createServer } from 'node:http'
 import { toNodeHandler } from 'better-auth/node'

@@ -11,7 +11,7 @@ export const loadKafka = async () => {
   try {
     return await import('@platformatic/kafka')
   } catch (cause) {
-    return throwMissingPackage('@platformatic/kafka', '@platformatic/kafka@1')(cause)
+    return throwMissingPackage('@platformatic/kafka')(cause)
   }
 }
 
