@@ -394,6 +394,28 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(tokens).toEqual({ refresh: 'new', isFresh: true })
   })
 
+  it('[ORDER-4] with subject, a flag that becomes false is not turned on by a save that leaves it alone', async () => {
+    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
+    const revoke: Handler = (data) => Object.assign(data, { hint: false })
+    expect(await app.overlap(both(view, revoke), both(view, pay))).toEqual({ ...START, views: 2, hint: false })
+  })
+
+  it.each<[string, Handler]>([
+    ['has emptied it, too', both(readHint, dismiss)],
+    ['has not read it', () => {}],
+  ])('[ORDER-4] a save that refills a deleted field is dropped whole, even if it %s', async (_, first) => {
+    const changeUser: Handler = (data) => Object.assign(data, { user: { name: 'bob' }, hint: 'enter your code' })
+    const result = await (await shop(mount, await open())).overlap(both(view, dismiss), both(view, first, changeUser))
+    expect(result).toEqual({ ...START, views: 2, hint: undefined })
+  })
+
+  it('[ORDER-2] with its field in merge, a message that two requests have shown does not drop a checkout', async () => {
+    const app = await shop(mount, await open(), { merge: ['/hint'] })
+    const show = both(readHint, dismiss)
+    const thank: Handler = (data) => Object.assign(data, { hint: 'thanks' })
+    expect(await app.overlap(show, both(show, pay, thank))).toEqual({ ...START, isPaid: true, hint: 'thanks' })
+  })
+
   it('[ORDER-4] without subject, a refresh does not undo a logout by an empty token', async () => {
     const setHint =
       (hint: string): Handler =>
