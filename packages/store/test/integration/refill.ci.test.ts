@@ -8,6 +8,7 @@ import { contents, openRegions, SECRET } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { ringOf } from '#support/stores/encrypted.js'
 import { make, rowsAt } from '#support/stores/rot.js'
+import { SPLITS_EVERY_ROW } from '#support/stores/split-limits.js'
 import { until } from '#support/until.js'
 import { STATE_KEY } from '../../src/records/row.js'
 
@@ -127,75 +128,78 @@ const refusalAt = (region: Region) => linkOf(region, 'eu')?.lastError?.why.match
 const untilStanding = (region: Region, peer: string, standing: string) =>
   until(() => linkOf(region, peer)?.standing === standing, `${peer} to be ${standing}`)
 
-it('a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
-  const { table, openEu, openPeer, ended, live } = await afterLogout()
-  truncateSync(table, 100)
-  await (await openEu()).close()
-  await using eu = await openEu()
-  const expectRefusal = async () => {
-    for (const call of [() => eu.get(ended), () => eu.touch(ended)])
-      await expect(call()).rejects.toThrow(/UNAVAILABLE.*truncated table/)
-    expect(eu.health().isHealthy).toBe(false)
-  }
-  await untilStanding(eu, 'us', 'alone')
-  await expectRefusal()
-  await using ap = await openPeer('ap', eu)
-  await ap.create({})
-  await until(() => refusalAt(ap) ?? linkOf(ap, 'eu')?.standing === 'level', 'the answer of eu')
-  await expect(ap.get(ended)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  expect(refusalAt(ap)).toMatch(/truncated table.*remove lost regions$/)
-  await expectRefusal()
-  await using _filled = await openPeer('us', eu)
-  await until(() => eu.health().isHealthy, 'the refill')
-  await untilStanding(ap, 'eu', 'level')
-  for (const region of [eu, ap])
-    expect([await region.get(ended), (await region.get(live))?.id]).toEqual([undefined, live])
-})
+// These tests damage a table of an earlier run. If every row is split, a sweep has compacted that table away.
+if (!SPLITS_EVERY_ROW) {
+  it('a region that has dropped its index with a truncated table serves nothing until a peer with data links', async () => {
+    const { table, openEu, openPeer, ended, live } = await afterLogout()
+    truncateSync(table, 100)
+    await (await openEu()).close()
+    await using eu = await openEu()
+    const expectRefusal = async () => {
+      for (const call of [() => eu.get(ended), () => eu.touch(ended)])
+        await expect(call()).rejects.toThrow(/UNAVAILABLE.*truncated table/)
+      expect(eu.health().isHealthy).toBe(false)
+    }
+    await untilStanding(eu, 'us', 'alone')
+    await expectRefusal()
+    await using ap = await openPeer('ap', eu)
+    await ap.create({})
+    await until(() => refusalAt(ap) ?? linkOf(ap, 'eu')?.standing === 'level', 'the answer of eu')
+    await expect(ap.get(ended)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    expect(refusalAt(ap)).toMatch(/truncated table.*remove lost regions$/)
+    await expectRefusal()
+    await using _filled = await openPeer('us', eu)
+    await until(() => eu.health().isHealthy, 'the refill')
+    await untilStanding(ap, 'eu', 'level')
+    for (const region of [eu, ap])
+      expect([await region.get(ended), (await region.get(live))?.id]).toEqual([undefined, live])
+  })
 
-it('a region that has lost its state row with its index takes the refill of one peer', async () => {
-  const { location, table, openEu, openPeer, ended, live } = await afterLogout()
-  const level = new Level<Uint8Array>(rowsAt(location), { keyEncoding: 'view' })
-  await level.del(STATE_KEY)
-  await level.close()
-  truncateSync(table, 100)
-  // A short journal would still name the earlier feeds.
-  rmSync(join(location, 'journal'), { recursive: true })
-  await using eu = await openEu()
-  await using us = await openPeer('us', eu)
-  await until(() => refusalAt(us) ?? eu.health().isHealthy, 'the refill')
-  expect([refusalAt(us), await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, undefined, live])
-})
+  it('a region that has lost its state row with its index takes the refill of one peer', async () => {
+    const { location, table, openEu, openPeer, ended, live } = await afterLogout()
+    const level = new Level<Uint8Array>(rowsAt(location), { keyEncoding: 'view' })
+    await level.del(STATE_KEY)
+    await level.close()
+    truncateSync(table, 100)
+    // A short journal would still name the earlier feeds.
+    rmSync(join(location, 'journal'), { recursive: true })
+    await using eu = await openEu()
+    await using us = await openPeer('us', eu)
+    await until(() => refusalAt(us) ?? eu.health().isHealthy, 'the refill')
+    expect([refusalAt(us), await eu.get(ended), (await eu.get(live))?.id]).toEqual([undefined, undefined, live])
+  })
 
-it('a region that has dropped its index stops waiting if all its peers are empty', async () => {
-  const { location, table, openEu, openPeer, live } = await afterLogout()
-  truncateSync(table, 100)
-  rmSync(join(location, '../us'), { recursive: true })
-  await using eu = await openEu()
-  await using us = await openPeer('us', eu)
-  await using ap = await openPeer('ap', eu)
-  await until(() => [eu, us, ap].every((region) => region.health().isHealthy), 'all regions')
-  expect(await ap.get(live)).toBeDefined()
-})
+  it('a region that has dropped its index stops waiting if all its peers are empty', async () => {
+    const { location, table, openEu, openPeer, live } = await afterLogout()
+    truncateSync(table, 100)
+    rmSync(join(location, '../us'), { recursive: true })
+    await using eu = await openEu()
+    await using us = await openPeer('us', eu)
+    await using ap = await openPeer('ap', eu)
+    await until(() => [eu, us, ap].every((region) => region.health().isHealthy), 'all regions')
+    expect(await ap.get(live)).toBeDefined()
+  })
 
-it('two regions that have dropped their indexes wait for the third, until it is removed', async () => {
-  const { table, tableOfUs, openEu, openPeer, live } = await afterLogout()
-  for (const each of [table, tableOfUs]) truncateSync(each, 100)
-  await using eu = await openEu()
-  await using us = await openPeer('us', eu)
-  await until(() => linkOf(eu, 'us')?.failures.LINK_REGION || eu.health().isHealthy, 'the first contact')
-  for (const region of [eu, us]) await expect(region.get(live)).rejects.toThrow(/gone for good, remove them/)
-  for (const region of [eu, us]) await region.removePeer('ap')
-  await until(() => eu.health().isHealthy && us.health().isHealthy, 'both regions')
-  expect(await us.get(live)).toBeDefined()
-})
+  it('two regions that have dropped their indexes wait for the third, until it is removed', async () => {
+    const { table, tableOfUs, openEu, openPeer, live } = await afterLogout()
+    for (const each of [table, tableOfUs]) truncateSync(each, 100)
+    await using eu = await openEu()
+    await using us = await openPeer('us', eu)
+    await until(() => linkOf(eu, 'us')?.failures.LINK_REGION || eu.health().isHealthy, 'the first contact')
+    for (const region of [eu, us]) await expect(region.get(live)).rejects.toThrow(/gone for good, remove them/)
+    for (const region of [eu, us]) await region.removePeer('ap')
+    await until(() => eu.health().isHealthy && us.health().isHealthy, 'both regions')
+    expect(await us.get(live)).toBeDefined()
+  })
 
-it('a start without peers accepts the loss of a dropped table', async () => {
-  const { table, openEu, live } = await afterLogout()
-  truncateSync(table, 100)
-  await (await openEu()).close()
-  await using eu = await openEu({})
-  expect(await eu.get(live)).toBeDefined()
-})
+  it('a start without peers accepts the loss of a dropped table', async () => {
+    const { table, openEu, live } = await afterLogout()
+    truncateSync(table, 100)
+    await (await openEu()).close()
+    await using eu = await openEu({})
+    expect(await eu.get(live)).toBeDefined()
+  })
+}
 
 it('a region whose index has survived a truncated table serves while its peers are silent', async () => {
   const { location, openEu, ended, live } = await afterLogout()

@@ -28,6 +28,7 @@ it('calls during endAll fail without an unhandled rejection when rows cannot be 
           get: (key) => (isBroken ? broken() : rows.get(key)),
           write: (...args) => rows.write(...args),
           scan: () => rows.scan(),
+          local: rows.local,
         },
         close: () => storage.close(),
       }
