@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { ADAPTERS, expressSessionApp } from '#support/browsing/apps.js'
 import { faultsOf } from '#support/browsing/checks.js'
-import { type History, histories, IDLE_MS, REMEMBERED_MS } from '#support/browsing/history.js'
+import { type History, histories, IDLE_MS, OVERLAPPING_WRITES, REMEMBERED_MS } from '#support/browsing/history.js'
 import { type Exchange, World } from '#support/browsing/world.js'
 import { runs } from '#support/runs.js'
 
@@ -48,6 +48,7 @@ it.each(APPS)(
       if (history.isPlain && !(adapter.seesOnlyCookie && outlivesMaxAge(history)))
         expect(shown(exchanges)).toEqual(shown(await world.play(history, reference)))
     })
-    await fc.assert(property, { numRuns: runs(100) }).finally(() => world.close())
+    const examples = OVERLAPPING_WRITES.map((history): [History] => [history])
+    await fc.assert(property, { numRuns: examples.length + runs(100), examples }).finally(() => world.close())
   },
 )

@@ -21,7 +21,10 @@ import { session as onSvelteKit } from 'sojourn/sveltekit'
 import { createApp as createNest } from '../../frameworks/nest/app.mjs'
 import { CONTRACT_OPTIONS } from '../adapters/contract.js'
 import type { Handled } from './handler.js'
-import { IDLE_MS } from './history.js'
+import { FIELDS, IDLE_MS } from './history.js'
+
+/** The checks expect every write to stay. Each handler reads all these fields, so overlapping writes have no order. */
+const APP_OPTIONS = { ...CONTRACT_OPTIONS, merge: FIELDS.map((field) => `/${field}`) }
 
 export interface Asked {
   readonly method: string
@@ -177,7 +180,7 @@ export const expressSessionApp = (store: Store, route: Route, around = <M>(middl
 
 const h3App = (options: Options, route: Route): H3 =>
   createApp()
-    .use(eventHandler(onNuxt({ ...CONTRACT_OPTIONS, ...options })))
+    .use(eventHandler(onNuxt({ ...APP_OPTIONS, ...options })))
     .use(
       eventHandler(async (event) => {
         const { headers, body = null } = await route(event.path, heldIn(event.context))
@@ -188,7 +191,8 @@ const h3App = (options: Options, route: Route): H3 =>
 
 /** Commits only if the handler has changed something, as apps of React Router do. */
 const routerStorageApp = (options: Options, route: Route): App => {
-  const storage = createSojournSessionStorage({ ...CONTRACT_OPTIONS, ...options })
+  // This app's use of `session.data` reads every field, and each of its messages is one.
+  const storage = createSojournSessionStorage({ ...APP_OPTIONS, merge: ['/*'], ...options })
   return overFetch(async (request) => {
     const session = await storage.getSession(request.headers.get('cookie'))
     let [committed, cookie, maxAge] = [JSON.stringify(session.data), '', undefined as number | undefined]
@@ -237,11 +241,11 @@ const routerStorageApp = (options: Options, route: Route): App => {
 }
 
 export const ADAPTERS: Record<string, Adapter> = {
-  Express: { start: (options, route) => expressApp([onExpress({ ...CONTRACT_OPTIONS, ...options })], heldIn, route) },
+  Express: { start: (options, route) => expressApp([onExpress({ ...APP_OPTIONS, ...options })], heldIn, route) },
   Fastify: {
     async start(options, route) {
       const app = fastify()
-      await app.register(onFastify, { ...CONTRACT_OPTIONS, ...options })
+      await app.register(onFastify, { ...APP_OPTIONS, ...options })
       app.all('/*', async (request, reply) => {
         const { headers, body } = await route(request.url, heldIn(request))
         reply.headers(headers).send(body)
@@ -252,7 +256,7 @@ export const ADAPTERS: Record<string, Adapter> = {
   },
   Koa: {
     start(options, route) {
-      const app = new Koa().use(onKoa({ ...CONTRACT_OPTIONS, ...options })).use(async (ctx) => {
+      const app = new Koa().use(onKoa({ ...APP_OPTIONS, ...options })).use(async (ctx) => {
         const { headers, body = null } = await route(ctx.url, heldIn(ctx))
         ctx.set(headers)
         ctx.body = body
@@ -268,7 +272,7 @@ export const ADAPTERS: Record<string, Adapter> = {
         request.res.set(headers)
         return body
       }
-      const app = await createNest(answer, { ...CONTRACT_OPTIONS, ...options })
+      const app = await createNest(answer, { ...APP_OPTIONS, ...options })
       return overHttp((await app.init()).getHttpServer())
     },
   },
@@ -282,7 +286,7 @@ export const ADAPTERS: Record<string, Adapter> = {
     start(options, route) {
       const respond = responder(route)
       return overFetch(
-        sessionHandler({ ...CONTRACT_OPTIONS, ...options }, (request, session) =>
+        sessionHandler({ ...APP_OPTIONS, ...options }, (request, session) =>
           respond(request, { ...heldIn({ session }), drop: () => session.destroy() }),
         ),
       )
@@ -291,7 +295,7 @@ export const ADAPTERS: Record<string, Adapter> = {
   Hono: {
     start(options, route) {
       const respond = responder(route)
-      const app = new Hono().use(onHono({ ...CONTRACT_OPTIONS, ...options }))
+      const app = new Hono().use(onHono({ ...APP_OPTIONS, ...options }))
       app.all('*', (c: AnyData) =>
         respond(
           c.req.raw,
@@ -306,7 +310,7 @@ export const ADAPTERS: Record<string, Adapter> = {
   },
   SvelteKit: {
     start(options, route) {
-      const [hook, respond] = [onSvelteKit({ ...CONTRACT_OPTIONS, ...options }), responder(route)]
+      const [hook, respond] = [onSvelteKit({ ...APP_OPTIONS, ...options }), responder(route)]
       return overFetch((request) =>
         hook({ event: { request, locals: {} }, resolve: ({ locals }) => respond(request, heldIn(locals)) }),
       )
@@ -315,7 +319,7 @@ export const ADAPTERS: Record<string, Adapter> = {
   'React Router': {
     start(options, route) {
       const key = createContext<AnyData>()
-      const [middleware, respond] = [onRouter(key, { ...CONTRACT_OPTIONS, ...options }), responder(route)]
+      const [middleware, respond] = [onRouter(key, { ...APP_OPTIONS, ...options }), responder(route)]
       return overFetch((request) => {
         const context = new RouterContextProvider()
         const session = through(
@@ -331,8 +335,8 @@ export const ADAPTERS: Record<string, Adapter> = {
     answersEarly: true,
     foreignCookies: true,
     start({ sessions, clock, lock }, route) {
-      const { subject, counters } = CONTRACT_OPTIONS
-      const store = new SojournStore({ sessions, clock, subject, counters })
+      const { subject, counters, merge } = APP_OPTIONS
+      const store = new SojournStore({ sessions, clock, subject, counters, merge })
       return expressSessionApp(store, route, lock ? (middleware) => store.lock(middleware) : undefined)
     },
   },

@@ -143,6 +143,23 @@ const historyOf = (rounds: fc.Arbitrary<Round>, isPlain: boolean) =>
       ),
   })
 
+/** A slow request overlaps another one, and both write. Few random histories have that without a fault or a login. */
+export const OVERLAPPING_WRITES: readonly History[] = (['flash', 'write b'] as const).map((step) => ({
+  isStoreSlow: false,
+  guestsWhenAway: false,
+  isPlain: false,
+  rounds: [
+    { ...CALM, requests: [{ browser: 0, kind: 'page', steps: ['login ada'] }] },
+    {
+      ...CALM,
+      requests: [
+        { browser: 0, kind: 'page', steps: [step, 'pause'] },
+        { browser: 0, kind: 'page', steps: ['write a'] },
+      ],
+    },
+  ],
+}))
+
 export const histories: fc.Arbitrary<History> = fc.oneof(
   { arbitrary: historyOf(round, false), weight: 5 },
   { arbitrary: historyOf(plainRound, true), weight: 1 },
