@@ -45,8 +45,13 @@ const withThisRelease = async (checkout: string): Promise<string> => {
   const copy = await mkdtemp(`${checkout}-samples-`)
   onTestFinished(() => rm(copy, { recursive: true }), BUILDING_MS)
   await output('cp', ['-al', `${checkout}/.`, copy])
-  // Nest tells its classes apart by identity, so the sample needs the same copy of it as our package.
-  for (const path of ['packages/sojourn', 'node_modules/.bin/sojourn', 'node_modules/@nestjs']) {
+  // As in an app, a sample and our package must share one copy of these peer dependencies.
+  for (const path of [
+    'packages/sojourn',
+    'node_modules/.bin/sojourn',
+    'node_modules/@nestjs',
+    'node_modules/@automerge',
+  ]) {
     await rm(join(copy, path), { recursive: true, force: true })
     await symlink(join(ROOT, path), join(copy, path))
   }
