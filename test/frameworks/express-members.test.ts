@@ -20,6 +20,18 @@ const visitor = async (...setup: Parameters<typeof sessionApp>) => {
   return Object.assign((path: string) => browser.json('GET', app.url + path), app, { browser, status })
 }
 
+it("the session's methods are on its prototype, where the OAuth library grant looks for them", async () => {
+  const methodsOf = (session: object) =>
+    ['save', 'reload', 'destroy', 'regenerate', 'touch'].map((name) => typeof Object.getPrototypeOf(session)[name])
+  const get = await visitor({
+    '/methods': async (req) => [
+      methodsOf(req.session),
+      await req.session.regenerate().then(() => methodsOf(req.session)),
+    ],
+  })
+  expect((await get('/methods')).flat()).toEqual(Array(10).fill('function'))
+})
+
 describe('req.sessionID', () => {
   it('req.sessionID is created when it is first read, and stays the same for that browser', async () => {
     const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })

@@ -2,6 +2,7 @@
  * The session object that an app sees, such as `request.session`. Its own properties are the session's data, and its
  * methods live on the prototype. This file also handles clashes between the two, such as data named `id` or `flash`.
  */
+import { types } from 'node:util'
 import type { Duration, SessionKey } from '@sojourn/core'
 import {
   type AnyData,
@@ -347,9 +348,11 @@ export const withOverridableMembers = (Base: SessionClass, fields: readonly stri
     for (const [key, { get, value }] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
       if (Object.hasOwn(Session.prototype, key)) continue
       const method = value && rejectPropertyWrites(value, key)
-      // A copy of a session has its prototype, but belongs to no request, and so has no members.
       const getMember = function (this: object) {
-        return BaseSession.ownerOf(this) && (get ? get.call(this) : method)
+        if (BaseSession.ownerOf(this)) return get ? get.call(this) : method
+        // Libraries such as grant look at the methods of the prototype, which is a proxy after `regenerate`. A copy of a
+        // session has that prototype, but belongs to no request, and so has no members.
+        return this === Session.prototype || types.isProxy(this) ? method : undefined
       }
       const set = memberSetter(Base, key, method)
       // A name in `fields` becomes an ordinary property. Any other member gets a setter that lets data hide it.
