@@ -12,6 +12,7 @@ import {
   isProduction,
   isSojournError,
   KEY_DEVICE_PREFIX,
+  LazySession,
   MAX_ID_CHARS,
   oldKeyCookies,
   optionTable,
@@ -23,6 +24,7 @@ import {
   sessionKey,
   settingsReader,
   systemClock,
+  withContext,
 } from '@sojourn/core/internal'
 import {
   checkAttributeCombination,
@@ -55,6 +57,9 @@ const MAX_AGE_SECONDS = 34_560_000
 
 /** @internal The suffix of the spare cookie's name. It must not change, because browsers have such cookies stored. */
 export const SPARE_SUFFIX = '-guest'
+
+/** @internal A cookie that ends at a fixed time has that time plus this offset, in the year 2286, as its time of issue. */
+export const DEADLINE_OFFSET = 1e13
 
 /** Cookies longer than this are not cached, but parsed for every request. */
 const MAX_CACHED_CHARS = 1_024
@@ -142,7 +147,7 @@ export interface SessionCookie {
    */
   readAll(source: CookieSource): CookieValue[]
   /**
-   * Returns the first session of `readAll` that is live.
+   * Returns the first session of `readAll` that is live, and renews its idle timeout, because its user is active.
    * @example const session = await cookie.find(request, sessions)
    * @throws as `sessions.get`
    */
@@ -152,6 +157,7 @@ export interface SessionCookie {
 /** An open replica, a client, or another store that finds sessions by id. */
 export interface FindableSessions<S> {
   get(id: string, options?: { readonly after?: string }): Promise<S | undefined>
+  touch?(id: string, options?: { readonly write?: 'local' }): Promise<NoInfer<S> | undefined>
 }
 
 const readOptions = settingsReader(COOKIE_OPTIONS, 'sessionCookie', {
@@ -243,10 +249,25 @@ const firstSessionOf = async <S>(cookie: SessionCookie, source: CookieSource, se
       readFollowCookie(headers, followCookieName(cookie.name), value.id),
       sessions,
     )
-    if (session !== undefined) return session
+    if (session !== undefined) return renewed(session, value, sessions)
   }
   if (values.length > 0) rejectedCookies.no_session++
   return undefined
+}
+
+/** It waits for no other region, so that reading works in a partition. */
+const renewal = () => withContext({ write: 'local' } as const, { prolongs: true })
+
+/** Renews a cookie's session if that is due. If the store refuses, as for a token that may only read, the read counts. */
+const renewed = async <S>(session: S, { id, issuedAt = 0 }: CookieValue, sessions: FindableSessions<S>): Promise<S> => {
+  const hasDeadline = issuedAt >= DEADLINE_OFFSET
+  if (hasDeadline || (session instanceof LazySession && session.isRenewed())) return session
+  try {
+    return (await sessions.touch?.(id, renewal())) ?? session
+  } catch (error) {
+    if (!isSojournError(error)) throw error
+    return session
+  }
 }
 
 /**
