@@ -1,6 +1,7 @@
 /** A session and its cookie last as long as the app has asked, on every way to the store. */
 import type { AnyData } from '@sojourn/core'
-import { withContext } from '@sojourn/core/internal'
+import { SojournError, withContext } from '@sojourn/core/internal'
+import { sessionCookie } from '@sojourn/identity'
 import type { ReplicaOptions } from '@sojourn/replica'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { createSojournSessionStorage } from 'sojourn/react-router'
@@ -77,13 +78,37 @@ describe.each([
 
   it.each([
     [{}, 60, undefined],
-    [{}, 30, 30],
+    [{}, 30, undefined],
+    [{}, 14, undefined],
+    [{ maxLifetime: '30d' } as const, 14, 30],
     [{ maxLifetime: '30d' } as const, 60, 30],
   ])('with the options %j, an active login for %i days ends on day %s', async (session, days, end) => {
     const { get, dayOfLogout } = await visitor(session)
     await get('/cart')
     await get(`/login?days=${days}`)
     expect(await dayOfLogout(70)).toBe(end)
+  })
+
+  it('a daily user stays logged in only if the session may be idle for over a day', async () => {
+    const { get, clock } = await visitor()
+    const lastDayWith = async (login: string) => {
+      await get(login)
+      let day = 0
+      do clock.advance(DAY_MS - MINUTE_MS)
+      while ((await get('/')) !== null && ++day < 35)
+      return day
+    }
+    expect([await lastDayWith('/login?days=1'), await lastDayWith('/login?days=2')]).toEqual([30, 35])
+  })
+
+  it('a session with the usual lifetime is prolonged by the last visit before that ends', async () => {
+    const { get, clock, replica } = await visitor()
+    await get('/login')
+    await replica.update(await get('/id'), { cookie: { originalMaxAge: 20 * DAY_MS } }, { idleTimeout: '20d' })
+    for (const days of [19, 19]) {
+      clock.advance(days * DAY_MS)
+      expect(await get('/')).toBe('ada')
+    }
   })
 
   it.each([
@@ -181,6 +206,46 @@ describe('the cookie of the middleware', () => {
   })
 })
 
+describe('cookie.find', () => {
+  const cookie = sessionCookie()
+
+  it.each(['its region', 'a client'])('keeps an active user logged in with %s, and `get` does not', async (place) => {
+    const clock = steppedClock()
+    const { replica, url } = await opened.serve({ region: { session: {}, secret: SECRET, ports: { clock } } })
+    const sessions = place === 'a client' ? await opened.connect({ url }) : replica
+    const [found, read] = [await sessions.create({ user: 'ada' }), await sessions.create({ user: 'bob' })]
+    for (let count = 0; count < 6; count++) {
+      clock.advance(20 * MINUTE_MS)
+      const session = await cookie.find(cookie.serialize(found, { now: found.createdAt }).split(';')[0], sessions)
+      expect(session?.expiresAt).toBeGreaterThanOrEqual(clock.now() + 30 * MINUTE_MS)
+      await sessions.get(read.id)
+    }
+    expect(await replica.get(read.id)).toBeUndefined()
+  })
+
+  it('returns the session if its renewal is refused', async () => {
+    const { sessions, clock } = await regionOfTest(DEFAULTS)
+    const { id } = await sessions.create({ user: 'ada' })
+    clock.advance(20 * MINUTE_MS)
+    const touch = () => Promise.reject(new SojournError('SCOPE_REFUSED', 'the token may only read'))
+    expect((await cookie.find(id, { get: (given) => sessions.get(given), touch }))?.data).toEqual({ user: 'ada' })
+  })
+
+  it('does not renew a session past the date that the middleware has given its cookie', async () => {
+    const expiring: Handler = ({ session }) => {
+      session.user = 'ada'
+      session.cookie.expires = new Date(clock.now() + 60 * MINUTE_MS)
+    }
+    const { url, clock, sessions } = await sessionApp({ '/login': expiring }, { cookie, region: DEFAULTS })
+    const [header] = (await new Browser().request('GET', `${url}/login`)).headers.getSetCookie()
+    const userAfter = async (minutes: number) => {
+      clock.advance(minutes * MINUTE_MS)
+      return (await cookie.find(header!.split(';')[0], sessions))?.data.user
+    }
+    expect([await userAfter(40), await userAfter(40)]).toEqual(['ada', undefined])
+  })
+})
+
 describe("React Router's storage", () => {
   const visitor = async (region: Parameters<typeof regionOfTest>[0]) => {
     const { sessions, clock } = await regionOfTest(region)
@@ -205,7 +270,7 @@ describe("React Router's storage", () => {
 
   it("follows the region's idle timeout, unless a login has `maxAge: undefined`", async () => {
     const { commit } = await visitor({ session: { idleTimeout: '7d' } })
-    expect(await commit({ cart: 1 })).toBe(30 * 86_400)
+    expect(await commit({ cart: 1 })).toBe(400 * 86_400)
     expect(await commit({ user: 'ada' }, { maxAge: undefined })).toBeUndefined()
   })
 

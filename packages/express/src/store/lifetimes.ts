@@ -49,7 +49,8 @@ export const maxExpiryOf = (settings: StoreSettings, stored: Session | undefined
   if (stored === undefined) return settings.clock.now() + lifetimeMsFor(lifetimes, idleTimeoutMs)
   // A session keeps a long lifetime, even if its cookie no longer asks for that.
   const { createdAt, expiresAt } = stored
-  return createdAt + lifetimeMsFor(lifetimes, Math.max(idleTimeoutMs ?? 0, expiresAt - createdAt))
+  const isLong = expiresAt - createdAt > lifetimes.maxLifetimeMs
+  return createdAt + (isLong ? longestLifetimeMs(lifetimes) : lifetimeMsFor(lifetimes, idleTimeoutMs))
 }
 
 /** Returns true if the session was renewed so recently that a touch would write nothing, which is the usual case. */

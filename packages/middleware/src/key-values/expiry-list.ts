@@ -5,7 +5,13 @@
  * A page is never ended, because that would drop an entry which another region is adding. For the same reason, every
  * page lasts for a whole maximum lifetime, even if its entries need less.
  */
-import { exactDuration, isSojournError, KEY_EXPIRY_FIELD, lifetimeMsFor, SojournError } from '@sojourn/core/internal'
+import {
+  exactDuration,
+  isSojournError,
+  KEY_EXPIRY_FIELD,
+  longestLifetimeMs,
+  SojournError,
+} from '@sojourn/core/internal'
 import { ignoring } from '../store/store-calls.js'
 import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey } from './key-sessions.js'
 import type { ValueSession } from './stored-value.js'
@@ -76,9 +82,11 @@ export class ExpiryList {
     throw new SojournError('SESSION_TOO_LARGE', "a user's list of logins fits no session. Raise limits.maxSessionBytes")
   }
 
-  /** Returns the lifetime of a page with these entries. */
+  /** Returns the idle timeout of a page with these entries. */
   #lifeMsFor(entries: readonly ListedName[]): number {
-    return lifetimeMsFor(this.#key.sessions.lifetimes(), lastExpiryOf(entries) - this.#readAt)
+    const lifetimes = this.#key.sessions.lifetimes()
+    const isLong = lastExpiryOf(entries) - this.#readAt > lifetimes.maxLifetimeMs
+    return isLong ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
   }
 
   /** Returns false if the page is full, has gone, or cannot live as long as the entries. */

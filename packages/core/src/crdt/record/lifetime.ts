@@ -199,7 +199,7 @@ export interface Lifetimes {
   readonly maxLifetimeMs: number
   /** Set unless the app has set `session.idleTimeout`. */
   readonly hasDefaultIdleTimeout?: true
-  /** Set unless the app has set `session.maxLifetime`. A session that asks for more can then last 400 days. */
+  /** Set unless the app has set `session.maxLifetime`. A session that may be idle for over a day then lasts 400 days. */
   readonly hasDefaultLifetime?: true
 }
 
@@ -230,22 +230,30 @@ export const lifetimesOf = (
 export const longestLifetimeMs = ({ maxLifetimeMs, hasDefaultLifetime }: Lifetimes): number =>
   hasDefaultLifetime ? LONG_LIFETIME_MS : maxLifetimeMs
 
-/** Returns the lifetime of a new session with this idle timeout. Only one that the usual lifetime would cut gets more. */
+/**
+ * Returns the lifetime of a new session with this idle timeout. An app that lets a session be idle for over a day wants
+ * its users to stay logged in, so that session gets the long one.
+ */
 export const lifetimeMsFor = (lifetimes: Lifetimes, idleTimeoutMs = 0): number =>
-  idleTimeoutMs > lifetimes.maxLifetimeMs ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
+  idleTimeoutMs > ONE_DAY_MS ? longestLifetimeMs(lifetimes) : lifetimes.maxLifetimeMs
 
 /**
  * True if a session may not last for this idle timeout, unless it is prolonged. The stored timeout cannot tell: a
- * concurrent login, or a region that prolongs nothing, can leave a long one with the usual lifetime.
+ * concurrent login, or a region that prolongs nothing, can leave a long one with the usual lifetime. Callers see only
+ * the earlier of a session's two deadlines, so this holds at each renewal that is due, unless that deadline is beyond
+ * the usual lifetime.
  */
 export const needsLongerLife = (
   lifetimes: Lifetimes,
   { expiresAt, lastUsedAt }: { readonly expiresAt: number; readonly lastUsedAt: number },
   idleTimeoutMs: number,
   now: number,
-): boolean =>
-  lifetimeMsFor(lifetimes, idleTimeoutMs) > lifetimes.maxLifetimeMs &&
-  expiresAt - Math.max(now, lastUsedAt) <= lifetimes.maxLifetimeMs
+): boolean => {
+  const { maxLifetimeMs } = lifetimes
+  const remainingMs = expiresAt - Math.max(now, lastUsedAt)
+  const mayBeCut = remainingMs < idleTimeoutMs && remainingMs <= maxLifetimeMs
+  return mayBeCut && lifetimeMsFor(lifetimes, idleTimeoutMs) > maxLifetimeMs
+}
 
 /** Returns the idle timeout of a session of express-session or its like, if its cookie has no lifetime. */
 export const storeIdleTimeoutMs = ({ idleTimeoutMs, maxLifetimeMs, hasDefaultIdleTimeout }: Lifetimes): number =>
