@@ -70,7 +70,8 @@ describe('a cookie that ends with the browser', () => {
         change(session)
         return new Response()
       })
-      return (await handle(new Request('http://localhost', { headers: { cookie } }))).headers.getSetCookie()
+      const headers = { cookie, 'sec-fetch-site': 'none' }
+      return (await handle(new Request('http://localhost', { headers }))).headers.getSetCookie()
     }
     const [first] = await cookiesIn('eu', '', (session) => Object.assign(session, { cart: 1 }).remember(false))
     await regions.settled()

@@ -29,7 +29,7 @@ const browse = (options: Omit<MiddlewareOptions, 'cookie'>) => {
     },
     async visit(use: (session: AppSession) => unknown, held?: (session: AppSession) => object | null) {
       let session: AppSession | undefined
-      const headers = new Headers(jar.size === 0 ? {} : { cookie: [...jar.values()].join('; ') })
+      const headers = new Headers({ 'sec-fetch-site': 'none', cookie: [...jar.values()].join('; ') })
       const visit = await middleware.open({ method: 'GET', headers }, (given) => {
         session = given
       })

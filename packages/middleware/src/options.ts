@@ -161,7 +161,7 @@ export const MIDDLEWARE_OPTIONS = {
   ),
   follow: optional(
     FLAG_RULE,
-    'Read your writes in every region: a second cookie carries the position of the last write',
+    'Give browsers a second cookie with the position of their last write, so that their changes need not wait for the linked regions',
     'true, except in a region without peers',
   ),
   guestsWhenAway: option(

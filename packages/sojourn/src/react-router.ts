@@ -126,7 +126,7 @@ const routerSessionOf = <Data, FlashData>(requestSession: RequestSession): Sessi
 export const createSojournSessionStorage = <Data = SessionData, FlashData = Data>(options: MiddlewareOptions) => {
   // React Router's session keeps its data apart from its members, so a field may have any name.
   const fields = Object.getOwnPropertyNames(BaseSession.prototype).filter((name) => name !== 'constructor')
-  const middleware = new SessionMiddleware({ ...options, fields }, undefined, { hasOneCookie: true })
+  const middleware = new SessionMiddleware({ ...options, fields })
   if (options.lock)
     throw new SojournError(
       'INVALID_OPTION',

@@ -19,7 +19,14 @@ export class Browser {
   ): Promise<Response> {
     const cookie = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join('; ')
     const isJson = body && !(body instanceof FormData || body instanceof URLSearchParams)
-    const headers = { ...more, ...(cookie && { cookie }), ...(isJson && { 'content-type': 'application/json' }) }
+    // A test that gives an Origin also decides what the browser says about the site.
+    const site = Object.keys(more).some((name) => /^(?:origin|sec-fetch-site)$/i.test(name)) ? undefined : 'same-origin'
+    const headers = {
+      ...(site && { 'sec-fetch-site': site }),
+      ...more,
+      ...(cookie && { cookie }),
+      ...(isJson && { 'content-type': 'application/json' }),
+    }
     const response = await fetch(url, {
       method,
       headers,

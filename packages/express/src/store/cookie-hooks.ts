@@ -6,7 +6,7 @@
  * until the session is saved, and can take the cookie of an ended session out of it.
  */
 import type { ServerResponse } from 'node:http'
-import type { MaybePromise } from '@sojourn/core/internal'
+import { andThen, type MaybePromise } from '@sojourn/core/internal'
 import { answerFailure, holdResponse } from '@sojourn/middleware'
 import type { SessionRequest } from './requests.js'
 
@@ -17,6 +17,8 @@ interface HeaderHook {
   readonly writeHead: ServerResponse['writeHead']
   /** The ids whose cookies the response must not send. */
   readonly endedIds: string[]
+  /** The `Set-Cookie` headers that the store has added. */
+  ownCookies: readonly string[]
   /** True once {@link holdUntilSettled} has been called for the response. */
   isHeld: boolean
 }
@@ -25,18 +27,27 @@ interface HookedResponse extends ServerResponse {
   [HEADER_HOOK]?: HeaderHook
 }
 
+/** False for the stub of a socket library. */
+export const isHoldable = (response: ServerResponse | undefined): response is ServerResponse =>
+  typeof response?.flushHeaders === 'function'
+
 /**
  * Holds the response back until `settle` is done. If that fails, the app's error handler answers instead.
  * @param settle returns further `Set-Cookie` headers
  */
 export const holdUntilSettled = (request: SessionRequest, settle: () => MaybePromise<readonly string[]>): void => {
-  const response: HookedResponse | undefined = request.res
-  // The stub of a socket library cannot be held.
-  if (typeof response?.flushHeaders !== 'function' || response[HEADER_HOOK]?.isHeld) return
+  const response = request.res
+  if (!isHoldable(response)) return
   // Install the header hook before the hold, because the hold replays its calls on the methods that it finds now.
-  hookOf(response).isHeld = true
+  const hook = hookOf(response)
+  if (hook.isHeld) return
+  hook.isHeld = true
   const onFailure = (error: unknown) => (request.next ? request.next(error) : answerFailure(response, error))
-  holdResponse(response, (isLate) => (isLate ? [] : settle()), onFailure)
+  const remember = (cookies: readonly string[]) => {
+    hook.ownCookies = cookies
+    return cookies
+  }
+  holdResponse(response, (isLate) => (isLate ? [] : andThen(settle(), remember)), onFailure)
 }
 
 /** Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. */
@@ -48,14 +59,14 @@ export const omitCookie = (request: object | undefined, id: string): void => {
 /** Returns the hook of a response, and installs it at the first call. */
 const hookOf = (response: HookedResponse): HeaderHook => {
   if (!response[HEADER_HOOK]) {
-    response[HEADER_HOOK] = { writeHead: response.writeHead, endedIds: [], isHeld: false }
+    response[HEADER_HOOK] = { writeHead: response.writeHead, endedIds: [], ownCookies: [], isHeld: false }
     response.writeHead = writeHead
   }
   return response[HEADER_HOOK]
 }
 
 /**
- * Replaces a response's `writeHead`. It filters the cookies in `setHeader`, because express-session adds its cookie
+ * Replaces a response's `writeHead`. It arranges the cookies in `setHeader`, because express-session adds its cookie
  * only inside its own `writeHead`. All responses share this function, so that they keep a common V8 hidden class.
  */
 function writeHead(this: HookedResponse, ...args: unknown[]): HookedResponse {
@@ -64,8 +75,11 @@ function writeHead(this: HookedResponse, ...args: unknown[]): HookedResponse {
   // express-session's cookie has the value `s:<id>.<signature>`.
   const isLive = (line: unknown) =>
     !hook.endedIds.some((id) => `${line}`.includes(`=${encodeURIComponent(`s:${id}.`)}`))
-  if (hook.endedIds.length > 0)
+  // The session's cookie comes before the store's, because some gateways pass on only the first.
+  const rankOf = (line: string) => Number(hook.ownCookies.includes(line))
+  const arrange = (lines: string[]) => lines.filter(isLive).sort((a, b) => rankOf(a) - rankOf(b))
+  if (hook.endedIds.length > 0 || hook.ownCookies.length > 0)
     this.setHeader = (name, value) =>
-      setHeader.call(this, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isLive) as string[]) : value)
+      setHeader.call(this, name, /^set-cookie$/i.test(name) ? arrange([value].flat() as string[]) : value)
   return Reflect.apply(hook.writeHead, this, args)
 }

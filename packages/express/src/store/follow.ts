@@ -1,5 +1,5 @@
 /**
- * Implements `store.follow`, with which a browser reads its own writes in every region.
+ * Implements `store.follow`, with which a browser reads its own writes in every region without waiting for them.
  *
  * A second cookie carries the position of the browser's last write. The store's `get` needs that cookie, but is not
  * given the request. So our wrapper around express-session records the request here, and the `get` that follows in the
@@ -8,19 +8,22 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Clock, refuseOption } from '@sojourn/core/internal'
 import {
+  bringsFollowCookie,
   type FollowCookieScope,
   formatFollowCookie,
   inspecting,
+  keepsSessionOpen,
   LOGGED_OUT,
   RecentIds,
   readCookieFor,
   readFollowCookie,
   reportDrop,
+  takesFollowCookie,
   withStatus,
 } from '@sojourn/middleware'
 import { type FollowOptions, readFollowOptions } from '../options.js'
-import { omitCookie } from './cookie-hooks.js'
-import type { SessionRequest } from './requests.js'
+import { isHoldable, omitCookie } from './cookie-hooks.js'
+import { requestOf, type SessionRequest } from './requests.js'
 import { openStandIn, type StandIn, type StandInStore } from './stand-ins.js'
 import type { RequestTracker } from './tracker.js'
 
@@ -39,6 +42,8 @@ interface FollowedRequest {
   /** The id in the cookie, if its last write has not arrived. */
   missingId?: string
   standIn?: StandIn
+  /** True if the request has brought the cookie, until its response has got the next one. */
+  isFollowed?: boolean
 }
 
 type HttpRequest = IncomingMessage & SessionRequest
@@ -73,6 +78,8 @@ export class StoreFollowing {
     const { cookie: cookieName } = readFollowOptions(options)
     this.#endedIds ??= new RecentIds()
     const following = (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void): void => {
+      // The store finds the response through the request. Express links the two, but Connect and node:http do not.
+      ;(request as { res?: ServerResponse }).res ??= response
       const followed: FollowedRequest = { cookieName }
       this.#requests.set(request, followed)
       this.#entering = request
@@ -98,8 +105,11 @@ export class StoreFollowing {
     this.#onStandIn(followed.standIn)
   }
 
-  isFollowed(request: object | undefined): boolean {
-    return request !== undefined && this.#requests.has(request)
+  /** Returns true if the browser's next request will name a save of this session object. A stand-in has no position. */
+  isFollowed(session: object): boolean {
+    const request = requestOf(session)
+    const followed = request && this.#requests.get(request)
+    return followed?.isFollowed === true && followed.standIn === undefined
   }
 
   /** Returns the position that a read of this id must reach, if it comes from the wrapper and the browser has one. */
@@ -109,8 +119,11 @@ export class StoreFollowing {
     this.#entering = undefined
     const followed = this.#requests.get(request)!
     const position = readFollowCookie(request.headers, followed.cookieName, sid)
+    const canSetCookies = isHoldable((request as HttpRequest).res) && !keepsSessionOpen(request)
+    followed.isFollowed = canSetCookies && bringsFollowCookie(request, followed.cookieName, sid)
     const onOutOfReach = () => {
-      followed.missingId = sid
+      // A stand-in needs a further cookie.
+      if (takesFollowCookie(request)) followed.missingId = sid
     }
     return position === undefined ? undefined : { request, position, onOutOfReach }
   }
@@ -123,7 +136,8 @@ export class StoreFollowing {
   cookiesFor(request: SessionRequest): readonly string[] {
     const followed = this.#requests.get(request)
     const scope = request.session?.cookie ?? followed?.scope
-    if (followed === undefined || scope === undefined) return []
+    if (followed) followed.isFollowed = false
+    if (followed === undefined || scope === undefined || !takesFollowCookie(request as HttpRequest)) return []
     const { cookieName, standIn } = followed
     const { sessionID, headers } = request as HttpRequest
     const format = (name: string, id: string, value: string | undefined) =>

@@ -60,7 +60,7 @@ export class TrackedRequest implements SaverContext {
   isAbandoned = false
   /** True once the response has begun to wait for the save. No id is promised after that. */
   isSettling = false
-  awaitsLinks = false
+  isFollowed = false
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */

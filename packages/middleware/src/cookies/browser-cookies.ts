@@ -36,6 +36,7 @@ import type { MiddlewareSettings } from '../options.js'
 import { reportDrop } from '../saving/drops.js'
 import type { RequestSessionState } from '../saving/session-state.js'
 import { mayHavePeers } from '../store/store-calls.js'
+import { bringsFollowCookie, takesFollowCookie } from './follow.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 import { setPurpose } from './shared-caches.js'
 
@@ -90,8 +91,6 @@ export interface SentCookies {
   readonly areDead?: boolean | undefined
   /** Provides the store, once it is open. */
   readonly source: { readonly store: SessionApi | undefined }
-  /** True if a response can set only one cookie, which must then carry the position of the last write, too. */
-  readonly hasOneCookie?: boolean | undefined
   /** True if a cookie that ends with its session is a lasting one. */
   readonly isLasting?: boolean | undefined
 }
@@ -100,7 +99,7 @@ export class BrowserCookies {
   readonly #settings: MiddlewareSettings
   readonly #isLasting: boolean
   readonly #source: SentCookies['source']
-  readonly #hasOneCookie: boolean
+  readonly #request: IncomingRequest
   /** True if the session's cookie has a position. That overrides the follow cookie, so the next write must remove it. */
   #hasOwnPosition: boolean
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
@@ -138,14 +137,14 @@ export class BrowserCookies {
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(
     settings: MiddlewareSettings,
-    { request, values, areDead, isLasting = false, source, hasOneCookie = false }: SentCookies,
+    { request, values, areDead, isLasting = false, source }: SentCookies,
     found: Session | undefined,
   ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
     this.#isLasting = isLasting
     this.#source = source
-    this.#hasOneCookie = hasOneCookie
+    this.#request = request
     this.#hasOwnPosition = matchingCookie?.after !== undefined
     this.#cookielessRequest = found || values.length > 0 ? undefined : request
     // `values` lists the main cookies first, and the spare ones last.
@@ -159,6 +158,16 @@ export class BrowserCookies {
     this.#renewedAt = matchingCookie?.issuedAt ?? Number.POSITIVE_INFINITY
     if (matchingCookie) this.#end = endIn(matchingCookie.issuedAt ?? UNKNOWN_ISSUE_TIME)
     else if (found) this.#end = settings.adoptFrom?.endsWithBrowser?.(found.id) ? 'browser' : 'session'
+  }
+
+  /** True if a write sets the follow cookie. */
+  get #follows(): boolean {
+    return (this.#settings.follow ?? mayHavePeers(this.#source.store)) && takesFollowCookie(this.#request)
+  }
+
+  /** Returns true if the request has brought the follow cookie of this session, and its next write updates it. */
+  isFollowing(id: string): boolean {
+    return this.#follows && bringsFollowCookie(this.#request, followCookieName(this.#settings.cookie.name), id)
   }
 
   /** By default, a cookie outlasts the browser only if the region has its own idle timeout. */
@@ -274,10 +283,9 @@ export class BrowserCookies {
   issue(stored: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const hasOwnExpiry = this.#isLasting || typeof this.end === 'number'
     const session = hasOwnExpiry ? this.#withLifetime(stored, this.lastingMs(stored)) : stored
-    const position = (this.#settings.follow ?? mayHavePeers(this.#source.store)) ? session.written : undefined
+    const position = this.#follows ? session.written : undefined
     const hasMoved = hasWritten && position !== undefined && position !== this.#lastFollowed?.written
     if (hasMoved) this.#lastFollowed = session
-    if (this.#hasOneCookie) return this.#issueSession(session, isLogin, hasMoved, position)
     const cookies = this.#issueSession(session, isLogin, hasMoved && this.#hasOwnPosition)
     return hasMoved ? [...cookies, this.#followCookie(session, position)] : cookies
   }
@@ -291,18 +299,17 @@ export class BrowserCookies {
     return formatFollowCookie(followCookieName(cookie.name), { id, position }, scope, now)
   }
 
-  /** @param hasMoved true if the cookie must change even with the same id, because of its position */
-  #issueSession(session: CookieFields, isLogin: boolean, hasMoved: boolean, writePosition?: string): readonly string[] {
+  /** @param hasMoved true if the cookie must change even with the same id, to remove its position */
+  #issueSession(session: CookieFields, isLogin: boolean, hasMoved: boolean): readonly string[] {
     const { cookie } = this.#settings
-    // Without a new id or position, the cookie is at most a renewal.
+    // With the same id and position, the cookie is at most a renewal.
     const hasChanged = session.id !== this.#lastSent?.id || hasMoved
     if (!hasChanged && !this.needsUpdate(session)) return []
     if (!hasChanged) this.#reportStaleSpare(session.id)
     const spare = this.#chooseSpare(isLogin)
-    const standIn = spare ? this.#spareStandsInFor : undefined
     const sessionCookies = cookie.serializeAll(session, {
-      // The cookie's format has no field for this hash, so it precedes the position.
-      after: standIn ? standIn + (writePosition ?? '') : writePosition,
+      // The cookie's format has no field for this hash, so it takes the place of a position.
+      after: spare ? this.#spareStandsInFor : undefined,
       issuedAt: Math.floor(session.lastUsedAt),
       spare,
       ...this.#endOptions,
@@ -316,7 +323,7 @@ export class BrowserCookies {
     this.#lastSent = session
     this.#needsSigning = false
     this.#renewedAt = session.lastUsedAt
-    this.#hasOwnPosition = writePosition !== undefined
+    this.#hasOwnPosition = false
     return cookies
   }
 

@@ -25,7 +25,7 @@ import {
 import { headerOf } from '@sojourn/identity'
 import { BrowserCookies, type CookieEnd, type SentCookies, type SessionUse } from '../cookies/browser-cookies.js'
 import { refuseDiscardedCookie } from '../cookies/discarded-cookies.js'
-import type { IncomingRequest } from '../cookies/other-sites.js'
+import { type IncomingRequest, isRead } from '../cookies/other-sites.js'
 import { isRenewal, ONLY_PRIVATE } from '../cookies/shared-caches.js'
 import { withStatus } from '../error-status.js'
 import { type Lockable, sectionLockOf, sessionEnded } from '../locks/lockable.js'
@@ -197,6 +197,14 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   get sessions(): OpenSessions {
     return this.queue.sessions
+  }
+
+  get isFollowed(): boolean {
+    // The cookies of `closeAhead` leave before the save. Those of `send` may come from a Next.js server component, which
+    // cannot set any, and `withLock` sends none for a position.
+    const mayLosePosition =
+      this.#assignsIdsEarly || (this.#options.send && (isRead(this.request) || sectionLockOf(this) !== undefined))
+    return !mayLosePosition && this.found !== undefined && this.#browserCookies.isFollowing(this.found.id)
   }
 
   get session(): AppSession {

@@ -9,6 +9,7 @@
 import {
   addContext,
   andThen,
+  asOwnWrite,
   type Clock,
   type Data,
   deviceHandleOf,
@@ -22,6 +23,7 @@ import {
   type Session,
   SojournError,
   sameInOrder,
+  sameValue,
   withContext,
 } from '@sojourn/core/internal'
 import { isFlashMessages } from '../request/flash.js'
@@ -30,6 +32,7 @@ import { fieldOf, NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
 import { type Fields, inspecting, RequestUses, SessionWatcher } from '../snapshots/watched-fields.js'
 import {
   getSession,
+  mayHavePeers,
   type OpenSessions,
   type ResilientSessions,
   renewLocally,
@@ -81,8 +84,8 @@ export interface SaverContext {
   readonly rebuiltPointer?: string
   /** True if the app's session object has the JSON form of dates and bytes. */
   readonly isJson?: boolean
-  /** True if a change must wait for the linked regions, because the browser's next request cannot name it. */
-  readonly awaitsLinks?: boolean
+  /** True if the request has brought the follow cookie, and a save before the headers will update it. */
+  readonly isFollowed: boolean
   /** The time at which the session must end even if it is in use, if the app has set one. */
   readonly deadline?: number | undefined
   /** The store's default timeouts. Undefined while it is being opened. */
@@ -128,6 +131,8 @@ export class Saver {
   /** The id under which this saver has created its session. */
   #createdId: string | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
+  /** True while the running save is one whose response headers have been sent. */
+  #isLate = false
 
   constructor(context: SaverContext, state: RequestSessionState) {
     this.#context = context
@@ -319,6 +324,7 @@ export class Saver {
     const hasNoSession = this.state.name === 'guest' || this.state.name === 'ended'
     if (hasNoSession && id === undefined && isEmpty(next.data)) return
     this.hasWritten = true
+    this.#isLate = isLate
     const { queue } = this.#context
     switch (write) {
       case 'change':
@@ -365,11 +371,10 @@ export class Saver {
 
   #writeChanges(id: string, next: Snapshot, prevails: boolean): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
-      const options = this.#addReadAt(this.#replaceOptions(sessions))
+      const options = this.#addReadAt(this.#changeOptions(sessions, next))
       // connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message.
       const flash = fieldOf(next.data, 'flash')
       if (flash && isFlashMessages(flash)) options.merge = [...(options.merge ?? []), '/flash']
-      if (this.#context.awaitsLinks) addContext(options, { awaitsLinks: true })
       const hasNoSubject = this.#context.settings.subject === undefined
       const rank = { prevails, mayLogOut: hasNoSubject || (prevails && this.loginChangeTo(next.data) === 'logout') }
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
@@ -414,7 +419,7 @@ export class Saver {
       this.#context.onIdInUse?.(error)
       if (!isLive) throw error
       await writeTracked(this.#tracked, first.written, () =>
-        sessions.replace(id, first.data, this.#replaceOptions(sessions)),
+        sessions.replace(id, first.data, this.#changeOptions(sessions, next)),
       )
     }
     if (first.written === next || !this.live) return
@@ -564,6 +569,16 @@ export class Saver {
       merge: merge.length > 0 ? merge : undefined,
       idleTimeout: this.#idleTimeoutMs(sessions),
     }
+  }
+
+  /** Returns the options of a write to a stored session. If only the rebuilt object differs, that is a renewal. */
+  #changeOptions(sessions: ResilientSessions, next: Snapshot) {
+    const options = this.#replaceOptions(sessions)
+    if (!mayHavePeers(sessions)) return options
+    const { rebuiltPointer, isFollowed } = this.#context
+    const appFieldsOf = ({ data }: Snapshot) => (rebuiltPointer ? { ...data, [rebuiltPointer.slice(1)]: null } : data)
+    if (sameValue(appFieldsOf(next), appFieldsOf(this.base))) return options
+    return asOwnWrite(options, isFollowed && !this.#isLate)
   }
 
   #idleTimeoutMs(sessions: ResilientSessions): number | undefined {

@@ -181,7 +181,8 @@ export class Travel {
     const [method, path] = request.split(' ') as [string, string]
     const { port } = this.#servers.get(`${region} ${kind}`)!.address() as AddressInfo
     const cookie = [...cookies].map((pair) => pair.join('=')).join('; ')
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, headers: { cookie } })
+    const headers = { cookie, 'sec-fetch-site': 'same-origin' }
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, headers })
     const text = await response.text()
     this.#tally.requests++
     for (const header of response.headers.getSetCookie()) {
