@@ -41,6 +41,7 @@ export {
   type CookieSession,
   type CookieSource,
   type CookieValue,
+  DEADLINE_OFFSET,
   type FindableSessions,
   type FrameworkCookie,
   type SessionCookie,

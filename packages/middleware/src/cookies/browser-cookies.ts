@@ -23,6 +23,7 @@ import {
 } from '@sojourn/core/internal'
 import {
   type CookieValue,
+  DEADLINE_OFFSET,
   followCookieName,
   formatFollowCookie,
   headerOf,
@@ -57,8 +58,6 @@ const LASTING_MARKER = 1
 const BROWSER_END_MARKER = 2
 /** The marker of a cookie that was set before the store had opened. The next response gives it the default end. */
 const UNDECIDED_MARKER = 3
-/** A cookie with a deadline has that time plus this offset, which is in the year 2286. */
-const DEADLINE_OFFSET = 1e13
 
 /** Returns the end that a cookie's time of issue stands for. Undefined means the default. */
 const endIn = (issuedAt: number): CookieEnd | undefined => {
