@@ -1,6 +1,8 @@
 /** Apps that end or change the sessions which `store.all()` lists. */
 import type { AnyData } from '@sojourn/core'
 import { SojournStore } from '@sojourn/express'
+import { secondaryStorage } from 'sojourn/better-auth'
+import { sojournDriver } from 'sojourn/unstorage'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { closeOpened, regionsOf } from '#support/adapters/express-app.js'
 import { refuses } from '#support/regions/replica.js'
@@ -24,6 +26,34 @@ const list = async (entries: Record<string, object> = { a: { user: 'ada' }, b: {
   const store = new SojournStore({ sessions: eu })
   return { store, other, listed: (await store.all()) as AnyData[] }
 }
+
+it('ids() returns the ids that all() shows', async () => {
+  const { store, listed } = await list()
+  const ids = await new Promise((resolve) => store.ids((_, result) => resolve(result)))
+  expect([ids, listed.length]).toEqual([listed.map(({ id }) => id), 2])
+})
+
+it('all(), ids() and clear() leave out the values of unstorage and Better Auth, and the keys of the endpoints', async () => {
+  const { eu } = await regionsOf(['eu'], { subjectKey: 'names the keys of these tests' })
+  const [driver, storage] = [
+    sojournDriver({ sessions: eu, ttl: 60, deletedFor: '1h' }),
+    secondaryStorage({ sessions: eu }),
+  ]
+  for (const key of ['kept', 'deleted']) await driver.setItem(key, '{"page":1}')
+  await driver.removeItem('deleted')
+  await storage.increment('attempts', 60)
+  const key = await eu.create({ $db: 0, value: 'cached' })
+  const store = new SojournStore({ sessions: eu })
+  const many = Array.from({ length: 600 }, (_, at) => store.set(`visitor-${at}`, sessionOf({})))
+  await Promise.all([...many, store.set('of-koa', { isTimed: true, user: 'ada' } as AnyData)])
+  expect([(await store.all()).length, (await store.ids()).length]).toEqual([601, 601])
+
+  await store.clear()
+  await driver.setItem('deleted', '{"page":2}')
+  expect([await store.all(), await store.get('of-koa')]).toEqual([[], null])
+  expect([await driver.getItem('kept'), await driver.getItem('deleted')]).toEqual(['{"page":1}', null])
+  expect([await storage.increment('attempts', 60), await eu.isLive(key.handle)]).toEqual([2, true])
+})
 
 describe('the id of a listed session', () => {
   it('ends that session, also in another instance of the app', async () => {

@@ -23,8 +23,8 @@ it('a logout during a partition ends the session of the cookie, although express
   for (const { url } of [eu, us]) expect(await thief.json('GET', url)).not.toHaveProperty('user')
 })
 
-it('during a partition, a logout without a cookie stores nothing, and too many unknown ones stop no login', async () => {
-  const regions = await regionsOf(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 1 } })
+it('during a partition, a logout without a cookie stores nothing, and an unknown cookie stops no login or logout', async () => {
+  const regions = await regionsOf(['eu', 'us'])
   const regenerate: RequestHandler = (req, res, next) =>
     req.session.regenerate((error) => (error ? next(error) : res.json('new')))
   const tryLogout: RequestHandler = (req, res) => req.session.destroy((error) => res.json(error?.code ?? 'bye'))
@@ -39,6 +39,6 @@ it('during a partition, a logout without a cookie stores nothing, and too many u
     await browser.json('GET', `${eu.url}/login`)
     answers.push(await browser.json('GET', us.url + path))
   }
-  expect(answers).toEqual(['bye', 'OVERLOADED', 'new'])
-  expect(regions.us.status().tombstones).toBe(1)
+  expect(answers).toEqual(['bye', 'bye', 'new'])
+  expect(regions.us.status().tombstones).toBe(3)
 })

@@ -32,6 +32,21 @@ it("the session's methods are on its prototype, where the OAuth library grant lo
   expect((await get('/methods')).flat()).toEqual(Array(10).fill('function'))
 })
 
+it.each([false, true])('after destroy(), no object of the handler shows the user (regenerated: %s)', async (renews) => {
+  const get = await visitor({
+    '/login': ({ session }) => void Object.assign(session, { user: 'ada', cart: ['tea'] }),
+    '/logout': async (req) => {
+      const first = req.session
+      if (renews) await first.regenerate(['user'])
+      const second = req.session
+      await first.destroy()
+      return [first, second, req.session]
+    },
+  })
+  await get('/login')
+  expect(await get('/logout')).toEqual([{}, {}, {}])
+})
+
 describe('req.sessionID', () => {
   it('req.sessionID is created when it is first read, and stays the same for that browser', async () => {
     const get = await visitor({ '/id': (req) => [req.sessionID, req.session.id] })

@@ -240,9 +240,9 @@ describe('cookie.find', () => {
     const [header] = (await new Browser().request('GET', `${url}/login`)).headers.getSetCookie()
     const userAfter = async (minutes: number) => {
       clock.advance(minutes * MINUTE_MS)
-      return (await cookie.find(header!.split(';')[0], sessions))?.data.user
+      return (await cookie.find(header!.split(';')[0], sessions))?.data
     }
-    expect([await userAfter(40), await userAfter(40)]).toEqual(['ada', undefined])
+    expect([await userAfter(40), await userAfter(40)]).toEqual([{ user: 'ada' }, undefined])
   })
 })
 

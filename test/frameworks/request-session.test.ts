@@ -205,7 +205,6 @@ describe('session objects that the app keeps', () => {
     ['copy a part, edit', { draft: EDITED }, ['ended']],
     ['edit the old, save, edit, regenerate', {}, []],
     ['regenerate, edit the old', {}, ['ended']],
-    ['destroy, regenerate, edit the old', {}, ['ended']],
     ['regenerate, assign to the old', { a: 1 }, []],
     ['regenerate, assign to the old, delete in the old', {}, []],
   ])('a change inside an old field brings back no data that the app has discarded: %s', async (steps, ...outcome) => {

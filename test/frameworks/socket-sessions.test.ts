@@ -1,9 +1,11 @@
 /** The session that a socket keeps from its handshake. */
+import { createHmac } from 'node:crypto'
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyData } from '@sojourn/core'
 import { SojournError } from '@sojourn/core/internal'
 import { sessionCookie } from '@sojourn/identity'
-import { session } from 'sojourn/express'
+import expressSession from 'express-session'
+import { SojournStore, session } from 'sojourn/express'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { steppedClock } from '#support/regions/regions.js'
@@ -167,4 +169,32 @@ it('a failed read of a handshake fails the calls that wait for it, and a later c
   get.mockRejectedValueOnce(failure)
   expect(await Promise.all([join(), join()])).toEqual([failure, failure])
   expect((await join()).user).toBe('ada')
+})
+
+/** Returns the request of a socket whose session comes from express-session. */
+const openStoreSocket = async (_response: object, _isVisitor: boolean, handshake: { headers: object }) => {
+  const regions = await openRegions(['eu'])
+  onTestFinished(() => regions.close())
+  const [store, secret] = [new SojournStore({ sessions: regions.eu }), 'signs the cookies of the tests']
+  await store.set('of-a-socket', { cookie: { originalMaxAge: null, path: '/' }, cart: ['tea'] } as AnyData)
+  const signature = createHmac('sha256', secret).update('of-a-socket').digest('base64').replace(/=+$/, '')
+  const cookie = `connect.sid=${encodeURIComponent(`s:of-a-socket.${signature}`)}`
+  const request: AnyData = { url: '/', ...handshake, headers: { ...handshake.headers, cookie } }
+  const middleware = expressSession({ store, secret, resave: false, saveUninitialized: false })
+  await new Promise((resolve) => middleware(request, { end() {} } as AnyData, resolve))
+  return { request, read: () => store.get('of-a-socket') }
+}
+
+it.for([
+  ['an upgrade', { ...UPGRADE, upgrade: true }],
+  ['a long poll', LONG_POLL],
+] as const)("the session of %s can be cloned, as Socket.IO's cluster adapter does", async ([, handshake]) => {
+  for (const open of [openSocket, openStoreSocket]) {
+    const { request, read } = await open({}, false, handshake)
+    expect(structuredClone(request.session).cart).toEqual(['tea'])
+    await new Promise((resolve) => request.session.reload(resolve))
+    request.session.cart.push('milk')
+    await saveByCallback(request.session)
+    expect([structuredClone(request.session), await read()]).toMatchObject(Array(2).fill({ cart: ['tea', 'milk'] }))
+  }
 })

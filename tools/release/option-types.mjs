@@ -58,7 +58,6 @@ const LATER_MEMBERS = [
   'movedFrom',
   'maxBacklogBytes',
   'maxUnknownIdsPerSecond',
-  'maxUnknownEndsPerDay',
   'maxRowCacheBytes',
   'minBodyBytes',
   'minSweepBytes',

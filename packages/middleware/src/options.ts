@@ -76,7 +76,7 @@ export const DATA_OPTIONS = {
   onDropped: optional(
     typedOption<(reason: DropReason) => void>(
       // The type of a method, so that a listener that names fewer reasons still compiles.
-      "{ 0(reason: 'ended' | 'away' | 'displaced' | 'late' | 'logout'): void }[0]",
+      "{ 0(reason: 'ended' | 'away' | 'displaced' | 'late'): void }[0]",
       FUNCTION_RULE,
     ),
     'Called when the changes of an answered request are dropped, to count them. Each reason is logged once. An edit that loses to another request is a `conflict` instead',

@@ -107,7 +107,7 @@ export const secondaryStorage = (options: Omit<KeyValueOptions, 'deletedFor'>) =
       write(store, key, value, ttl && ttl > 0 ? ttl : options.ttl),
     delete(key: string) {
       if (key.startsWith(LIST_PREFIX)) return writeList(store, key, [])
-      return TOKEN.test(key) ? deleteSession(store, key) : store.deleteValue(key)
+      return TOKEN.test(key) ? deleteSession(store, key) : store.delete(key, 0)
     },
     getAndDelete: (key: string) =>
       key.startsWith(VERIFICATION_PREFIX) ? takeVerification(store, key) : store.take(key, onMissOf(key)),

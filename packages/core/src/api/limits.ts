@@ -58,10 +58,6 @@ export const LIMITS = {
     200,
     'Questions to peers about cookies that no region knows. Beyond it, such a request is served without a session',
   ),
-  maxUnknownEndsPerDay: limit(
-    4_096,
-    'Logouts of unknown ids that are stored because a peer does not answer. Beyond it: `OVERLOADED`',
-  ),
   maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
   maxPendingQuorumBytes: limit(
     8 * MB,

@@ -9,7 +9,6 @@ import {
   type MaybePromise,
   rejectOnThrow,
   SojournError,
-  Task,
   type Timer,
 } from '@sojourn/core/internal'
 import { withTokenStatus } from '@sojourn/middleware'
@@ -147,26 +146,4 @@ export class ResultDelivery {
       )
     })
   }
-}
-
-/**
- * Detects the progress of a long operation: polls a number, and calls `onChange` when it differs. Errors are ignored.
- * @returns a function that stops the polling
- */
-export const pollForChange = (
-  clock: Clock,
-  intervalMs: number,
-  readValue: () => Promise<number>,
-  onChange: () => void,
-): (() => void) => {
-  const polling = new Task(clock)
-  let lastValue: number | undefined
-  const poll = async () => {
-    const current = await readValue().catch(() => lastValue)
-    if (lastValue !== undefined && current !== lastValue) onChange()
-    lastValue = current
-    polling.after(intervalMs, poll)
-  }
-  void poll()
-  return () => void polling.close()
 }

@@ -10,7 +10,14 @@
  * - If the save fails, they must get the previous id back.
  */
 import type { MaybePromise } from '@sojourn/core/internal'
-import { hasSentHeaders, type IncomingRequest, isUpgrade, RecentIds, SessionWatcher } from '@sojourn/middleware'
+import {
+  hasSentHeaders,
+  type IncomingRequest,
+  isUpgrade,
+  keepsSessionOpen,
+  RecentIds,
+  SessionWatcher,
+} from '@sojourn/middleware'
 import type { Session } from 'express-session'
 import type { SessionRequest, SessionWithRequest } from './requests.js'
 
@@ -37,14 +44,15 @@ const showPresentId: ShowId = (session, id) => Object.defineProperty(session, 'i
 
 /**
  * Replaces a request's session object with an empty one that can report its uses, and whose id can change.
- * express-session makes its own id read-only.
+ * express-session makes its own id read-only. A socket gets no proxy: it reports no uses, and libraries clone its session.
  * @param showId defines `id`. Redefining it later would make the object a slow dictionary
  */
 export const replaceSessionObject = (req: SessionRequest, prototype: object, showId = showPresentId): Session => {
   const changeable = Object.create(prototype)
   Object.defineProperty(changeable, 'req', { value: req })
   showId(changeable, req.session!.id, req)
-  return Object.assign(req, { session: new SessionWatcher(changeable).session }).session
+  const session = keepsSessionOpen(req) ? changeable : new SessionWatcher(changeable).session
+  return Object.assign(req, { session }).session
 }
 
 /** Like {@link replaceSessionObject}, but keeps the fields. */

@@ -1,12 +1,21 @@
 /**
- * The ids of the sessions that `store.all()` lists.
+ * The sessions that `store.all()`, `ids()` and `clear()` concern, and their ids.
  *
  * Apps ban a user by listing the store, and destroying that user's sessions. With connect-redis, they take the ids from
  * `session.id`, and with the memory store, from the keys of the result. Sojourn stores no ids. So a listed session gets
  * a *listed id*, which holds its handle and can only end it. The keys of our array are positions, which must not pass
  * for ids: a copy of a session under the id "0" would log in everybody who can send that cookie.
  */
-import { hasHandleForm, refuseOption, type SessionKey, sessionKey } from '@sojourn/core/internal'
+import {
+  hasHandleForm,
+  isSojournError,
+  refuseOption,
+  type SessionApi,
+  type SessionKey,
+  type StoredSession,
+  sessionKey,
+} from '@sojourn/core/internal'
+import { isKeyData } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 
 const ID_PREFIX = 'sojourn-handle:'
@@ -14,8 +23,43 @@ const WHOLE_NUMBER = /^(?:0|[1-9]\d*)$/
 /** A list is searched for the ids from 0 to its length, and for this many more. */
 const EXTRA_NUMBERS = 1_000
 
+/** How many sessions `clear` ends at a time. Each batch waits for the disk and for the linked regions. */
+const ENDS_PER_BATCH = 512
+
 const REMEDY =
   'To end a listed session, call destroy(session.id). To change sessions, list them with sessions() or sessionsOf() of the session API, and call updateHandle'
+
+/**
+ * Lists the sessions of browsers. The region may also hold the values of unstorage and Better Auth, and the keys of the
+ * Redis and Memcached endpoints, which have `$db`.
+ */
+export async function* browserSessions(sessions: SessionApi, onProgress: () => void): AsyncIterable<StoredSession> {
+  for await (const session of sessions.sessions()) {
+    onProgress()
+    if (!isKeyData(session.data) && !('$db' in session.data)) yield session
+  }
+}
+
+/** @throws QUORUM_UNMET only after the last session, because each of those ends is stored here and will spread */
+export const endBrowserSessions = async (sessions: SessionApi, onProgress: () => void): Promise<void> => {
+  const batch: SessionKey[] = []
+  let unmet: unknown
+  const end = (handle: SessionKey) =>
+    sessions.endHandle(handle, { reason: 'revoked' }).then(onProgress, (error: unknown) => {
+      if (!isSojournError(error, 'QUORUM_UNMET')) throw error
+      unmet = error
+      onProgress()
+    })
+  const endBatch = () => Promise.all(batch.splice(0).map(end))
+  for await (const { handle } of browserSessions(sessions, onProgress)) {
+    batch.push(handle)
+    if (batch.length === ENDS_PER_BATCH) await endBatch()
+  }
+  await endBatch()
+  if (unmet) throw unmet
+}
+
+export const listedIdOf = (handle: SessionKey): string => ID_PREFIX + handle
 
 /** Returns the handle in a listed id, or undefined for any other value. */
 export const listedHandleOf = (sid: unknown): SessionKey | undefined => {
@@ -27,7 +71,7 @@ export const listedHandleOf = (sid: unknown): SessionKey | undefined => {
 const defineListedId = (session: object, handle: SessionKey): void =>
   void Object.defineProperty(session, 'id', {
     configurable: true,
-    get: () => ID_PREFIX + handle,
+    get: () => listedIdOf(handle),
     set(value: unknown) {
       Object.defineProperty(this, 'id', { value, configurable: true, enumerable: true, writable: true })
     },
@@ -107,7 +151,8 @@ export class ListedSessions {
   }
 }
 
-export const refuseListedId = (): never => refuseOption('id', `is from store.all(), and opens no session. ${REMEDY}`)
+export const refuseListedId = (): never =>
+  refuseOption('id', `is from store.all() or ids(), and opens no session. ${REMEDY}`)
 
 const refusePosition = (): never =>
   refuseOption('id', `is a position in the array of store.all(), not an id. ${REMEDY}`)

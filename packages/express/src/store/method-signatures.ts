@@ -44,6 +44,7 @@ export const STORE_SIGNATURES: MethodSignatures = {
   touch: { parameters: ['id', SESSION, 'callback'], fail },
   destroy: { parameters: ['id', 'callback'], fail },
   all: ABOUT_ALL,
+  ids: ABOUT_ALL,
   length: ABOUT_ALL,
   clear: ABOUT_ALL,
   lock: synchronous(['middleware', 'options']),

@@ -2,8 +2,8 @@
  * Finds the request behind a session object. The API of stores passes only an id and that object, but `SojournStore`
  * needs the request for locks, cookies, and the device of a login.
  */
-import type { ServerResponse } from 'node:http'
-import { decodeUserAgent, inspecting } from '@sojourn/middleware'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { decodeUserAgent, inspecting, keepsSessionOpen } from '@sojourn/middleware'
 import type { Session } from 'express-session'
 
 /** The fields that the requests of all supported frameworks have. */
@@ -33,9 +33,35 @@ export interface SessionWithRequest {
 /** Returns a session's request. express-session keeps it in `req`, and @fastify/session under a symbol. */
 export const requestOf = (session: { readonly req?: AnyRequest }): AnyRequest | undefined => {
   if (session.req !== undefined) return session.req
-  const symbols = inspecting(() => Object.getOwnPropertySymbols(session))
-  const symbol = symbols.find(({ description }) => description === 'request')
-  return symbol && Reflect.get(session, symbol)
+  return inspecting(() => valueOfSymbol(session, 'request'))
+}
+
+/** Returns a property whose symbol another module keeps to itself. */
+const valueOfSymbol = <T>(object: object, name: string): T | undefined => {
+  const symbol = Object.getOwnPropertySymbols(object).find(({ description }) => description === name)
+  return symbol && Reflect.get(object, symbol)
+}
+
+/** The places in which Node.js keeps a request's response: the socket for HTTP/1, and the stream for HTTP/2. */
+interface NodeRequest {
+  readonly socket?: { readonly _httpMessage?: ServerResponse | null }
+  readonly stream?: object
+}
+
+/**
+ * Gives a request its `res`, as Express does. Connect and plain Node.js servers do not, and express-session never shows
+ * the response to a store. Without it, a login could not get its new cookie, and a failed save could not fail.
+ */
+export const linkResponse = (request: object): void => {
+  if ('res' in request || keepsSessionOpen(request)) return
+  const { socket, stream } = request as NodeRequest
+  const response = socket?._httpMessage ?? (stream && valueOfSymbol<ServerResponse>(stream, 'response'))
+  if (response?.req === request) Object.assign(request, { res: response })
+}
+
+/** Like {@link linkResponse}, for a pipelined request, whose socket still has the previous response. */
+export const linkPipelinedResponse = ({ request, response }: { request: IncomingMessage; response: object }): void => {
+  if ((request as NodeRequest).socket?._httpMessage) Object.assign(request, { res: response })
 }
 
 /** Matches a cookie of express-session by its default name, or by the form of its default id. */

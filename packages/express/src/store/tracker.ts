@@ -142,11 +142,11 @@ export class RequestTracker implements Tracker {
    * @param fields express-session's copy of a result of `get`
    */
   transfer(result: object, fields: object, sessionObject: object): void {
-    const watcher = SessionWatcher.of(sessionObject)!
-    Object.assign(watcher.fields, fields)
+    const watcher = SessionWatcher.of(sessionObject)
+    Object.assign(watcher?.fields ?? sessionObject, fields)
     const own = this.#trackedOf(result)?.forCopy(fields)
     if (!own) return
-    watcher.reportTo(own.saver.uses)
+    watcher?.reportTo(own.saver.uses)
     this.linkResult(sessionObject, own)
   }
 

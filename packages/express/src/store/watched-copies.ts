@@ -2,7 +2,7 @@
  * Notes which fields a request of @fastify/session or koa-session uses. Both copy the result of `get` into an object of
  * their own, and let no store choose another. So the property `session` of their request shows a proxy of that copy.
  */
-import { type RequestUses, SessionWatcher } from '@sojourn/middleware'
+import { keepsSessionOpen, type RequestUses, SessionWatcher } from '@sojourn/middleware'
 import { requestOf } from './requests.js'
 
 type Fields = Record<string, unknown>
@@ -38,13 +38,15 @@ const holderOf = (request: { session?: unknown }, isKoa: boolean): { session: un
 }
 
 /**
- * Gives the app a proxy in place of this copy. Returns it, or undefined if the copy's request is unknown.
+ * Gives the app a proxy in place of this copy. Returns it, or undefined if the copy's request is unknown, or is that of a socket.
  * @param givenContext koa-session 5 gives a store no context, but keeps it in the copy
  */
 export const watchCopy = (copy: object, uses: RequestUses, givenContext: object | undefined): object | undefined => {
   const koaContext = givenContext ?? (copy as { readonly _ctx?: object })._ctx
   const request = koaContext ?? requestOf(copy)
   if (request === undefined) return undefined
+  // Both frameworks wrap the request of Node.js.
+  if (keepsSessionOpen(Reflect.get(request, koaContext ? 'req' : 'raw') ?? request)) return void uses.detach()
   const watcher = koaContext ? new KoaWatcher(copy) : new SessionWatcher(copy)
   const holder = holderOf(request, koaContext !== undefined)
   watcher.reportTo(uses)

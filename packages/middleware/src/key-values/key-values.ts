@@ -128,11 +128,6 @@ export class KeyValues {
     return this.#valueOf(sessions, key).delete(deletedForMs, lifeMsOf(sessions, this.#settings.ttl))
   }
 
-  /** Like {@link delete}, for a key that is no session, such as a one-time code. It takes a new value at once. */
-  async deleteValue(key: string): Promise<void> {
-    return this.#valueOf(await this.source.get(), key).delete(0, 0, /* mayBeSession */ false)
-  }
-
   /** Returns true while a deleted key rejects new values. */
   async isDeleted(key: string): Promise<boolean> {
     return (await this.#valueOf(await this.source.get(), key).find()).isDeleted

@@ -23,6 +23,7 @@ import { appCopy } from '../snapshots/plain.js'
 import {
   type Fields,
   inspecting,
+  keepsSessionOpen,
   ordinaryField,
   type RequestUses,
   SessionWatcher,
@@ -62,7 +63,7 @@ export interface SessionMethods {
    * @throws QUORUM_UNMET, after which the logout is stored here and will spread
    */
   destroy(options: WriteOptions, callback?: Callback): Promise<void>
-  /** Ends the session permanently, in all regions. The request continues with an empty session at once. */
+  /** Ends the session permanently, in all regions. The request continues with an empty session at once, and this object is emptied. */
   destroy(callback?: Callback): Promise<void>
   /**
    * Ends the session and starts a new one, which keeps the listed fields. Login libraries such as Passport call it. It
@@ -375,27 +376,38 @@ export const createAppSession = (
   reused?: object,
   read?: { readonly onCopy: OnCopy; readonly uses: RequestUses },
 ): AppSession => {
-  const watcher = reused ? SessionWatcher.of(reused)! : new SessionWatcher(new Session(owner))
-  const { fields, session } = watcher
+  const object = (reused ?? new Session(owner)) as Fields
+  // A socket's session has no place in the order of requests. Libraries clone it, which they cannot do with a proxy.
+  const isPlain = keepsSessionOpen(owner.request)
+  const watcher = reused || isPlain ? SessionWatcher.of(object) : new SessionWatcher(object)
+  const { fields, session } = watcher ?? { fields: object, session: object }
   if (reused) for (const key of Object.keys(fields)) delete fields[key]
-  watcher.source = read && { stored: data as Data, onCopy: read.onCopy }
-  // A slot is a top-level field that may not be decoded yet. Objects stay that way until the app reads them.
+  if (watcher) watcher.source = read && { stored: data as Data, onCopy: read.onCopy }
+  // A slot is a top-level field that may not be decoded yet. Behind a proxy, objects stay that way until they are read.
   const slots = slotsOf(data)
   for (const key of Object.keys(slots)) {
     const slot = slots[key]
+    const isLazy = read && watcher && typeof slot === 'object' && slot !== null
     if (key in Session.prototype) {
       const value = read ? appCopy(data[key], read.onCopy) : slot
       inspecting(() => setMemberField(Session, owner, session, key, value))
-    } else fields[key] = read && typeof slot === 'object' && slot !== null ? UNREAD : slot
+    } else if (isLazy) fields[key] = UNREAD
+    else fields[key] = read && !watcher ? appCopy(data[key], read.onCopy) : slot
   }
-  if (read) watcher.reportTo(read.uses)
+  if (read) watcher?.reportTo(read.uses)
   return session as unknown as AppSession
 }
 
 /** Puts a stored field into a session object that has a member of the same name. */
 const setMemberField = (Session: SessionClass, owner: SessionOwner, session: object, key: string, value: unknown) => {
   const isDeclared = owner.settings.fields.includes(key)
-  if (key === 'flash' && Session.adoptsFlash && isFlashMessages(value) && !isDeclared)
+  if (
+    key === 'flash' &&
+    Session.adoptsFlash &&
+    isFlashMessages(value) &&
+    !isDeclared &&
+    !keepsSessionOpen(owner.request)
+  )
     defineFlashAccessor(session, value)
   else if (key in Object.prototype || isDeclared) setField(session, key, value)
   else overrideMember(session, key, value)

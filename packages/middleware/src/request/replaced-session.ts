@@ -1,6 +1,6 @@
 /**
- * Keeps the old session object working after `regenerate` or `destroy`, because the app may still use it. Its fields
- * stay readable, since Passport copies them. Writes are forwarded to the new session, as in this handler:
+ * Keeps the old session object working after `regenerate` or `destroy`, because the app may still use it. Until a
+ * `destroy`, its fields stay readable, since Passport copies them. Writes are forwarded to the new session, as in this handler:
  *
  *     await session.regenerate()
  *     session.user = 'ann' // `session` is the old object, but the user is stored in the new session
@@ -135,6 +135,12 @@ export class ReplacedSession {
     this.#fields.set(key, value)
     this.#snapshots.delete(key)
     return this.#interceptField(key)
+  }
+
+  /** Removes the old object's fields at a logout, so that a handler which still has it finds no user there. */
+  empty(): void {
+    for (const key of this.#fields.keys()) Reflect.deleteProperty(this.#oldSession, key)
+    this.#fields.clear()
   }
 
   /** Forwards the writes that no setter sees: deleted fields, and changes inside an object. */

@@ -125,7 +125,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const { sessions, settings, request, state, expose } = options
     this.settings = settings
     this.request = request
-    this.queue = new SaveQueue(sessions, settings.onDropped)
+    this.queue = new SaveQueue(sessions)
     this.#saver = new Saver(this, state)
     const found = this.#saver.live
     this.found = found
@@ -133,7 +133,6 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#browserCookies = new BrowserCookies(settings, options, found)
     const initial = state.name === 'displaced' ? state.last : found
     this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
-    if (keepsSessionOpen(request)) this.#saver.uses.detach()
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     if (found) this.touch()
@@ -423,6 +422,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#isRegenerated = isRegenerated
     const fields = Object.keys(this.#session)
     const replaced = this.#replaceSessionObject(keep ?? [])
+    if (!isRegenerated) for (const earlier of this.#replacedSessions ?? []) earlier.empty()
     this.#previousLifetime = keep && {
       idleTimeoutMs: previousSaver.live && this.idleTimeoutMs,
       cookieEnd: this.#browserCookies.end,
@@ -437,7 +437,7 @@ export class RequestSession implements SessionOwner, SaverContext {
         { state: previousSaver.state, reason: 'logout', isVisitor: isRegenerated && previousSaver.isVisitor },
         ...this.#otherCookies(isRegenerated),
         // A session that has already ended here is ended again, because the quorum may not know of that yet.
-        ...(quorum && this.found && !previousSaver.live ? this.#logoutsOf([this.found], /* isOptional */ false) : []),
+        ...(quorum && this.found && !previousSaver.live ? this.#logoutsOf([this.found]) : []),
       ])
     const ending = quorum ? this.queue.atQuorum(quorum, end) : this.queue.run(end)
     try {
@@ -459,20 +459,18 @@ export class RequestSession implements SessionOwner, SaverContext {
     const discarded = isRegenerated && foundAt >= 0 ? values.slice(0, foundAt) : values
     // An empty id stands for a cookie that could not be verified.
     const others = discarded.filter(({ id }) => id !== '' && id !== this.found?.id)
-    // The store may refuse to end more unknown ids. These ends are optional where that refusal must not fail the
-    // request: in a login, and in a logout whose session came from the first cookie.
-    return [...this.#logoutsOf(others, isRegenerated || foundAt === 0), ...this.#unusedCookies()]
+    return [...this.#logoutsOf(others), ...this.#unusedCookies()]
   }
 
   #unusedCookies(): SessionToEnd[] {
-    return this.#logoutsOf(this.#options.unusedCookie?.readAll(this.request) ?? [], /* isOptional */ true)
+    return this.#logoutsOf(this.#options.unusedCookie?.readAll(this.request) ?? [])
   }
 
   /**
    * Returns the logouts for these cookies. Only the first id is ended without checking that its session exists, because
    * ending an unknown id can leave a tombstone.
    */
-  #logoutsOf(cookies: readonly { readonly id: string }[], isOptional: boolean): SessionToEnd[] {
+  #logoutsOf(cookies: readonly { readonly id: string }[]): SessionToEnd[] {
     const find = (id: string, at: number) =>
       at === 0
         ? { id }
@@ -481,7 +479,6 @@ export class RequestSession implements SessionOwner, SaverContext {
     return cookies.map(({ id }, at) => ({
       state: { name: 'away', find: () => find(id, at) },
       reason: 'logout',
-      isOptional,
     }))
   }
 
@@ -491,6 +488,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const saver = this.#saver
     // An object that the app has put in place of its session also deletes the fields that the request never saw.
     if (sessionObject !== this.#session && !this.#isCopyWatched) saver.uses.isWatched = false
+    if (keepsSessionOpen(this.request)) saver.uses.detach()
     // After the headers, a renewal is needed only to store an idle timeout that the app has set.
     const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
     const mayOnlyRenew = this.queue.isIdle && !quorum

@@ -8,8 +8,6 @@ const DROP_MESSAGES = {
   displaced:
     "a request without the browser's session, such as a post from another site, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
   late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a visitor. Change the session before the response begins',
-  logout:
-    'a request replaced a cookie that no reachable region knows, and its logout was not stored (limits.maxUnknownEndsPerDay). Its session may live on in another region. Repair the link to that region, or raise the limit',
 } as const
 
 /** The reason why the changes of a request were dropped although it got a response. */

@@ -152,7 +152,7 @@ const DIVIDED_LIMITS = {
 } as const satisfies Partial<Limits>
 
 /** The limits of stored data. They hold for the whole region, whichever processes run its shards. */
-const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes', 'maxUnknownEndsPerDay'] as const
+const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes'] as const
 
 /**
  * Returns the limits of a process on a directory. With several shards, the cached rows get half of their limit, because

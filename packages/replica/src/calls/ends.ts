@@ -30,7 +30,6 @@ import type { Runtime } from '../runtime.js'
 import { readIfSync } from './call-order.js'
 import { type Commits, UNREADABLE } from './commits.js'
 import { endAll } from './end-all.js'
-import { UnknownEnds } from './unknown-ends.js'
 
 /** Additional time that `endAll` allows between two ends, for a busy disk. */
 const STALL_MARGIN_MS = 10_000
@@ -63,12 +62,10 @@ const withLinkWait = (reason: EndReason, options: WriteOptions): WriteOptions =>
 export class Ends {
   readonly #runtime: Runtime
   readonly #commits: Commits
-  readonly #unknownEnds: UnknownEnds
 
   constructor(runtime: Runtime, commits: Commits) {
     this.#runtime = runtime
     this.#commits = commits
-    this.#unknownEnds = new UnknownEnds(runtime)
   }
 
   /** Ends a session by its id. If the session is stored here, the id must open it, here or in another region. */
@@ -117,7 +114,7 @@ export class Ends {
           return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
       }
       if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, clock.now()))
-        return this.endByKey(id.key, reason, orderedOptions, undefined, this.#unknownEnds)
+        return this.endByKey(id.key, reason, orderedOptions)
       await store.confirmStored()
       return this.#confirmRetired(id.key, reading, orderedOptions)
     })
@@ -173,8 +170,7 @@ export class Ends {
     const entry = { timestamp, reason, except, retainUntil }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
-      if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)
-      return this.#unknownEnds.admit(key) ?? addCutoff(undefined, secret!, entry)
+      return addCutoff(reading.state === 'held' ? reading.record : undefined, secret!, entry)
     }
     return this.#commits.commitLogout(
       options,
@@ -183,16 +179,12 @@ export class Ends {
     )
   }
 
-  /**
-   * Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions.
-   * @param unknownEnds given if the key comes from an id, which a visitor may have made up
-   */
+  /** Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions. */
   async endByKey(
     key: SessionKey,
     reason: EndReason,
     options: WriteOptions,
     onCommit?: (commit: CommitResult) => void,
-    unknownEnds?: UnknownEnds,
   ): Promise<boolean> {
     const { store, settings, clock, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
@@ -203,8 +195,6 @@ export class Ends {
     }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
-      const refusal = reading.state === 'absent' && unknownEnds?.admit(key)
-      if (refusal) return refusal
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.decideEnd(key, record, clock.now(), reason)

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, describe, expect, it } from 'vitest'
 import { closeOpened, HOUR, open, temporary } from '#support/regions/replica.js'
-import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
+import { openRegions } from '#support/simulation/virtual-regions.js'
 import { remoteEngine } from '#support/stores/remote-engine.js'
 import { until } from '#support/until.js'
 
@@ -59,25 +59,13 @@ describe('past logouts', () => {
   })
 })
 
-it('logouts of unknown ids are limited while a peer is away, and known sessions still end', async () => {
-  const clock = steppedClock()
-  await using regions = await openRegions(['eu', 'us'], { limits: { maxUnknownEndsPerDay: 20 }, ports: { clock } })
+it('every logout of an unknown secret is stored while a peer is away, and its session lives on', async () => {
+  await using regions = await openRegions(['eu', 'us'])
   const { eu } = regions
   const { id } = await eu.create({})
   await regions.cutAll()
-  const countStored = async (newId: () => string) => {
-    const results = await Promise.all(Array.from({ length: 30 }, () => eu.end(newId()).catch(({ code }) => code)))
-    expect(new Set(results)).toEqual(new Set([false, 'OVERLOADED']))
-    return results.filter((result) => result === false).length
-  }
-  const madeUpId = () => `${randomPart()}.${randomPart()}`
-  expect(await countStored(() => `${id.split('.')[0]}.${randomPart()}`)).toBe(16)
-  expect(await countStored(madeUpId)).toBe(4)
-  expect(eu.status().tombstones).toBe(20)
-  expect(await eu.end(id)).toBe(true)
-  expect(regions.faults.filter(({ code }) => code === 'OVERLOADED')).toHaveLength(1)
-  clock.advance(24 * HOUR)
-  expect(await countStored(madeUpId)).toBe(20)
+  await Promise.all(Array.from({ length: 30 }, () => eu.end(`${id.split('.')[0]}.${randomPart()}`)))
+  expect([eu.status().tombstones, await eu.end(id)]).toEqual([30, true])
 })
 
 describe('counters', () => {
