@@ -1,14 +1,15 @@
 /** Describes a session for operators (the CLI and the console), even after it has ended or expired. */
 import {
-  type Credentials,
   childOf,
   dataToJson,
   decodeDetails,
   type End,
   expiresAt,
   keysOf,
+  type LiveRecord,
   matchSecret,
   opensUntil,
+  replacementOf,
   type SecretHash,
   type SessionKey,
 } from '@sojourn/core/internal'
@@ -31,11 +32,17 @@ const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], pointerSoFa
 const valuesAt = (data: object, pointers: readonly string[]) =>
   Object.fromEntries(pointers.flatMap((pointer) => fieldsAt(data, keysOf(pointer))))
 
-/** Says if an id is current, or if a login or a rotation has replaced it. */
-const describeId = (credentials: Credentials | undefined, secret: SecretHash, now: number) => {
-  if (matchSecret(credentials, secret, now) !== 'open') return { replacedId: {} }
+/** Says if an id is current, or how it was replaced. It says neither of a secret that the record does not know. */
+const describeId = (record: LiveRecord, secret: SecretHash | undefined, now: number): Partial<Inspection> => {
+  const credentials = record.identity?.credentials
+  if (secret === undefined) return credentials ? { needsSecret: true } : {}
+  const match = matchSecret(credentials, secret, now)
+  const replacement = replacementOf(record, secret)
+  if (match === 'unknown') return replacement ? { replacedId: replacement } : {}
   const graceEnd = opensUntil(credentials, () => secret)
-  return graceEnd === undefined ? { isCurrentId: true } : { replacedId: { opensUntil: graceEnd } }
+  if (graceEnd === undefined) return { isCurrentId: true }
+  // The credentials remember more rotations than the list of replaced ids, but not their times.
+  return { replacedId: { by: 'rotation', ...replacement, ...(match === 'open' && { opensUntil: graceEnd }) } }
 }
 
 /**
@@ -66,6 +73,5 @@ export const inspectSession = async (
   const deadline = expiresAt(record)
   if (deadline <= clock.now()) return { state: 'expired', cause: causeOfExpiry(record), endedAt: deadline, ...details }
   const data = pointers.length > 0 ? valuesAt(dataToJson(store.viewOf(reading)!.data), pointers) : undefined
-  const replaced = secret === undefined ? undefined : describeId(identity?.credentials, secret, clock.now())
-  return { state: 'live', expiresAt: deadline, ...details, ...replaced, data }
+  return { state: 'live', expiresAt: deadline, ...details, ...describeId(record, secret, clock.now()), data }
 }

@@ -316,26 +316,52 @@ describe('inspecting a session', () => {
     expect(await inspect(handle.slice(0, 11))).toMatchObject({ error: { code: 'INVALID_OPTION' } })
   })
 
-  it('an inspection says if an id was replaced, and does not count it as reused', async () => {
+  it('an inspection says if a login or a rotation replaced an id, and when, and does not count it as reused', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
     const client = await clientOf(server)
-    const guest = await client.create({})
+    const first = await client.create({})
+    const guest = await client.rotate(first.id)
+    const early = { by: 'rotation', at: clock.now() }
+    await advance(1_000)
     const user = await client.elevate(guest.id, { subject: 'ada' })
+    const login = { by: 'login', at: clock.now() }
+    await advance(1_000)
     const rotated = await client.rotate(user.id, { grace: '10s' })
+    const rotation = { by: 'rotation', at: clock.now() }
+    const mistyped = `${first.id.slice(0, 23)}${'a'.repeat(22)}`
     const inspectAll = () =>
       Promise.all(
-        [guest, user, rotated].map(async ({ id, handle }) => {
-          const request = { handle, secretHash: resolveId(id).secret }
+        [first.id, guest.id, user.id, rotated.id, mistyped].map(async (id) => {
+          const request = { handle: first.handle, secretHash: resolveId(id).secret }
           const { replacedId, isCurrentId } = await ask<AdminAnswer<'inspect'>>(server, '/inspect', request)
           return replacedId ?? isCurrentId
         }),
       )
-    expect(await inspectAll()).toEqual([{}, { opensUntil: clock.now() + 10_000 }, true])
+    expect(await inspectAll()).toEqual([
+      early,
+      login,
+      { ...rotation, opensUntil: rotation.at + 10_000 },
+      true,
+      undefined,
+    ])
+    await advance(1_000)
+    await client.rotate(user.id, { grace: '10s' })
     await advance(11_000)
-    expect(await inspectAll()).toEqual([{}, {}, true])
+    expect(await inspectAll()).toEqual([early, login, rotation, true, undefined])
     expect(server.status().replica.totals.reused).toBe(0)
     expect(await client.get(rotated.id)).toBeDefined()
+  })
+
+  it('a session remembers the times of its latest eight replaced ids', async () => {
+    const server = await start({})
+    const client = await clientOf(server)
+    const sessions = [await client.create({})]
+    while (sessions.length < 10) sessions.push(await client.rotate(sessions.at(-1)!.id))
+    const replacementOf = async ({ id, handle }: (typeof sessions)[number]) =>
+      (await ask<AdminAnswer<'inspect'>>(server, '/inspect', { handle, secretHash: resolveId(id).secret })).replacedId
+    expect(await replacementOf(sessions[0]!)).toEqual({ by: 'rotation' })
+    expect(await replacementOf(sessions[1]!)).toEqual({ by: 'rotation', at: expect.any(Number) })
   })
 
   it('inspecting an ended session shows why and when it ended, but not its data', async () => {

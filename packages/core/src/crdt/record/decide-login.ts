@@ -11,6 +11,7 @@ import { type CutoffEntry, withOwnCutoff } from './cutoff.js'
 import { type Decision, type DecisionOrRefusal, notFound } from './decide.js'
 import { withFirstHandle } from './first-handle.js'
 import {
+  currentSecretsIn,
   hasMaxFreshSecrets,
   isForked,
   MAX_FRESH_SECRETS,
@@ -23,6 +24,7 @@ import {
 import { joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from './lifetime.js'
 import { providerSessionOf, withProviderLink } from './provider-session.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from './record.js'
+import { withReplacedIds } from './replaced-ids.js'
 import type { SecretHash, SessionKey } from './session-id.js'
 
 /** Logs a user in: a new secret, a subject and a new lifetime in one commit. All previous secrets become invalid. */
@@ -44,7 +46,7 @@ export const elevateSession = (
     idle: renewIdleDeadline(current.idle, now, author, renewal),
     limit: { createdAt, deadline, retainUntil: Math.max(retainUntil, deadline) },
     identity: newIdentity(identity, current.identity?.authentication?.timestamp, now, author),
-    others: current.others,
+    others: withReplacedIds(current, currentSecretsIn(current.identity?.credentials), { by: 'login', at: now }),
   })
   const next = withProviderLink(elevated, identity.providerLink)
   return { next, item: undefined, event: { name: 'elevated' } }
@@ -83,8 +85,11 @@ export const rotateSecret = (
   }
   const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
   const idle = renewIdleDeadline(current.idle, now, author, renewal)
+  // A secret in its grace period can rotate again, but it was replaced the first time.
+  const replaced = currentSecretsIn(credentials).filter((secret) => secret === shown)
+  const others = withReplacedIds(current, replaced, { by: 'rotation', at: now })
   return {
-    next: withParts(current, { ...current, idle, identity }),
+    next: withParts(current, { ...current, idle, identity, others }),
     item: undefined,
     event: { name: 'rotated' },
     isForked: isForked(credentials, shown, graceMs),
@@ -149,3 +154,4 @@ export const createSuccessorSession = (
   const linked = withFirstHandle(withProviderLink(next, login?.identity.providerLink), login?.identity.firstHandle)
   return { next: linked, item: undefined, event: { name: 'created' } }
 }
+export { replacementOf } from './replaced-ids.js'

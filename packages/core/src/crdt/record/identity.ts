@@ -70,6 +70,10 @@ interface Credential {
 /** Returns the hashes of all secrets, including superseded ones. */
 export const secretsIn = (credentials: Credentials): SecretHash[] => decode(credentials).map(({ secret }) => secret)
 
+/** Returns the hashes of the secrets that no rotation has superseded. */
+export const currentSecretsIn = (credentials: Credentials | undefined): SecretHash[] =>
+  credentials ? decode(credentials).flatMap(({ secret, until }) => (until === 0 ? secret : [])) : []
+
 const compareCredentials = (a: Credential, b: Credential): number =>
   a.added - b.added || (a.secret < b.secret ? -1 : a.secret > b.secret ? 1 : 0)
 
