@@ -2,9 +2,13 @@
 import { join } from 'node:path'
 import { openRegion } from '@sojourn/region'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
-import { hasChromium, useChromium } from '#support/pages/chromium.js'
+import { freePort } from '#support/free-port.js'
+import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
+import { card, see, visit } from '#support/pages/console-page.js'
 import { wholeLines } from '#support/processes/child-output.js'
+import { startApp } from '#support/processes/region-member.js'
 import { startSojourn } from '#support/processes/sojourn-process.js'
+import { SECRET } from '#support/regions/region.js'
 import { closeOpened, temporary } from '#support/regions/replica.js'
 import { until } from '#support/until.js'
 
@@ -36,9 +40,41 @@ describe.runIf(hasChromium)('`sojourn console`', () => {
     await page.getByText('ada').first().waitFor()
 
     const second = await open(link, { expectedErrors: /401/ })
-    await second.getByText('It signs in once').waitFor()
+    await second.getByRole('alert').getByText('This link was refused').waitFor()
+    await see(second, 'It signs in once')
+    await expectAccessible(second, 'refused-link')
     await page.close()
     command.kill('SIGKILL')
     expect((await command.ended).stderr).toBe('This link signs in once. Ctrl-C stops the console.\n')
+  })
+
+  it('`sojourn console` tells the keeper from the apps, and blames no peer when the apps have stopped', async () => {
+    const directory = await temporary()
+    const ports = { eu: await freePort(), us: await freePort() }
+    const serve = async (region: 'eu' | 'us', peer: 'eu' | 'us') => {
+      const links = {
+        listen: { host: '127.0.0.1', port: ports[region] },
+        peers: { [peer]: `ws://127.0.0.1:${ports[peer]}` },
+      }
+      const app = await startApp({ region, location: join(directory, region), secret: SECRET, ...links })
+      onTestFinished(() => app.close())
+      await app.call('serve')
+      return app
+    }
+    const [, ...apps] = await Promise.all([serve('us', 'eu'), serve('eu', 'us'), serve('eu', 'us')])
+    const command = startSojourn(['console', '--location', join(directory, 'eu')], { SOJOURN_SECRET: SECRET })
+    onTestFinished(() => command.kill('SIGKILL'))
+    const page = await open(await until(() => wholeLines(command.stdout)[0], 'the link'))
+    await see(page, 'us is linked')
+    await visit(page, 'Servers')
+    await card(page, 'Servers of eu').getByText('keeper', { exact: true }).waitFor()
+    expect(await card(page, 'Servers of eu').getByText('app', { exact: true }).count()).toBe(2)
+    await expectAccessible(page, 'keeper')
+
+    await visit(page, 'Overview')
+    await Promise.all(apps.map((app) => app.close()))
+    await page.getByRole('heading', { name: 'No app runs in eu' }).waitFor()
+    expect(await page.locator('main').innerText()).not.toMatch(/unreachable|is down/)
+    await expectAccessible(page, 'no-app')
   })
 })

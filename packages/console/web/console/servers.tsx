@@ -17,7 +17,7 @@ const ServerTable = ({ status, servers: resources }: Pick<Region, 'servers'> & {
   const shards = Array.from({ length: status.shards ?? 1 }, (_, shard) => shard)
   const { memory: _, ...facts } = status
   const servers = status.servers ?? [
-    { ...facts, id: '', host: resources[0]?.host, shards, clients: status.clients?.connections },
+    { ...facts, id: '', isKeeper: false, host: resources[0]?.host, shards, clients: status.clients?.connections },
   ]
   const free = shards.filter((shard) => !servers.some((server) => server.shards.includes(shard)))
   return (
@@ -27,9 +27,10 @@ const ServerTable = ({ status, servers: resources }: Pick<Region, 'servers'> & {
         rows={servers.map((server) => ({ ...resources.find(({ host }) => host === server.host), ...server }))}
         keyOf={({ id }) => id}
         columns={{
-          Server: ({ host, role, ready }) => (
+          Server: ({ host, role, isKeeper, ready }) => (
             <>
-              {host} {role && <Badge tone="muted">{role}</Badge>} {!ready && <Badge tone="warn">not ready</Badge>}
+              {host} {role && <Badge tone="muted">{isKeeper ? 'keeper' : role}</Badge>}{' '}
+              {!ready && <Badge tone="warn">not ready</Badge>}
             </>
           ),
           Shards: (server) => (

@@ -12,13 +12,18 @@ import { Failure } from './parts/blocks.js'
 /** Returns the signed-in user. `isByLink` is set for the console of `sojourn console`, which accepts no tokens. */
 const currentUser = async (): Promise<{ user?: ConsoleUser; isByLink?: true }> => (await request('user')).json()
 
-/** Signs in with the code in the URL, if there is one, and removes it from the address bar. */
-const followLink = async (): Promise<void> => {
-  const [, code] = /^#sign-in=([\w-]+)$/.exec(location.hash) ?? []
-  if (code === undefined) return
+/** Signs in with the code in the URL, if there is one, and removes it from the address bar. Returns the failure. */
+const followLink = async (): Promise<Error | undefined> => {
+  const [, code] = /^#sign-in=(.*)/.exec(location.hash) ?? []
+  if (code === undefined) return undefined
   history.replaceState(null, '', location.pathname)
-  // A failure can be ignored, because a browser that has used the link before is still signed in.
-  await request('sign-in', { method: 'POST', headers: { authorization: `Bearer ${code}` } }).catch(() => {})
+  try {
+    await request('sign-in', { method: 'POST', headers: { authorization: `Bearer ${code}` } })
+    return undefined
+  } catch (error) {
+    if ((error as Error).name !== 'TOKEN_REFUSED') return error as Error
+    return new Error('this link was refused: it has been used, is incomplete, or is from an earlier start')
+  }
 }
 
 const signIn = async (token: string): Promise<ConsoleUser> => {
@@ -71,10 +76,13 @@ export const SignInGate = ({
 }) => {
   const [state, setState] = useState<ConsoleUser | 'checking' | 'out' | 'ended'>(isSecureContext ? 'checking' : 'out')
   const [isByLink, setByLink] = useState(false)
+  const [linkError, setLinkError] = useState<Error>()
   useEffect(() => {
     const enter = async () => {
-      await followLink()
+      const failure = await followLink()
       const { user, isByLink = false } = await currentUser()
+      // A browser that has used the link before is still signed in, so the refusal does not matter to it.
+      setLinkError(user ? undefined : failure)
       setByLink(isByLink)
       return user ?? 'out'
     }
@@ -92,6 +100,7 @@ export const SignInGate = ({
       <p class="brand">Sojourn</p>
       <div class="card stack">
         <h1>Sign in to the console</h1>
+        <Failure error={linkError} />
         {isByLink ? (
           <p class="notice">
             Open the link that <code>sojourn console</code> has printed. It signs in once, so start the command again

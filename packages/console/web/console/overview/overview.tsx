@@ -1,6 +1,6 @@
 /** The Overview page: the health verdict at the top, and below it the figures that it is based on. */
 import type { Cluster } from '../cluster.js'
-import { findingsOf } from '../health.js'
+import { directionsOf, findingsOf } from '../health.js'
 import { Calls } from './calls.js'
 import { Conflicts } from './conflicts.js'
 import { LinkTable, Regions } from './regions.js'
@@ -35,6 +35,6 @@ export const Overview = ({ regions, lost }: Cluster) => (
     </div>
     <Calls regions={regions} />
     <Conflicts regions={regions} />
-    {regions.length > 1 && <LinkTable regions={regions} />}
+    {directionsOf(regions).length > 0 && <LinkTable regions={regions} />}
   </>
 )
