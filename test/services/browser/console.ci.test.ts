@@ -1,15 +1,20 @@
 /** An operator's work with sessions in the console, in Chromium, against two servers in this process. */
 import { connect } from '@sojourn/client'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { hasChromium, useChromium } from '#support/pages/chromium.js'
+import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
 import { card, enter, press, search, see, visit } from '#support/pages/console-page.js'
 import { openServers, TOKENS } from '#support/regions/servers.js'
+import { scratchDirectory } from '#support/services/sinks.js'
+
+const QUESTION = 'Is this a user or a session?'
 
 describe.runIf(hasChromium)('the sessions in the console', () => {
   const open = useChromium()
 
-  const start = async (options?: Parameters<typeof open>[1]) => {
-    const servers = await openServers(['eu', 'us'], { options: { flags: { 'consistency.timeout': '200ms' } } })
+  const start = async (flags = {}) => {
+    const servers = await openServers(['eu', 'us'], {
+      options: { flags: { 'consistency.timeout': '200ms', ...flags } },
+    })
     onTestFinished(() => servers[Symbol.asyncDispose]())
     const clientOf = async (region: 'eu' | 'us') => {
       const client = await connect({ url: servers.get(region).url('clients'), token: TOKENS.admin, timeout: '1m' })
@@ -17,7 +22,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       return client
     }
     const [eu, us] = [await clientOf('eu'), await clientOf('us')]
-    const page = await open(`${servers.get('eu').url('admin')}/console/#sessions`, options)
+    const page = await open(`${servers.get('eu').url('admin')}/console/#sessions`)
     await enter(page, 'Token', TOKENS.admin)
     await see(page, 'Recent sessions')
     return { page, eu, us, links: [servers.link('eu'), servers.link('us')] }
@@ -38,12 +43,17 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       [`sid\t${id}\tlocalhost\t/\tSession`, 'Live session'],
       [`sid: ${guest.id}`, 'Replaced id'],
       [JSON.stringify({ name: 'sid', value: id }), 'Live session'],
-      [`PHPSESSID: ${foreignId}`, 'No session has this id'],
+      [`PHPSESSID: ${foreignId}`, QUESTION],
       [`“sid%3D${id}…”`, 'Live session'],
-      [foreignId, 'No session has this id'],
+      [foreignId, QUESTION],
       [handle, 'Live session'],
-      [hexId, 'No session has this handle or id'],
-      [`ada|${foreignId}|eu`, 'No session has this id'],
+      [hexId, QUESTION],
+      [`"${handle}"`, 'Live session'],
+      [`${id.slice(0, 23)}${'a'.repeat(22)}`, 'This id opens no session'],
+      [JSON.stringify({ handle }), 'Live session'],
+      [id.slice(0, -1), 'This id opens no session'],
+      [`${page.url()}/${handle}`, 'Live session'],
+      [`ada|${foreignId}|eu`, QUESTION],
       [`${'a'.repeat(22)}.${id.slice(23)}`, 'Unknown session'],
     ]
     for (const [text, title] of cases) {
@@ -53,35 +63,119 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       sent.push(await page.evaluate('JSON.stringify([location.href, history.state, { ...sessionStorage }])'))
     }
     await see(page, 'Most likely, the session has expired')
+    expect(await page.getByText('sojourn archive').count()).toBe(0)
     await search(page, 'short-id')
     await card(page, 'Live session').waitFor()
     for (const secret of [id.slice(23), guest.id.slice(23), foreignId, hexId, 'short-id'])
       expect(sent.join()).not.toContain(secret)
   })
 
-  it('beside a process of 0.10.0, a subject of hex digits is found, and no id is said to be current', async () => {
-    const { page, eu } = await start({ expectedErrors: /503/ })
-    const [short, long] = ['123456789012345', '507f1f77bcf86cd799439011']
-    const { id } = await eu.create({}, { subject: short })
-    await eu.create({}, { subject: long })
-    await search(page, id)
+  it('a replaced id shows its cause and time, also when Search is pressed again', async () => {
+    const { page, eu } = await start()
+    const guest = await eu.create({})
+    const user = await eu.elevate(guest.id, { subject: 'ada' })
+    await eu.rotate(user.id)
+    for (const [cause, { id }] of Object.entries({ login: guest, rotation: user })) {
+      const answer = new RegExp(`A ${cause} replaced this id on \\w+ \\d+, \\d{4}.* \\d\\d:\\d\\d:\\d\\d`)
+      await search(page, id)
+      await see(page, answer)
+      const [request] = await Promise.all([page.waitForRequest('**/api/inspect'), press(page, 'Search')])
+      expect(request.postDataJSON()).toHaveProperty('secretHash')
+      await see(page, answer)
+    }
+    await expectAccessible(page, 'replaced-id')
+    await search(page, `${user.id.slice(0, 23)}${'a'.repeat(22)}`)
+    await card(page, 'This id opens no session').waitFor()
+    await expectAccessible(page, 'wrong-id')
+    await press(page, 'Show that session')
     await card(page, 'Live session').waitFor()
-    expect(await page.getByText('may have replaced this id').count()).toBe(0)
-    // That version cannot search by the first digits of a handle, and ignores `secretHash`.
-    await page.route('**/api/inspect', (route) => {
-      const { handle } = route.request().postDataJSON()
-      return handle.length < 32
-        ? route.fulfill({ status: 503, json: { error: { code: 'LINK_VERSION', message: 'another version' } } })
-        : route.continue({ postData: { handle } })
-    })
-    await search(page, short)
-    await card(page, short).getByText('1 live session').waitFor()
-    await search(page, long)
-    await see(page, 'cannot search for handles')
-    await press(page, 'Open as a subject')
-    await card(page, long).getByText('1 live session').waitFor()
-    await search(page, id)
-    await see(page, 'may have replaced this id')
+  })
+
+  it('a user whose name may be a cookie is found after a question, and not sent before it', async () => {
+    const { page, eu } = await start()
+    const sent: unknown[] = []
+    page.on('request', (request) => sent.push(request.postData()))
+    const objectId = '507f1f77bcf86cd799439011'
+    for (const subject of ['0b9f6c1e-58d3-4a7b-9c20-7f3e5d1a6b84', objectId, `auth0|${objectId}`]) {
+      await eu.create({}, { subject })
+      await search(page, subject)
+      await card(page, QUESTION).waitFor()
+      expect(sent.join()).not.toContain(subject)
+      await press(page, 'A user: show their sessions')
+      await card(page, subject).getByText('1 live session').waitFor()
+      await Promise.all([page.waitForRequest('**/api/sessions'), press(page, 'Search')])
+      await card(page, subject).waitFor()
+    }
+    for (const subject of ['augusta_ada_king_countess_of_lovelace@example.net', '123456789012345']) {
+      await eu.create({}, { subject })
+      await search(page, subject)
+      await card(page, subject).getByText('1 live session').waitFor()
+    }
+  })
+
+  it('a missed session points to the archive, if there is one', async () => {
+    const handle = 'cd'.repeat(16)
+    const { page } = await start({ 'archive.to': `file:${await scratchDirectory()}` })
+    await search(page, handle)
+    await card(page, QUESTION).waitFor()
+    await expectAccessible(page, 'question')
+    await press(page, 'A handle')
+    await see(page, `sojourn archive find --handle ${handle}`)
+    await expectAccessible(page, 'archive')
+    await search(page, 'ada')
+    await see(page, 'sojourn archive find --subject')
+  })
+
+  it('a control character in a subject does not reorder the question or the receipt', async () => {
+    const { page } = await start()
+    // The first one closes an isolation, so that the override would escape from it.
+    await search(page, 'ada\u2069\u202emoc.live')
+    await press(page, 'End all')
+    await page.getByRole('heading', { name: 'End all sessions of ada\\u2069\\u202emoc.live?' }).waitFor()
+    await expectAccessible(page, 'override')
+    await press(page, 'End all sessions')
+    await card(page, 'Receipt').waitFor()
+    expect(await page.locator('main').innerText()).not.toMatch(/\p{Bidi_Control}/u)
+  })
+
+  it('every receipt stays until it is complete', async () => {
+    const { page, links } = await start()
+    for (const link of links) link.cut()
+    // More than the connections that a browser opens to one server.
+    const subjects = ['ada', 'alan', 'grace', 'edsger', 'barbara', 'donald', 'niklaus']
+    const receiptOf = (subject: string) => page.getByRole('article').filter({ hasText: `sessions of ${subject}` })
+    for (const subject of subjects) {
+      await search(page, subject)
+      await card(page, subject).waitFor()
+      for (const name of ['End all', 'End all sessions']) await press(page, name)
+      await receiptOf(subject).waitFor()
+    }
+    await page.reload()
+    for (const subject of subjects) await receiptOf(subject).getByText('us pending').waitFor()
+    await expectAccessible(page, 'receipts')
+    for (const link of links) link.heal()
+    for (const subject of subjects) await receiptOf(subject).getByText('us confirmed').waitFor()
+    await search(page, 'ada')
+    await card(page, 'Receipts').waitFor({ state: 'detached' })
+  })
+
+  it('each filter of the events keeps its list, and shows what happened under another', async () => {
+    const { page, eu } = await start()
+    await visit(page, 'Events')
+    await see(page, 'Waiting for events')
+    await eu.end((await eu.create({}, { subject: 'ada' })).id)
+    const rows = page.getByRole('row', { name: /ada/ })
+    await rows.nth(1).waitFor()
+    await press(page, 'Updates')
+    await see(page, 'Waiting for events')
+    await eu.update((await eu.create({}, { subject: 'grace' })).id, { theme: 'dark' })
+    await page.getByRole('row', { name: /updated/ }).waitFor()
+    await press(page, 'Ends')
+    await page.getByRole('row', { name: /updated/ }).waitFor({ state: 'detached' })
+    expect(await rows.allInnerTexts()).toEqual([expect.stringContaining('ended')])
+    await press(page, 'Lifecycle')
+    await rows.nth(1).waitFor()
+    await page.getByRole('row', { name: /login.*grace/ }).waitFor()
   })
 
   it('a receipt survives a reload on another page, and a sign-out deletes it and all searches', async () => {
@@ -113,7 +207,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await see(page, '(1 live session)')
     expect(await eu.get(id)).toBeUndefined()
     await search(page, '0b9f6c1e-58d3-4a7b-9c20-7f3e5d1a6b84')
-    for (const name of ['Open as a subject', 'End all', 'End all sessions']) await press(page, name)
+    for (const name of ['A user: show their sessions', 'End all', 'End all sessions']) await press(page, name)
     await see(page, 'No live session in eu matched')
   })
 

@@ -230,7 +230,7 @@ describe.skipIf(!hasChromium)('the console', { timeout: 600_000 }, () => {
       [`connect.sid=s%3A${chosen}.${'x'.repeat(43)}`, other.handle],
       [`${'a'.repeat(22)}.${made.id.slice(23)}`, 'Unknown session'],
       [chosen, other.handle],
-      [unknown, 'No session has this id'],
+      [unknown, 'Is this a user or a session?'],
     ]
     for (const [text, shown] of cases) {
       await search(page, text)
@@ -274,10 +274,11 @@ describe.skipIf(!hasChromium)('the console', { timeout: 600_000 }, () => {
     const page = await signedIn()
     await visit(page, 'Sessions')
     await search(page, 'ab'.repeat(16))
-    await press(page, 'Open as a subject')
+    await press(page, 'A user: show their sessions')
     await see(page, device)
     await expectAccessible(page)
     await search(page, 'cd'.repeat(16))
+    await press(page, 'A handle')
     await see(page, 'has no record of the handle')
   })
 

@@ -1,10 +1,10 @@
 /** The Events page, which lists session events as they happen, with a filter and a pause button. */
-import { useRef, useState } from 'preact/hooks'
+import { useReducer, useRef, useState } from 'preact/hooks'
 import { pause, subscribe } from './api.js'
-import { LatestEvents, labelOf, MAX_EVENTS, type StreamedEvent } from './event-list.js'
+import { FILTERS, type Filter, FilteredEvents, labelOf, MAX_EVENTS, type StreamedEvent } from './event-list.js'
 import { timeOfDay } from './format.js'
 import { useWhileVisible } from './hooks.js'
-import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Table } from './parts/blocks.js'
+import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Name, Table } from './parts/blocks.js'
 
 /** The interval of redraws. A busy region has thousands of events a second, so they are drawn in batches. */
 const DRAW_MS = 500
@@ -12,24 +12,18 @@ const DRAW_MS = 500
 /** After a longer pause, the list continues with new events instead of replaying all that it missed. */
 const MAX_REPLAY_MS = 600_000
 
-const FILTERS = {
-  Lifecycle: 'created,elevated,rotated,reused,ended,expired,revived',
-  Ends: 'ended,expired',
-  'Reused ids': 'reused',
-  Updates: 'updated',
-}
-type Filter = keyof typeof FILTERS
-
 const Kind = ({ label }: { label: string }) => (
   <Badge tone={/reused|gap/.test(label) ? 'warn' : /created|login/.test(label) ? 'good' : 'muted'}>{label}</Badge>
 )
 
 const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) => {
-  const [events, setEvents] = useState<readonly StreamedEvent[]>()
+  const [draws, draw] = useReducer<number, void>((count) => count + 1, 0)
   const [error, setError] = useState<Error>()
   const position = useRef('')
   const leftAt = useRef(0)
-  const [latest] = useState(() => new LatestEvents())
+  const [latest] = useState(() => new FilteredEvents())
+  // Updates outnumber all other events by far, so they are streamed only while they are shown.
+  const types = [...FILTERS.Lifecycle, ...(filter === 'Updates' ? FILTERS.Updates : [])].join()
   useWhileVisible(
     async (signal) => {
       if (isPaused) return
@@ -43,15 +37,16 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
         setError(undefined)
       }
       const received = (event: StreamedEvent) => latest.add(event)
-      void subscribe(`events?types=${FILTERS[filter]}`, signal, { position, opened, received, failed: setError })
-      for (; !signal.aborted; await pause(DRAW_MS)) if (isOpen) setEvents(latest.newestFirst)
+      void subscribe(`events?types=${types}`, signal, { position, opened, received, failed: setError })
+      for (; !signal.aborted; await pause(DRAW_MS)) if (isOpen) draw()
     },
-    [isPaused],
+    [isPaused, types],
   )
+  const events = latest.newestFirst(filter)
   return (
     <>
       <Failure error={error} lead="Events are interrupted." />
-      {events?.length ? (
+      {events.length > 0 ? (
         <Table
           label={`The latest ${MAX_EVENTS} events`}
           rows={events}
@@ -61,13 +56,13 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
             Event: (event) => <Kind label={labelOf(event)} />,
             Region: ({ origin }) => origin,
             Reason: ({ data }) => data.reason,
-            Subject: ({ data }) => data.subject && <bdi class="prose">{data.subject}</bdi>,
+            Subject: ({ data }) => data.subject && <Name class="prose" text={data.subject} />,
             Device: ({ data }) => data.device && <Device label={data.device} />,
             Handle: ({ subject }) => subject && <HandleLink handle={subject} />,
           }}
         />
       ) : (
-        <Empty title={isPaused ? 'Paused' : events ? 'Waiting for events' : 'Connecting…'}>
+        <Empty title={isPaused ? 'Paused' : draws > 0 ? 'Waiting for events' : 'Connecting…'}>
           New events appear here, newest first.
         </Empty>
       )}
@@ -88,7 +83,7 @@ export const Events = () => {
   )
   return (
     <Card title="Live events" aside={controls}>
-      <EventList key={filter} filter={filter} isPaused={isPaused} />
+      <EventList filter={filter} isPaused={isPaused} />
     </Card>
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Recognizes session ids in text that an operator has pasted into the console. Ids are secret, so only their hashes
- * are sent to the server.
+ * Recognizes session ids and handles in text that an operator has pasted into the console. Ids are secret, so only
+ * their hashes are sent to the server.
  */
 import { resolveId } from '@sojourn/core/edge'
 
@@ -35,8 +35,14 @@ const EMBEDDED_ID = /(?=([\w-]{22}\.[\w-]{22}))/g
 /** Random text inside a word, as in a path, or in a cookie that was cut off. */
 const EMBEDDED_TOKEN = /[\w-]{20,}/g
 
-/** The same in any alphabet of ids. It has no dot, so that most email addresses count as plain text. */
+/** The same in any alphabet of ids. It has no dot, so that most names with dots count as plain text. */
 const POSSIBLE_SECRET = /[\w+/=,%-]{20}/
+
+/** No cookie looks like an email address, however long its parts are. */
+const EMAIL_ADDRESS = /^[\w.+'-]{1,64}@[\da-z-]+(?:\.[\da-z-]+)+$/i
+
+/** A handle inside JSON, an address or a sentence: whole, or as short as the console shows it. */
+const EMBEDDED_HANDLE = /(?<![\w-])(?:[\da-f]{32}|[\da-f]{12})(?![\w-])/g
 
 /** The delimiter of a pasted cookie: any character that is not part of a cookie or an email address. */
 const SEPARATORS = /[^\w+/=,%.:!*@-]+/
@@ -44,6 +50,8 @@ const SEPARATORS = /[^\w+/=,%.:!*@-]+/
 export interface PastedId {
   /** The hashes of each candidate id in the text, the most likely first. Only ids that Sojourn made have a secret. */
   readonly candidates: readonly { readonly handle: string; readonly secretHash?: string }[]
+  /** The handles in the text, or their first digits. Some apps' ids have the same form, so they may be secret. */
+  readonly handles: readonly string[]
   /**
    * - `id`: has an id that Sojourn made, or a signed cookie.
    * - `token`: has random text, which may be an id, or a user's name.
@@ -67,7 +75,8 @@ const decodeStarredId = (id: string): string => {
   return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))
 }
 
-const unquote = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
+/** Removes the spaces and quotes around a pasted text. */
+export const unquote = (text: string): string => text.trim().replace(/^["'`“‘](.*)["'`”’]$/, '$1')
 
 const extractId = (value: string): string | undefined => {
   const decoded = decodeOrKeep(decodeURIComponent, value)
@@ -90,7 +99,8 @@ const hashesOf = (id: string): PastedId['candidates'][number] => {
 }
 
 /**
- * Finds the ids in a text, such as a cookie's value, a Cookie header or a row of DevTools. It does not verify signatures.
+ * Finds the ids and handles in a text, such as a cookie's value, a Cookie header or a row of DevTools. It does not
+ * verify signatures.
  * @example parsePastedId('connect.sid=s%3Aabc.…').candidates[0].handle === sessionKey('abc')
  */
 export const parsePastedId = (pasted: string): PastedId => {
@@ -103,8 +113,12 @@ export const parsePastedId = (pasted: string): PastedId => {
     ...Array.from(decoded.matchAll(EMBEDDED_ID), ([, id]) => id!),
   ]
   const tokens = [...values.filter((value) => RANDOM_TEXT.test(value)), ...(decoded.match(EMBEDDED_TOKEN) ?? [])]
+  const lowerCase = decoded.toLowerCase()
+  const handles = isHandlePrefix(lowerCase) ? [lowerCase] : (lowerCase.match(EMBEDDED_HANDLE) ?? [])
+  const hasToken = !EMAIL_ADDRESS.test(unquote(pasted)) && (tokens.length > 0 || POSSIBLE_SECRET.test(pasted))
   return {
     candidates: [...new Set([...ids, ...tokens, text])].slice(0, MAX_CANDIDATES).map(hashesOf),
-    form: ids.length > 0 ? 'id' : tokens.length > 0 || POSSIBLE_SECRET.test(pasted) ? 'token' : 'text',
+    handles: [...new Set(handles)].slice(0, MAX_CANDIDATES),
+    form: ids.length > 0 ? 'id' : hasToken ? 'token' : 'text',
   }
 }

@@ -73,8 +73,31 @@ describe('text pasted into the session search', () => {
 
   it.each(['ada', '42', 'ada.lovelace.of.london@example.net', 'Ada King, Countess of Lovelace', '100%'])(
     'the session search treats this as plain text, not as an id: %s',
-    (text) => expect(parsePastedId(text)).toEqual({ form: 'text', candidates: [{ handle: sessionKey(text) }] }),
+    (text) =>
+      expect(parsePastedId(text)).toEqual({ form: 'text', candidates: [{ handle: sessionKey(text) }], handles: [] }),
   )
+
+  it('a long email address is plain text, unless it contains an id or stands in a cookie', () => {
+    const address = 'augusta_ada_king_countess+shop@analytical-engine-society.example.net'
+    const texts = [address, `"${address}"`, `sid=${CHOSEN}@example.net`, `${MADE}@example.net`]
+    expect(texts.map((text) => parsePastedId(text).form)).toEqual(['text', 'text', 'token', 'id'])
+  })
+
+  it.each([sessionKey(MADE), sessionKey(MADE).slice(0, 12)])('a handle is recognized in any text: %#', (handle) => {
+    const address = `https://eu.example.net/console/#sessions/${handle}`
+    const texts = [
+      ` "${handle}"`,
+      `“${handle.toUpperCase()}”`,
+      JSON.stringify({ handle }),
+      address,
+      encodeURIComponent(address),
+    ]
+    for (const text of texts) expect(parsePastedId(text).handles, text).toEqual([handle])
+  })
+
+  it('no part of a UUID is taken for a handle', () => {
+    expect(parsePastedId('0b9f6c1e-58d3-4a7b-9c20-7f3e5d1a6b84').handles).toEqual([])
+  })
 
   it('a pasted text yields at most 16 candidate sessions, however long it is', () => {
     const cookies = Array.from({ length: 50_000 }, (_, index) => `c=${CHOSEN}${index}`)

@@ -6,7 +6,7 @@ import { dateTime, relative, sentence, shortHandle } from '../format.js'
 import type { Tone } from '../health.js'
 
 interface Titled {
-  readonly title: string
+  readonly title: ComponentChildren
   readonly children?: ComponentChildren
 }
 
@@ -43,11 +43,20 @@ export const Badge = ({ tone, children }: { tone: Tone; children: ComponentChild
 
 export const Time = ({ at }: { at: number }) => <span title={dateTime(at)}>{relative(at)}</span>
 
-export const Device = ({ label }: { label: string }) => (
-  <bdi class="prose" title={label}>
-    {deviceName(label)}
+/**
+ * Shows a text that a user has chosen, without letting it reorder the sentence around it. `bdi` alone is not enough,
+ * because a control character can close the isolation, or reverse the text itself. So those are shown as escapes.
+ */
+export const Name = ({ text, ...attributes }: { text: string; class?: string; title?: string }) => (
+  <bdi {...attributes}>
+    {text.replace(
+      /[\p{Bidi_Control}\u2029]/gu,
+      (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    )}
   </bdi>
 )
+
+export const Device = ({ label }: { label: string }) => <Name class="prose" title={label} text={deviceName(label)} />
 
 /** A list of labelled values. Entries without a value are omitted. */
 export const Facts = ({ facts }: { facts: Record<string, ComponentChild> }) => (

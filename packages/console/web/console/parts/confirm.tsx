@@ -5,7 +5,7 @@ import { onFields, useTask } from '../hooks.js'
 import { Failure } from './blocks.js'
 
 export interface Action {
-  readonly question: string
+  readonly question: ComponentChildren
   /** Explains the consequences, and may contain form fields. */
   readonly body: ComponentChildren
   /** The label of the submit button. */

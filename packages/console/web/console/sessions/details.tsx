@@ -1,15 +1,15 @@
 /** One session: its state, why it ended, and the data that the settings allow. */
 import { deviceName } from '@sojourn/core/edge'
-import type { AdminRequest, Inspection } from '@sojourn/wire'
+import type { Inspection } from '@sojourn/wire'
 import { explainEnd } from '@sojourn/wire/edge'
 import { dateTime, shortHandle } from '../format.js'
-import { Card, Facts, Table } from '../parts/blocks.js'
+import { Card, Facts, Name, Table } from '../parts/blocks.js'
+import type { EndTarget } from './saved-views.js'
 
 export interface SessionActions {
   readonly openSubject: (subject: string) => void
   readonly openHandle: (handle: string) => void
-  /** @param what names the sessions in the question and the receipt */
-  readonly end: (request: AdminRequest<'end'>, what: string) => void
+  readonly end: (target: EndTarget) => void
 }
 
 const TITLES = {
@@ -61,19 +61,33 @@ const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
   )
 }
 
-const ReplacedId = ({ opensUntil }: NonNullable<Inspection['replacedId']>) => (
+const ReplacedId = ({ by = 'rotation', at, opensUntil }: NonNullable<Inspection['replacedId']>) => (
   <p class="notice warn" role="status">
-    A login or a rotation has replaced this id.{' '}
+    A {by} replaced this id{at && ` on ${dateTime(at)}`}.{' '}
     {opensUntil ? `It opens the session only until ${dateTime(opensUntil)}.` : 'It no longer opens the session.'} The
     session below lives on under a newer id.
   </p>
 )
 
-const UncheckedId = () => (
-  <p class="notice warn" role="status">
-    A login or a rotation may have replaced this id. The process that has the session runs an older version, which
-    cannot check that.
-  </p>
+/** True if an id has led to a live session that does not know it. */
+const isWrongId = ({ state, isCurrentId, replacedId, needsSecret }: Inspection, secretHash?: string): boolean => {
+  if (state !== 'live') return false
+  if (secretHash === undefined) return needsSecret === true
+  return !isCurrentId && !replacedId?.by && !replacedId?.opensUntil
+}
+
+const WrongId = ({ open }: { open: () => void }) => (
+  <Card title="This id opens no session">
+    <p class="notice warn" role="status">
+      Its first half belongs to a live session, but this region does not know its second half. Most likely, the id is
+      mistyped or cut off. Otherwise, it is too new to have arrived here, or too old to be remembered.
+    </p>
+    <p>
+      <button type="button" onClick={open}>
+        Show that session
+      </button>
+    </p>
+  </Card>
 )
 
 export const SessionDetails = ({
@@ -82,9 +96,11 @@ export const SessionDetails = ({
   isById,
   secretHash,
   openSubject,
+  openHandle,
   end,
 }: { handle: string; session: Inspection; isById?: boolean; secretHash?: string } & SessionActions) => {
-  const { state, cause, subject, device, replacedId, isCurrentId } = session
+  if (isById && isWrongId(session, secretHash)) return <WrongId open={() => openHandle(handle)} />
+  const { state, cause, subject, device, replacedId } = session
   const time = (at: number | undefined) => at && dateTime(at)
   const isLive = state === 'live'
   return (
@@ -92,11 +108,7 @@ export const SessionDetails = ({
       title={replacedId ? 'Replaced id' : TITLES[state]}
       aside={
         isLive && (
-          <button
-            type="button"
-            class="danger"
-            onClick={() => end({ call: 'handle', handle }, `the session ${shortHandle(handle)}`)}
-          >
+          <button type="button" class="danger" onClick={() => end({ handle, label: shortHandle(handle) })}>
             End this one
           </button>
         )
@@ -104,7 +116,6 @@ export const SessionDetails = ({
     >
       {isById && <p class="muted">You pasted a session id. It is a secret, so the console sent only hashes of it.</p>}
       {replacedId && <ReplacedId {...replacedId} />}
-      {isLive && secretHash && !replacedId && !isCurrentId && <UncheckedId />}
       {!isLive && (
         <p class={cause === 'reused' || state === 'corrupt' ? 'notice warn' : 'notice'} role="status">
           {explainEnd(session)}
@@ -116,16 +127,16 @@ export const SessionDetails = ({
           Reason: cause,
           Subject: subject && (
             <button type="button" class="link" onClick={() => openSubject(subject)}>
-              {subject}
+              <Name text={subject} />
             </button>
           ),
-          Device: device && deviceName(device),
+          Device: device && <Name text={deviceName(device)} />,
           Login: loginText(session),
           Created: time(session.createdAt),
           'Last used': time(session.lastUsedAt),
           Expires: time(session.expiresAt),
           Ended: time(session.endedAt),
-          'User-Agent': device && deviceName(device) !== device && device,
+          'User-Agent': device && deviceName(device) !== device && <Name text={device} />,
         }}
       />
       {isLive && <SessionData data={session.data} />}

@@ -3,7 +3,7 @@
  * or a secret session id. Ids are hashed in the browser, so they are not sent to the server.
  */
 import type { AdminLine, Inspection } from '@sojourn/wire'
-import { isHandlePrefix, parsePastedId, SHORT_HANDLE_DIGITS } from '@sojourn/wire/edge'
+import { parsePastedId, SHORT_HANDLE_DIGITS, unquote } from '@sojourn/wire/edge'
 import { ask, lines } from '../api.js'
 
 export const MAX_LISTED = 200
@@ -20,15 +20,8 @@ export type Query =
   | { readonly kind: 'recent' }
   | { readonly kind: 'subject'; readonly subject: string }
   | SessionQuery
-  /** There was no match for a text that may be more than a subject. */
-  | { readonly kind: 'none'; readonly miss: Miss }
-
-/**
- * - `id`: no session has the text as its id.
- * - `handle`: nor as its handle.
- * - `olderProcess`: the text may be a handle, but the process with that shard cannot search for one.
- */
-export type Miss = 'id' | 'handle' | 'olderProcess'
+  /** No session has a text as its id or handle, so the page asks the operator what the text is. */
+  | { readonly kind: 'question' }
 
 export interface Found {
   readonly query: Query
@@ -37,7 +30,7 @@ export interface Found {
   /** The result for a handle. */
   readonly session?: Inspection
   /** A text that may be an id, which the operator can still declare to be a subject. It stays in memory only. */
-  readonly possibleSubject?: string
+  readonly possibleSubject?: string | undefined
 }
 
 const sessionsOf = async (subject: string) => {
@@ -51,36 +44,31 @@ const sessionOf = async (query: SessionQuery) => {
   return { query: { ...query, handle: session.handle ?? query.handle }, session }
 }
 
-/** Fetches the data of a view. */
-export const load = async (query: Query): Promise<Found> =>
-  query.kind === 'subject' ? sessionsOf(query.subject) : query.kind === 'session' ? sessionOf(query) : { query }
+/** Fetches the data of a view. The text of a question is not stored, so the recent sessions take its place. */
+export const load = async (query: Query): Promise<Found> => {
+  if (query.kind === 'subject') return sessionsOf(query.subject)
+  return query.kind === 'session' ? sessionOf(query) : { query: { kind: 'recent' } }
+}
+
+/** Fetches the data of a shown view again. */
+export const reload = async ({ query, possibleSubject }: Found): Promise<Found> =>
+  query.kind === 'question' ? find(possibleSubject!) : { ...(await load(query)), possibleSubject }
 
 export const mayBeId = (text: string): boolean => parsePastedId(text).form !== 'text'
 
-const firstKnown = async (queries: readonly SessionQuery[]) => {
-  for (const query of queries) {
-    const found = await sessionOf(query)
-    if (found.session.state !== 'unknown') return found
+/** Returns the queries for a text as an id and as a handle, the most likely first. */
+export const sessionQueriesOf = (text: string) => {
+  const { candidates, handles } = parsePastedId(text)
+  return {
+    byId: candidates.map((hashes): SessionQuery => ({ kind: 'session', ...hashes, isById: true })),
+    byHandle: handles.map((handle): SessionQuery => ({ kind: 'session', handle })),
   }
-  return undefined
 }
 
-/** Looks up a subject exactly, and then without surrounding spaces, which may come from pasting or be part of it. */
+/** Looks up a subject exactly, and then without surrounding spaces and quotes, which may come from pasting. */
 export const subjectLike = async (text: string) => {
   const exact = await sessionsOf(text)
-  return exact.sessions.length > 0 || [text, ''].includes(text.trim()) ? exact : sessionsOf(text.trim())
-}
-
-/** Looks up a handle. Some apps' ids are hex digits, too, so only the first digits are sent, and the rest compared here. */
-const findHandle = async (digits: string): Promise<Found | Miss> => {
-  if (!isHandlePrefix(digits)) return 'id'
-  try {
-    const found = await firstKnown([{ kind: 'session', handle: digits.slice(0, SHORT_HANDLE_DIGITS) }])
-    return found?.query.handle.startsWith(digits) ? found : 'handle'
-  } catch (error) {
-    if ((error as Error).name === 'LINK_VERSION') return 'olderProcess'
-    throw error
-  }
+  return exact.sessions.length > 0 || [text, ''].includes(unquote(text)) ? exact : sessionsOf(unquote(text))
 }
 
 /**
@@ -88,16 +76,21 @@ const findHandle = async (digits: string): Promise<Found | Miss> => {
  * a subject: that this region does not know the id proves nothing, because it may be live in another.
  */
 export const find = async (text: string): Promise<Found> => {
-  const { candidates, form } = parsePastedId(text)
-  const idQueries = candidates.map((hashes): SessionQuery => ({ kind: 'session', ...hashes, isById: true }))
-  const byId = await firstKnown(idQueries)
-  if (byId) return form === 'id' ? byId : { ...byId, possibleSubject: text }
-  if (form === 'id') return { query: idQueries[0]!, session: { state: 'unknown' }, possibleSubject: text }
-  const byHandle = await findHandle(text.trim().toLowerCase())
-  if (typeof byHandle === 'object') return byHandle
+  const { form } = parsePastedId(text)
+  const { byId, byHandle } = sessionQueriesOf(text)
+  for (const query of byId) {
+    const found = await sessionOf(query)
+    if (found.session.state !== 'unknown') return form === 'id' ? found : { ...found, possibleSubject: text }
+  }
+  for (const query of byHandle) {
+    // Some apps' ids are hex digits, too, so only the first digits are sent, and the rest is compared here.
+    const found = await sessionOf({ ...query, handle: query.handle.slice(0, SHORT_HANDLE_DIGITS) })
+    if (found.session.state !== 'unknown' && found.query.handle.startsWith(query.handle)) return found
+  }
+  if (form === 'id') return { query: byId[0]!, session: { state: 'unknown' }, possibleSubject: text }
   if (form === 'text') {
     const bySubject = await subjectLike(text)
-    if (bySubject.sessions.length > 0 || byHandle === 'id') return bySubject
+    if (bySubject.sessions.length > 0 || byHandle.length === 0) return bySubject
   }
-  return { query: { kind: 'none', miss: byHandle }, possibleSubject: text }
+  return { query: { kind: 'question' }, possibleSubject: text }
 }

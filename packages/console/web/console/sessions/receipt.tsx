@@ -1,65 +1,117 @@
 /**
- * The receipt that appears after an operator has ended sessions. It shows which regions have confirmed the end, and
- * updates as pending regions do.
+ * The receipts that appear after an operator has ended sessions. Each shows which regions have confirmed the end, and
+ * stays until all have.
  */
-import type { AdminReceipt } from '@sojourn/wire'
 import { updateReceipt } from '@sojourn/wire/edge'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { lines, pause, RETRY_MS } from '../api.js'
 import { count, dateTime, list } from '../format.js'
 import { useWhileVisible } from '../hooks.js'
-import { Card } from '../parts/blocks.js'
+import { Card, Name } from '../parts/blocks.js'
+import { type EndTarget, type SentEnd, savedReceipts, saveReceipts } from './saved-views.js'
 
 const WAIT_MS = 600_000
 
-/** An end that the operator has made, and the regions that have confirmed it so far. */
-export interface SentEnd extends AdminReceipt {
-  /** Describes the sessions that were ended. */
-  readonly what: string
-  readonly at: number
-}
+/** Ends reach a region in order, so the receipts that remain also stand for the older ones beyond this number. */
+const MAX_RECEIPTS = 100
 
-export const pendingRegions = ({ regions }: AdminReceipt): string[] =>
+export const pendingRegions = ({ regions }: SentEnd): string[] =>
   Object.keys(regions).filter((region) => regions[region] === 'pending')
 
-interface Props {
-  /** The region that has counted the ended sessions. */
-  readonly home: string
-  readonly receipt: SentEnd
-  readonly update: (change: (known: SentEnd | undefined) => SentEnd | undefined) => void
-}
+const isPending = (receipt: SentEnd): boolean => pendingRegions(receipt).length > 0
 
-export const Receipt = ({ home, receipt, update }: Props) => {
-  const { what, at, ended, regions } = receipt
-  const pending = pendingRegions(receipt)
-  const isComplete = pending.length === 0
+/** Keeps the receipts of this tab up to date, newest first. They share one stream, as a browser has few connections. */
+export const useReceipts = () => {
+  const [receipts, setReceipts] = useState(savedReceipts)
+  useEffect(() => saveReceipts(receipts), [receipts])
+  const hasPending = receipts.some(isPending)
   useWhileVisible(
     async (signal) => {
-      for (; !isComplete && !signal.aborted; await pause(RETRY_MS))
+      // A stream covers only the ends that were made before it began, so each new end starts another one.
+      const covered = new Set(receipts.map(({ at }) => at))
+      for (; hasPending && !signal.aborted; await pause(RETRY_MS))
         try {
           for await (const line of lines('GET', 'receipt', { waitMs: WAIT_MS }, signal))
-            update((known) => (known?.at === at ? { ...known, ...updateReceipt(known, line) } : known))
+            setReceipts((all) =>
+              all.map((each) =>
+                covered.has(each.at) && isPending(each) ? { ...each, ...updateReceipt(each, line) } : each,
+              ),
+            )
         } catch {
           // The regions stay pending, and the console's shell reports the lost connection.
         }
     },
-    [isComplete],
+    [hasPending, receipts[0]?.at],
   )
+  return {
+    receipts,
+    addReceipt: (added: SentEnd) => setReceipts((all) => [added, ...all.filter(isPending)].slice(0, MAX_RECEIPTS)),
+    dropCompleteReceipts: () => setReceipts((all) => all.filter(isPending)),
+  }
+}
+
+/** Names the sessions of an end, inside a sentence. */
+export const Target = ({ target }: { target: EndTarget }) =>
+  'subject' in target ? (
+    <>
+      all sessions of <Name text={target.subject} />
+    </>
+  ) : (
+    <>
+      the session “<Name text={target.label} />”
+    </>
+  )
+
+/** @param home the region that has counted the ended sessions */
+const Receipt = ({ home, receipt }: { home: string; receipt: SentEnd }) => {
+  const { target, at, ended, regions } = receipt
   return (
-    <Card title="Receipt" aside={dateTime(at)}>
+    <article class="stack">
       <p>
-        You ended <bdi>{what}</bdi> ({count(ended, 'live session')}).{' '}
-        {isComplete
-          ? 'Every region has confirmed it.'
-          : `The user may still be logged in through ${list(pending)}. Sojourn keeps delivering the end, even if you leave this page.`}
+        You ended <Target target={target} /> ({count(ended, 'live session')}).{' '}
+        {isPending(receipt)
+          ? `The user may still be logged in through ${list(pendingRegions(receipt))}. The end is delivered once the regions are linked, even if you leave this page.`
+          : 'Every region has confirmed it.'}
       </p>
       {ended === 0 && <p class="notice warn">No live session in {home} matched, so nobody was logged out there.</p>}
-      <ul class="receipt">
-        {Object.entries(regions).map(([region, state]) => (
-          <li key={region} class={state === 'held' ? 'notice dot good' : 'notice dot warn'}>
-            <strong>{region}</strong> {state === 'held' ? 'confirmed' : 'pending'}
-          </li>
-        ))}
-      </ul>
-    </Card>
+      <div class="row">
+        <ul class="receipt">
+          {Object.entries(regions).map(([region, state]) => (
+            <li key={region} class={state === 'held' ? 'notice dot good' : 'notice dot warn'}>
+              <strong>{region}</strong> {state === 'held' ? 'confirmed' : 'pending'}
+            </li>
+          ))}
+        </ul>
+        <span class="muted small">{dateTime(at)}</span>
+      </div>
+    </article>
+  )
+}
+
+export const Receipts = ({ home, receipts }: { home: string; receipts: readonly SentEnd[] }) => {
+  // Move the focus to a new receipt, because the button that had it disappears with its session.
+  const announced = useRef<HTMLDivElement>(null)
+  const focusedAt = useRef(0)
+  const newestAt = receipts[0]?.at ?? 0
+  useEffect(() => {
+    if (newestAt > focusedAt.current) announced.current!.focus()
+    focusedAt.current = newestAt
+  }, [newestAt])
+  return (
+    <div ref={announced} tabIndex={-1} class="announced" aria-live="polite">
+      {receipts.length > 0 && (
+        <Card
+          title={receipts.length > 1 ? 'Receipts' : 'Receipt'}
+          aside={receipts.length > 1 && `${receipts.filter(isPending).length} of ${receipts.length} pending`}
+        >
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a keyboard must be able to scroll a long list */}
+          <div class="receipts stack" tabIndex={0}>
+            {receipts.map((receipt) => (
+              <Receipt key={receipt.at} home={home} receipt={receipt} />
+            ))}
+          </div>
+        </Card>
+      )}
+    </div>
   )
 }

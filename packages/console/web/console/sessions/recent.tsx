@@ -3,7 +3,7 @@ import type { AdminAnswer } from '@sojourn/wire'
 import { useEffect, useState } from 'preact/hooks'
 import { ask } from '../api.js'
 import { shortHandle } from '../format.js'
-import { Card, Device, Empty, Failure, Table, Time } from '../parts/blocks.js'
+import { Card, Device, Empty, Failure, Name, Table, Time } from '../parts/blocks.js'
 import { loginText, type SessionActions } from './details.js'
 import type { Found } from './find.js'
 
@@ -20,7 +20,7 @@ const List = ({ sessions, openSubject, openHandle }: Pick<Page, 'sessions'> & Se
           <span class="muted">Guest</span>
         ) : (
           <button type="button" class="link" onClick={() => openSubject(subject)}>
-            <bdi class="prose">{subject}</bdi>
+            <Name class="prose" text={subject} />
           </button>
         ),
       Device: ({ device }) => device && <Device label={device} />,

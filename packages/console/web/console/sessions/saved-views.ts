@@ -1,10 +1,19 @@
 /**
- * Stores the receipt and the searches of the Sessions page for this tab, so that they survive a reload. They name users,
- * so a sign-out deletes them. That is why they are not in the browser's history, whose older entries a page cannot
- * change: an entry has only the key of its query.
+ * Stores the receipts and the searches of the Sessions page for this tab, so that they survive a reload. They name
+ * users, so a sign-out deletes them. That is why they are not in the browser's history, whose older entries a page
+ * cannot change: an entry has only the key of its query.
  */
+import type { AdminReceipt } from '@sojourn/wire'
 import type { Query } from './find.js'
-import type { SentEnd } from './receipt.js'
+
+/** The sessions that an operator ends: all of a user, or one, which is labelled by its device or short handle. */
+export type EndTarget = { readonly subject: string } | { readonly handle: string; readonly label: string }
+
+/** An end that the operator has made, and the regions that have confirmed it so far. */
+export interface SentEnd extends AdminReceipt {
+  readonly target: EndTarget
+  readonly at: number
+}
 
 /** Browsers keep about this many entries of a tab's history. */
 const MAX_QUERIES = 50
@@ -13,7 +22,7 @@ const MAX_QUERIES = 50
 const STORAGE_KEY = `sojourn:${location.pathname}`
 
 interface SavedViews {
-  readonly receipt?: SentEnd | undefined
+  readonly receipts?: readonly SentEnd[]
   readonly queries?: readonly (readonly [key: string, query: Query])[]
 }
 
@@ -22,9 +31,9 @@ const read = (): SavedViews => JSON.parse(sessionStorage.getItem(STORAGE_KEY) ??
 const write = (change: SavedViews): void =>
   sessionStorage.setItem(STORAGE_KEY, JSON.stringify({ ...read(), ...change }))
 
-export const savedReceipt = (): SentEnd | undefined => read().receipt
+export const savedReceipts = (): readonly SentEnd[] => read().receipts ?? []
 
-export const saveReceipt = (receipt: SentEnd | undefined): void => write({ receipt })
+export const saveReceipts = (receipts: readonly SentEnd[]): void => write({ receipts })
 
 /** Returns the query of the history's current entry. */
 export const savedQuery = (): Query | undefined => new Map(read().queries).get(history.state?.key)

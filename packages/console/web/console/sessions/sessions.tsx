@@ -1,30 +1,27 @@
 /** The Sessions page, where an operator browses, searches and ends sessions. */
 import { deviceName } from '@sojourn/core/edge'
-import type { AdminRequest } from '@sojourn/wire'
-import { explainEnd, partialViewText } from '@sojourn/wire/edge'
+import { partialViewText } from '@sojourn/wire/edge'
 import type { Ref } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { ask } from '../api.js'
 import type { Cluster } from '../cluster.js'
 import { count, shortHandle } from '../format.js'
 import { onFields } from '../hooks.js'
-import { Card, Device, Empty, Failure, Table, Time } from '../parts/blocks.js'
+import { Card, Device, Empty, Failure, Name, Table, Time } from '../parts/blocks.js'
 import { type Action, useConfirm } from '../parts/confirm.js'
 import { loginText, type SessionActions, SessionDetails } from './details.js'
-import { type Found, find, load, MAX_LISTED, type Miss, mayBeId, type Query, subjectLike } from './find.js'
-import { pendingRegions, Receipt, type SentEnd } from './receipt.js'
+import { type Found, find, load, MAX_LISTED, mayBeId, type Query } from './find.js'
+import { AsSubject, Question } from './question.js'
+import { pendingRegions, Receipts, Target, useReceipts } from './receipt.js'
 import { Recent } from './recent.js'
+import type { EndTarget, SentEnd } from './saved-views.js'
 import { useView } from './view.js'
 
 const Devices = ({ subject, sessions = [], openHandle, end }: { subject: string } & Found & SessionActions) => (
   <Card
-    title={subject}
+    title={<Name text={subject} />}
     aside={
-      <button
-        type="button"
-        class="danger"
-        onClick={() => end({ call: 'subject', subject }, `all sessions of ${subject}`)}
-      >
+      <button type="button" class="danger" onClick={() => end({ subject })}>
         End all
       </button>
     }
@@ -52,11 +49,7 @@ const Devices = ({ subject, sessions = [], openHandle, end }: { subject: string 
               <button type="button" onClick={() => openHandle(handle)}>
                 Details
               </button>{' '}
-              <button
-                type="button"
-                class="danger"
-                onClick={() => end({ call: 'handle', handle }, `the session “${deviceName(device)}”`)}
-              >
+              <button type="button" class="danger" onClick={() => end({ handle, label: deviceName(device) })}>
                 End this one
               </button>
             </>
@@ -67,47 +60,60 @@ const Devices = ({ subject, sessions = [], openHandle, end }: { subject: string 
   </Card>
 )
 
-const endAction = (request: AdminRequest<'end'>, what: string, ended: (receipt: SentEnd) => void): Action => ({
-  question: `End ${what}?`,
-  body: (
-    <p>
-      {request.call === 'subject' ? 'Every device' : 'The device'} is logged out in all regions, and loses its session
-      data. You cannot undo this, but the user can log in again.
-    </p>
-  ),
-  verb: request.call === 'subject' ? 'End all sessions' : 'End session',
-  isDestructive: true,
-  command: request.call === 'subject' ? 'end --subject' : `end --handle ${request.handle}`,
-  // Write locally: a quorum error would hide that the end has happened. The receipt shows how far it has spread.
-  run: async (_, signal) =>
-    ended({ ...(await ask('POST', 'end', { ...request, write: 'local' }, signal)), what, at: Date.now() }),
-})
-
-const MISSES = {
-  id: {
-    title: 'No session has this id',
-    text: 'The text may contain a secret id, so it was cleared, and not looked up as a subject. If it is an id, its session has most likely expired.',
-  },
-  handle: { title: 'No session has this handle or id', text: explainEnd({ state: 'unknown' }) },
-  olderProcess: {
-    title: 'No session has this id',
-    text: 'A process of this region runs an older version, which cannot search for handles. If the text is a handle, give all its 32 digits to “sojourn inspect”.',
-  },
+const endAction = (target: EndTarget, ended: (receipt: SentEnd) => void): Action => {
+  const isSubject = 'subject' in target
+  const request = isSubject
+    ? ({ call: 'subject', subject: target.subject } as const)
+    : ({ call: 'handle', handle: target.handle } as const)
+  return {
+    question: (
+      <>
+        End <Target target={target} />?
+      </>
+    ),
+    body: (
+      <p>
+        {isSubject ? 'Every device' : 'The device'} is logged out in all regions, and loses its session data. You cannot
+        undo this, but the user can log in again.
+      </p>
+    ),
+    verb: isSubject ? 'End all sessions' : 'End session',
+    isDestructive: true,
+    command: isSubject ? 'end --subject' : `end --handle ${target.handle}`,
+    // Write locally: a quorum error would hide that the end has happened. The receipt shows how far it has spread.
+    run: async (_, signal) =>
+      ended({ ...(await ask('POST', 'end', { ...request, write: 'local' }, signal)), target, at: Date.now() }),
+  }
 }
 
-const NoMatch = ({ miss }: { miss: Miss }) => (
-  <Card title={MISSES[miss].title}>
-    <p class="notice" role="status">
-      {MISSES[miss].text}
+/** Shows the command that searches the archive, if a search has found nothing. The command asks for a subject. */
+const ArchiveHint = ({ query, session, sessions }: Found) => {
+  if (session?.state !== 'unknown' && sessions?.length !== 0) return null
+  // The archive cannot be searched by the first digits of a handle.
+  const flag =
+    query.kind !== 'session' ? '--subject' : `--handle ${query.handle.length === 32 ? query.handle : '<all 32 digits>'}`
+  return (
+    <p class="notice">
+      The archive keeps sessions after they have ended or expired. Search it with{' '}
+      <code>sojourn archive find {flag}</code>
     </p>
-  </Card>
-)
+  )
+}
 
-const Result = ({ found, ...actions }: { found: Found } & SessionActions) => {
-  const { query, session } = found
-  if (query.kind === 'session') return <SessionDetails {...query} session={session!} {...actions} />
+type ResultProps = { found: Found; visit: (work: () => Promise<Found>) => void } & SessionActions
+
+const Result = ({ found, visit, ...actions }: ResultProps) => {
+  const { query, session, possibleSubject } = found
+  if (query.kind === 'question') return <Question text={possibleSubject!} visit={visit} />
   if (query.kind === 'subject') return <Devices subject={query.subject} {...found} {...actions} />
-  return query.kind === 'none' && <NoMatch {...query} />
+  return (
+    query.kind === 'session' && (
+      <>
+        <SessionDetails {...query} session={session!} {...actions} />
+        {possibleSubject && <AsSubject text={possibleSubject} visit={visit} />}
+      </>
+    )
+  )
 }
 
 const SearchForm = ({ input, search }: { input: Ref<HTMLInputElement>; search: (text: string) => void }) => (
@@ -120,7 +126,6 @@ const SearchForm = ({ input, search }: { input: Ref<HTMLInputElement>; search: (
           name="query"
           type="search"
           placeholder="User id or cookie"
-          required
           autocomplete="off"
           autocapitalize="off"
           spellcheck={false}
@@ -133,31 +138,28 @@ const SearchForm = ({ input, search }: { input: Ref<HTMLInputElement>; search: (
   </search>
 )
 
-/** A subject can look like an id. Only the operator knows, so the text is sent at their request. */
-const AsSubject = ({ open }: { open: () => void }) => (
-  <p class="row start">
-    <button type="button" onClick={open}>
-      Open as a subject
-    </button>
-    <span class="muted">If the text names a user, this sends it to the server, and lets you end their sessions.</span>
-  </p>
-)
-
+/** Returns the text of the search field for a view. It is empty for an id, whose handle would ask another question. */
 const textOf = (query: Query): string =>
-  query.kind === 'subject' ? query.subject : query.kind === 'session' ? query.handle : ''
+  query.kind === 'subject' ? query.subject : query.kind === 'session' && !query.isById ? query.handle : ''
 
 export const Sessions = ({ regions, isShown }: Cluster & { isShown: boolean }) => {
   const input = useRef<HTMLInputElement>(null)
   const showText = (text: string) => {
     input.current!.value = text
   }
-  const { found, error, isBusy, receipt, setReceipt, visit, refresh } = useView(isShown, (query) => {
+  const { receipts, addReceipt, dropCompleteReceipts } = useReceipts()
+  const { found, error, isBusy, refresh, ...view } = useView(isShown, (query) => {
     showText(textOf(query))
     if (query.kind === 'recent') input.current!.focus()
   })
   const [dialog, confirm] = useConfirm()
-  // A text that may be a secret id is cleared from the field at once. The handle or subject found replaces it.
+  const visit = (work: () => Promise<Found>) => {
+    dropCompleteReceipts()
+    view.visit(work)
+  }
   const search = (text: string) => {
+    if (text === '' || (found && text === textOf(found.query))) return refresh()
+    // A text that may be a secret id is cleared from the field at once.
     if (mayBeId(text)) showText('')
     visit(() => find(text))
   }
@@ -171,13 +173,10 @@ export const Sessions = ({ regions, isShown }: Cluster & { isShown: boolean }) =
   const actions: SessionActions = {
     openHandle: (handle) => open({ kind: 'session', handle }),
     openSubject: (subject) => open({ kind: 'subject', subject }),
-    end: (request, what) => confirm(endAction(request, what, setReceipt)),
+    end: (target) => confirm(endAction(target, addReceipt)),
   }
   // An end changes the view, and so do the writes of a region that confirms it after a partition.
-  useEffect(() => void refresh(), [receipt?.at, receipt && pendingRegions(receipt).length])
-  // Move the focus to the receipt, because the button that had it disappears with its session.
-  const announced = useRef<HTMLDivElement>(null)
-  useEffect(() => receipt && announced.current!.focus(), [receipt?.at])
+  useEffect(() => found && refresh(), [receipts[0]?.at, receipts.flatMap(pendingRegions).length])
   const { name: home, status } = regions[0]!
   const warning = status && partialViewText(status)
   const isRecent = found?.query.kind === 'recent'
@@ -185,12 +184,10 @@ export const Sessions = ({ regions, isShown }: Cluster & { isShown: boolean }) =
     <>
       <SearchForm input={input} search={search} />
       {warning && <p class="notice warn">{warning}</p>}
-      <div ref={announced} tabIndex={-1} class="announced" aria-live="polite">
-        {receipt && <Receipt key={receipt.at} home={home} receipt={receipt} update={setReceipt} />}
-      </div>
+      <Receipts home={home} receipts={receipts} />
       <Failure error={error} lead="The search failed." />
-      {found && <Result found={found} {...actions} />}
-      {found?.possibleSubject && <AsSubject open={() => visit(() => subjectLike(found.possibleSubject!))} />}
+      {found && <Result found={found} visit={visit} {...actions} />}
+      {found && status?.replica.events?.archive && <ArchiveHint {...found} />}
       {isBusy && <Empty title="Searching…" />}
       {!isRecent && (
         <p>

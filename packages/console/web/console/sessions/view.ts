@@ -2,11 +2,10 @@
  * The state of the Sessions page, and its place in the browser's history. Each search adds an entry, so that
  * Back and a reload show the same view. Only a handle appears in the URL.
  */
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import { useTask } from '../hooks.js'
-import { type Found, load, type Query } from './find.js'
-import { pendingRegions } from './receipt.js'
-import { savedQuery, savedReceipt, saveQuery, saveReceipt } from './saved-views.js'
+import { type Found, load, type Query, reload } from './find.js'
+import { savedQuery, saveQuery } from './saved-views.js'
 
 const HASH = '#sessions'
 const RECENT: Query = { kind: 'recent' }
@@ -22,14 +21,17 @@ const queryInHistory = (): Query | undefined => {
 
 /** @param onOpen called when a view is about to replace the current one */
 export const useView = (isShown: boolean, onOpen: (query: Query) => void) => {
-  const [{ value: found, error, isBusy }, run] = useTask<Found>()
-  const [receipt, setReceipt] = useState(savedReceipt)
-  useEffect(() => saveReceipt(receipt), [receipt])
+  const [{ value: found, error, isBusy }, runTask] = useTask<Found>()
+  const lastWork = useRef(() => load(RECENT))
+  const run = (work: () => Promise<Found>) => {
+    lastWork.current = work
+    void runTask(work)
+  }
   const lastQuery = useRef<Query>(RECENT)
   if (found) lastQuery.current = found.query
   const open = (query: Query) => {
     onOpen(query)
-    void run(() => load(query))
+    run(() => load(query))
   }
   useEffect(() => {
     if (!isShown) return undefined
@@ -44,20 +46,16 @@ export const useView = (isShown: boolean, onOpen: (query: Query) => void) => {
     const { query } = found
     saveQuery(query, query.kind === 'session' ? `${HASH}/${query.handle}` : HASH)
   }, [found])
-  /** Shows the result of some work, in a new entry of the history. A receipt stays only while it is pending. */
-  const visit = (work: () => Promise<Found>) => {
-    if (receipt && pendingRegions(receipt).length === 0) setReceipt(undefined)
-    history.pushState(null, '', HASH)
-    void run(work)
-  }
   return {
     found,
     error,
     isBusy,
-    receipt,
-    setReceipt,
-    visit,
-    /** Loads the current view again, unless another is being loaded. */
-    refresh: () => found && run(() => load(found.query)),
+    /** Shows the result of some work, in a new entry of the history. A question is replaced instead. */
+    visit(work: () => Promise<Found>) {
+      if (found?.query.kind !== 'question') history.pushState(null, '', HASH)
+      run(work)
+    },
+    /** Loads the current view again, or repeats the search that has not succeeded. */
+    refresh: () => run(found ? () => reload(found) : lastWork.current),
   }
 }
