@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'
 import { openRegions } from '#support/regions/region.js'
 import { Opened } from '#support/regions/serve.js'
+import { until } from '#support/until.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'
 import { endAll } from '../../src/calls/end-all.js'
 
@@ -31,11 +32,11 @@ const manualClock = (): Clock & { advance(ms: number): Promise<void> } => {
 
 const fill = (replica: Replica) => Promise.all(Array.from({ length: MANY }, (_, n) => replica.create({ n })))
 
-const withEndAll = (sessions: SessionApi, endAll: SessionApi['endAll']): SessionApi =>
+const withCalls = (sessions: SessionApi, calls: Partial<SessionApi>): SessionApi =>
   new Proxy(sessions, {
     get: (target, name) => {
       const value: unknown = Reflect.get(target, name, target)
-      if (name === 'endAll') return endAll
+      if (Object.hasOwn(calls, name)) return Reflect.get(calls, name)
       return typeof value === 'function' ? value.bind(target) : value
     },
   })
@@ -51,35 +52,36 @@ describe('endAll', () => {
     expect(await eu.endAll()).toBe(0)
   })
 
-  it('SojournStore.clear keeps waiting while the session count falls, and times out when it stops falling', async () => {
+  it('SojournStore.clear keeps waiting while sessions end, and times out when none does', async () => {
     const { replica } = await opened.serve()
-    const ids = await Promise.all(Array.from({ length: 100 }, async () => (await replica.create({})).id))
+    await Promise.all(Array.from({ length: 100 }, () => replica.create({})))
     const clock = manualClock()
-    let isHung = false
-    // Half of the adapter's timeout for each: a hundred timeouts in all.
-    const slowly = async () => {
-      for (const id of ids) {
-        if (isHung) await new Promise(() => {})
-        await replica.end(id)
-        await clock.advance(SHORT_MS / 2)
-      }
-      return ids.length
+    let previous: Promise<unknown> = Promise.resolve()
+    // One at a time, and half of the adapter's timeout for each: fifty timeouts in all.
+    const endHandle: SessionApi['endHandle'] = (handle) => {
+      const ended = previous.then(() => clock.advance(SHORT_MS / 2)).then(() => replica.endHandle(handle))
+      previous = ended
+      return ended
     }
-    const store = new SojournStore({ sessions: withEndAll(replica, slowly), timeout: SHORT_MS, clock })
+    const store = new SojournStore({ sessions: withCalls(replica, { endHandle }), timeout: SHORT_MS, clock })
     await store.clear()
     expect(await replica.count()).toBe(0)
-    isHung = true
-    const given = codeOf(store.clear())
-    for (let n = 0; n < 4; n++) await clock.advance(SHORT_MS / 2)
-    expect(await given).toMatchObject({ code: 'TIMEOUT' })
+    await replica.create({})
+    previous = new Promise(() => {})
+    const errors: unknown[] = []
+    void codeOf(store.clear()).then((error) => errors.push(error))
+    await until(() => clock.advance(SHORT_MS).then(() => errors.length > 0), 'the timeout')
+    expect(errors).toMatchObject([{ code: 'TIMEOUT' }])
   })
 
   it("a client's endAll may outlast the call timeout, and the server answers other calls meanwhile", async () => {
     const { url, replica } = await opened.serve({
       around: (replica) =>
-        withEndAll(replica, async (options) => {
-          await new Promise((resolve) => setTimeout(resolve, 3 * SHORT_MS))
-          return replica.endAll(options)
+        withCalls(replica, {
+          endAll: async (options) => {
+            await new Promise((resolve) => setTimeout(resolve, 3 * SHORT_MS))
+            return replica.endAll(options)
+          },
         }),
     })
     await fill(replica)
