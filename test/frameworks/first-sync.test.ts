@@ -1,4 +1,5 @@
 /** A new region whose peer cannot be reached. */
+import { SojournStore } from '@sojourn/express'
 import { followCookieName, formatFollowCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
 import { expect, it, onTestFinished } from 'vitest'
@@ -28,6 +29,16 @@ it('[REGION-21] a new region without a link is unhealthy and denies no session, 
   await expect(new SessionMiddleware({ sessions: us, signed: false }).open(request)).rejects.toMatchObject({
     code: 'UNAVAILABLE',
   })
+  const firstOf = (list: AsyncIterable<unknown>) => list[Symbol.asyncIterator]().next()
+  const store = new SojournStore({ sessions: us })
+  for (const call of [
+    () => us.count(),
+    () => firstOf(us.sessionsOf('ada')),
+    () => firstOf(us.sessions()),
+    () => us.endAll(),
+    () => store.clear(),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 
   await openEu({ us: 'ws://us:7100' })
   await world.until(() => us.health().isHealthy, 30_000)
