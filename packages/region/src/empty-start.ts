@@ -1,10 +1,11 @@
 /**
- * Warns the operator if a region starts empty and users then arrive with unknown cookies: its location may be wrong.
+ * Tells the operator that a region starts empty, unless its peers fill it, and warns if users then arrive with unknown
+ * cookies: its location may be wrong.
  *
  * An unknown cookie is normally just an expired session. But while no session of a new region has expired yet, it must
  * come from another store. A metadata entry tells all processes that the region is still new.
  */
-import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
+import { deferred, isSojournError, quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
 import { METADATA_KEY } from './moving/move-metadata.js'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
@@ -15,6 +16,10 @@ const DAY_MS = 86_400_000
 const METADATA_DELAY_MS = 5_000
 /** An app may read an id and then create the session under it. It gets this much time to do so. */
 const CREATE_DELAY_MS = 1_000
+
+/** A new region with peers checks this often, and this many times, whether it has got their sessions. */
+const SYNC_POLL_MS = 1_000
+const MAX_SYNC_POLLS = 10
 
 /** Matches the ids that Sojourn generates. */
 const SOJOURN_ID = /^[\w-]{22}\.[\w-]{22}$/
@@ -33,6 +38,7 @@ export class EmptyStart {
   readonly #openedAt: number
   /** Undefined while the region opens, and once nothing is left to report. */
   #region: Region | undefined
+  readonly #opened = deferred<Region>()
   #isChecking = false
   /** True if the app has created a session under an id that it did not find, so that such misses are normal. */
   #appCreatesMissingIds = false
@@ -46,16 +52,32 @@ export class EmptyStart {
   /** Announces the new region. Called in the process that creates the first shard. */
   async announce({ notes, leaseMs }: SharedStorage): Promise<void> {
     const { region, location, replica, clock } = this.#settings
-    if (Object.keys(replica.peers ?? {}).length > 0) return
     // A database's address is not printed, because it contains a password.
-    this.#printNotice(
-      `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location.pathOrUrl}`,
-    )
+    const text = `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location.pathOrUrl}`
+    if (Object.keys(replica.peers ?? {}).length > 0) return this.#announceUnlessFilled(text)
+    this.#printNotice(text)
     await notes?.write(METADATA_KEY.createdEmpty, String(clock.now()))
+  }
+
+  /** An empty start is normal if a peer has the sessions. Otherwise, all regions may have lost their disks. */
+  async #announceUnlessFilled(text: string): Promise<void> {
+    const region = await this.#opened.promise
+    try {
+      for (let polls = 0; polls < MAX_SYNC_POLLS; polls++) {
+        await sleep(this.#settings.clock, SYNC_POLL_MS)
+        if (await region.isCaughtUp()) break
+      }
+      if ((await region.count()) === 0) this.#printNotice(`${text}. Its peers have sent no sessions`)
+    } catch (error) {
+      if (!isSojournError(error)) throw error
+      // After any other error, the region has closed, or the app's own calls report it.
+      if (error.code === 'UNAVAILABLE') this.#printNotice(`${text}. It has no link to get sessions from a peer`)
+    }
   }
 
   watch(region: Region): void {
     this.#region = region
+    this.#opened.resolve(region)
     region.on('expired', this.expectMisses)
   }
 

@@ -55,12 +55,8 @@ describe('a new region', () => {
     expect(said).toEqual([`sojourn: the region "eu" is new, and starts empty in ${location}`])
   })
 
-  it.each<Partial<RegionOptions>>([
-    { location: ':memory:' },
-    { expectEmpty: true },
-    { secret: SECRET, peers: { us: null } },
-  ])(
-    'a new region does not log its empty start if it is in memory, expects to be empty, or has peers: %j',
+  it.each<Partial<RegionOptions>>([{ location: ':memory:' }, { expectEmpty: true }])(
+    'a new region does not log its empty start if it is in memory, or expects to be empty: %j',
     async (options) => {
       const region = await (await place()).enter(options)
       await region.get(lostId(), { read: 'local' })
@@ -68,6 +64,33 @@ describe('a new region', () => {
       expect([...said, ...warned]).toEqual([])
     },
   )
+
+  it('a new region with peers logs its empty start only if it gets no sessions from them', async () => {
+    const common = { secret: SECRET, shards: 1 }
+    const link = async (hasSessions: boolean) => {
+      const eu = await (await place()).enter({
+        ...common,
+        location: ':memory:',
+        listen: { port: 0 },
+        peers: { us: null },
+      })
+      if (hasSessions) await eu.create({})
+      const { enter, location } = await place()
+      const us = await enter({ ...common, region: 'us', peers: { eu: `ws://127.0.0.1:${eu.address!.port}` } })
+      await until(() => us.isCaughtUp(), 'the first sync')
+      return `sojourn: the region "us" is new, and starts empty in ${location}. Its peers have sent no sessions`
+    }
+    await link(true)
+    const line = await link(false)
+    await until(() => said.length > 0, 'the line')
+    expect(said).toEqual([line])
+  })
+
+  it('a new region logs its empty start if it reaches no peer', async () => {
+    await (await place()).enter({ secret: SECRET, peers: { us: null }, ports: { clock: hurried } })
+    await until(() => said.length > 0, 'the line')
+    expect(said).toEqual([expect.stringMatching(/starts empty in .*no link/)])
+  })
 
   it.each([lostId(), CHOSEN])(
     'a new region warns once about an unknown cookie, but not about an ended session',
