@@ -57,7 +57,7 @@ it('no request relaxes a configured cookie, or any cookie in production', async 
     vi.unstubAllEnvs()
     warn.mockRestore()
   })
-  expect(await cookieFor('http://localhost')).toMatch(SECURE)
+  expect(await cookieFor('http://localhost', {}, { signed: false })).toMatch(SECURE)
 })
 
 describe('behind a proxy that hides itself on some routes', () => {

@@ -52,9 +52,9 @@ const underFastify = async (register: (app: ReturnType<typeof fastify>) => unkno
 const storeOf = (sessions: Sessions) => new SojournStore({ sessions })
 
 const APPS: Record<string, (sessions: Sessions) => Server | Promise<Server>> = {
-  Express: (sessions) => underExpress(forExpress({ sessions })),
-  Koa: (sessions) => underKoa(() => forKoa({ sessions }) as never),
-  Fastify: (sessions) => underFastify((app) => app.register(forFastify, { sessions })),
+  Express: (sessions) => underExpress(forExpress({ sessions, signed: false })),
+  Koa: (sessions) => underKoa(() => forKoa({ sessions, signed: false }) as never),
+  Fastify: (sessions) => underFastify((app) => app.register(forFastify, { sessions, signed: false })),
   'express-session': (sessions) =>
     underExpress(expressSession({ store: storeOf(sessions), secret: SECRET, resave: false, saveUninitialized: false })),
   'koa-session': (sessions) => underKoa((app) => koaSession({ store: storeOf(sessions) as never }, app)),

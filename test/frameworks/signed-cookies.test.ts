@@ -1,8 +1,11 @@
 /** The middleware signs its cookie with the keys of its store, without an option. */
 import type { AnyData } from '@sojourn/core'
+import { printUnsafe } from '@sojourn/core/internal'
+import { sessionCookie } from '@sojourn/identity'
 import type { MiddlewareOptions } from '@sojourn/middleware'
+import { connect, openRegion } from 'sojourn'
 import { sessionHandler } from 'sojourn/fetch'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
 
 const [OLD, NEW] = ['o'.repeat(32), 'n'.repeat(32)]
@@ -59,5 +62,42 @@ describe.each(['https://shop.test', 'http://localhost'])('the cookie at %s', (ur
     const start = await instances(url)
     const renewed = await start([NEW, OLD])((await start([OLD])()).cookie)
     expect(await start([NEW])(renewed.cookie!)).toEqual({ user: 'ada' })
+  })
+})
+
+describe('without a key', () => {
+  const start = (options: MiddlewareOptions) => sessionHandler(options, () => new Response())
+  const inProduction = () => {
+    vi.stubEnv('NODE_ENV', 'production')
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => {
+      printUnsafe()
+      warn.mockRestore()
+      vi.unstubAllEnvs()
+    })
+  }
+
+  it.each([undefined, { url: 'https://shop.test' }, sessionCookie()])(
+    "a client does not start, because another app's cookie would log its user in: %#",
+    async (cookie) => {
+      // A client over HTTP sends nothing before its first call.
+      await using sessions = await connect({ url: 'http://127.0.0.1:1' })
+      expect(() => start({ sessions, cookie })).toThrow(/a client has no key.*cookie: { keys.*signed: false/)
+      await expect(start({ sessions: () => sessions, cookie }).sessions()).rejects.toMatchObject({ option: 'signed' })
+      start({ sessions, cookie, signed: false })
+      for (const signing of [{ keys: [NEW] }, sessionCookie({ keys: [NEW] })]) start({ sessions, cookie: signing })
+    },
+  )
+
+  it('a region starts only outside production, or with `signed: false`', async () => {
+    await using sessions = await openRegion({ region: 'eu', location: ':memory:' })
+    await using withSecret = await openRegion({ region: 'eu', location: ':memory:', secret: NEW })
+    start({ sessions })
+    inProduction()
+    expect(() => start({ sessions })).toThrow('`secret` is undefined')
+    await expect(start({ sessions: () => sessions }).sessions()).rejects.toMatchObject({ status: 500 })
+    expect(() => start({ sessions: withSecret, cookie: sessionCookie() })).toThrow('the cookie has no key')
+    start({ sessions, signed: false })
+    start({ sessions: withSecret })
   })
 })

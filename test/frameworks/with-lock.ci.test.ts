@@ -92,7 +92,7 @@ describe('token refresh with withLock', () => {
     await expectOneRefresh(replica, async (handle) => {
       const headers = { cookie: `__Host-sid=${(await replica.create({ token: 'old' })).id}` }
       const apps = clients.map((sessions) =>
-        sessionHandler({ sessions }, async (_, session) => new Response(await handle(session))),
+        sessionHandler({ sessions, signed: false }, async (_, session) => new Response(await handle(session))),
       )
       return async (at) => (await apps[at % apps.length]!(new Request('http://localhost', { headers }))).text()
     })

@@ -71,7 +71,10 @@ describe.each([
     const { replica, url } = await opened.serve()
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
     const { id } = await sessions.create({ views: 0, cart: Array.from({ length: LINES }, (_, n) => line(n)) })
-    const server = createServer(await APPS[app]({ sessions, merge: ['/cart'] }, handle)).listen(0, '127.0.0.1')
+    const server = createServer(await APPS[app]({ sessions, signed: false, merge: ['/cart'] }, handle)).listen(
+      0,
+      '127.0.0.1',
+    )
     const agent = new Agent({ keepAlive: true })
     onTestFinished(() => void server.close().closeAllConnections())
     await once(server, 'listening')

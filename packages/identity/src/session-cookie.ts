@@ -99,6 +99,8 @@ export interface FrameworkCookie {
 export interface SessionCookie {
   readonly name: string
   readonly sameSite?: 'lax' | 'strict' | 'none'
+  /** False without `keys`. */
+  readonly isSigned?: boolean
   /** The origin of the option `url`. */
   readonly origin?: string | undefined
   /**
@@ -210,6 +212,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   const cookie: SessionCookie = {
     name,
     sameSite: settings.sameSite,
+    isSigned: keys !== undefined,
     origin: settings.url === undefined ? undefined : new URL(settings.url).origin,
     serialize(session, overrides = {}) {
       checkSession(session)

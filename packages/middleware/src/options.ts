@@ -117,7 +117,7 @@ export const MIDDLEWARE_OPTIONS = {
   ),
   signed: optional(
     FLAG_RULE,
-    "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`. With `true`, a missing secret is an error",
+    "Sign the cookie with the region's `cookieKeys`, which follow from its `secret`. With `false`, a client, or a region in production, starts without a key. With `true`, none does",
     'if the region has a `secret`, and `cookie` has no keys',
   ),
   ...DATA_OPTIONS,

@@ -32,7 +32,7 @@ const sessions = await connect({
 })
 
 const app = express()
-app.use(session({ sessions }))
+app.use(session({ sessions, signed: false }))
 app.get('/', (req, res) => {
   req.session.views = (req.session.views ?? 0) + 1
   res.json({ views: req.session.views, server: sessions.status().region })

@@ -9,7 +9,7 @@ export const hasty: Clock = { ...systemClock, after: (_ms, callback) => systemCl
 
 /** Returns a function that opens a socket with the cookie of a session. Keep its result, or the signal is released. */
 export const socketsOf = (sessions: SessionApi, clock = hasty) => {
-  const middleware = new SessionMiddleware({ sessions, clock })
+  const middleware = new SessionMiddleware({ sessions, clock, signed: false })
   return async (id: string, socket: object | null = {}) => {
     const request = { method: 'GET', headers: { cookie: `__Host-sid=${id}` }, socket }
     const { session } = await middleware.open(request)

@@ -11,7 +11,7 @@ const MAJORITY = { distancesMs: [1, 1, 20], read: 'majority', write: 'majority' 
 
 /** Runs a request that assigns fields. Returns its status, and the id that the browser has afterwards. */
 const assign = async (sessions: SessionApi, id: string, fields: object) => {
-  const options = { sessions, cookie: {}, subject: (data: AnyData) => data.user }
+  const options = { sessions, cookie: {}, signed: false, subject: (data: AnyData) => data.user }
   const { status, headers } = await sessionHandler(options, (_, session) => {
     Object.assign(session, fields)
     return new Response()

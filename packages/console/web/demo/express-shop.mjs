@@ -2,7 +2,7 @@ import express from 'express'
 import { openRegion } from 'sojourn'
 import { session } from 'sojourn/express'
 
-const sessions = await openRegion({ region: 'eu', location: './data/eu' })
+const sessions = await openRegion({ region: 'eu', location: './data/eu', secret: process.env.SOJOURN_SECRET })
 
 const app = express()
 app.use(session({ sessions, merge: ['/cart'] }))

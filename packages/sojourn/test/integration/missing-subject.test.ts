@@ -27,7 +27,7 @@ const clientOf = async (): Promise<AnyData> => {
 }
 
 const subject = (session: AnyData) => session.user
-const handlerOf = (options: AnyData) => sessionHandler(options, () => new Response())
+const handlerOf = (options: AnyData) => sessionHandler({ ...options, signed: false }, () => new Response())
 
 describe.each([
   ['the middleware of a region', regionOf, handlerOf],
