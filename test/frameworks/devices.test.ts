@@ -102,7 +102,7 @@ describe('the devices page', () => {
     const response = await answer(new Request('https://shop.example/devices'), { id })
     expect(await response.json()).toMatchObject({ current: handle })
     const ended = await answer(new Request(`${url}?end=${handle}`, { method: 'POST', headers: PAGE }), { id })
-    expect([ended.status, ended.headers.get('location')]).toEqual([303, '?outcome=ended'])
+    expect([ended.status, ended.headers.get('location')]).toEqual([303, expect.stringMatching(/^\?outcome=ended/)])
   })
 
   it('the devices page answers 401 to a visitor who is not logged in', async () => {
@@ -175,8 +175,44 @@ describe('the message after a logout', () => {
     for (const target of [tablet.handle, 'others'])
       expect(await pageAfter(`?end=${target}`, here, { sessions })).toContain('may still be logged in')
     const page = await pageAfter(`?end=${unseen.handle}`, here, { sessions })
-    expect(page).toContain('Nobody was logged out')
+    expect(page).toContain('not in the list')
     expect(page).toContain('action="?end=others"')
+  })
+
+  /** Returns the query that the button of a device posts. */
+  const buttonOf = async ({ handle }: { handle: string }, here: { id: string }, options: DevicesOptions) =>
+    new RegExp(`action="(\\?end=${handle}[^"]*)"`).exec(await pageAfter('?', here, options))![1]!.replace('&amp;', '&')
+
+  it('a repeated logout is confirmed only if every region has it, and no device has logged in since', async () => {
+    await using regions = await openRegions(['eu', 'us'])
+    const sessions = regions.eu
+    const logIn = () => sessions.create({}, { subject: 'ada', write: 'all', timeout: '30s' })
+    const [here, phone, tablet] = [await logIn(), await logIn(), await logIn()]
+    const clickTwice = async (query: string) => {
+      await pageAfter(query, here, { sessions })
+      return pageAfter(query, here, { sessions })
+    }
+    const endPhone = await buttonOf(phone, here, { sessions })
+    expect(await clickTwice(endPhone)).toContain('The device is logged out')
+    await logIn()
+    expect(await clickTwice(endPhone)).toContain('not in the list')
+    await regions.cut('eu', 'us')
+    expect(await clickTwice(await buttonOf(tablet, here, { sessions }))).toContain('not in the list')
+  })
+
+  it("rows in the address neither end another user's session, nor hide a device", async () => {
+    const { sessions } = await regionOfTest()
+    const [here, carol] = [
+      await sessions.create({}, { subject: 'eve' }),
+      await sessions.create({}, { subject: 'carol' }),
+    ]
+    const rows = [here, carol].map(({ handle }) => handle.slice(-8)).join('.')
+    await pageAfter(`?end=${carol.handle}&rows=${rows}`, here, { sessions })
+    expect(await sessions.isLive(carol.handle)).toBe(true)
+    for (const rows of ['ended', '<b>', ''])
+      expect(await pageAfter(`?outcome=ended&rows=${rows}`, here, { sessions })).toMatch(
+        /<main>(?!.*status).*This device/s,
+      )
   })
 
   it('the page does not say that all other devices are logged out while it lists one', async () => {
@@ -192,7 +228,7 @@ describe('the message after a logout', () => {
     const here = await sessions.create({}, { subject: 'ada' })
     const german = { sessions, language: 'de' }
     expect(await pageAfter('?end=others', here, german)).not.toMatch(/<a |role="status"/)
-    expect(await pageAfter('?end=unknown', here, german)).toContain('Nobody was logged out')
+    expect(await pageAfter('?end=unknown', here, german)).toContain('not in the list')
     expect(await pageAfter('?', here, { ...german, texts: { back: 'Zurück' } })).toContain('<a href="/">')
     expect(await pageAfter('?', here, { ...german, backUrl: '/konto' })).toContain('<a href="/konto">')
   })

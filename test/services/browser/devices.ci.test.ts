@@ -33,23 +33,54 @@ describe.skipIf(!hasChromium)('the devices page in a browser', () => {
   }
 
   const expectMessage = async (page: Page, text: RegExp, deviceCount: number) => {
-    await page.getByRole('status').getByText(text).waitFor()
+    await page.getByRole('status').getByText(text).first().waitFor()
     await page.waitForLoadState()
-    expect(await page.getByRole('listitem').count()).toBe(deviceCount)
+    expect(await page.locator('li h2').count()).toBe(deviceCount)
   }
+
+  const logOut = (page: Page, device: string) =>
+    Promise.all([page.waitForEvent('load'), page.getByRole('button', { name: `Log out: ${device}` }).click()])
+
+  it.each([1366, 320])('at %i pixels, each logout leaves the other buttons in place', async (width) => {
+    const { page } = await openDevices()
+    await page.setViewportSize({ width, height: 900 })
+    const places = () =>
+      page
+        .locator('li button')
+        .evaluateAll((all) => all.map((one) => `${one.ariaLabel} at ${one.getBoundingClientRect().y}`))
+    let expected = await places()
+    for (const device of ['Tablet', 'Phone', 'Laptop']) {
+      await logOut(page, device)
+      expected = expected.filter((place) => !place.includes(device))
+      expect(await places()).toEqual(expected)
+      await page.locator(':focus', { hasText: 'The device is logged out' }).waitFor()
+    }
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width)
+  })
+
+  it('a reload confirms no logout once the device has logged in again', async () => {
+    const { sessions, page } = await openDevices()
+    await logOut(page, 'Phone')
+    await expectMessage(page, /The device is logged out/, 3)
+    await sessions.create({ user: 'ada' }, { subject: 'ada', device: 'Phone' })
+    await page.reload()
+    expect([await page.getByRole('status').count(), await page.getByRole('listitem').count()]).toEqual([0, 4])
+  })
 
   it('a stale list, a double click and the logout of this device each lead to a page', async () => {
     const { sessions, phone, page } = await openDevices()
     await sessions.end(phone.id)
-    await page.getByRole('button', { name: 'Log out: Phone' }).click()
-    await expectMessage(page, /not in the list/, 3)
+    await sessions.create({ user: 'ada' }, { subject: 'ada', device: 'Phone' })
+    await logOut(page, 'Phone')
+    await expectMessage(page, /not in the list/, 4)
     await expectAccessible(page)
 
     // In a double click, the browser drops the answer to the first request, and shows that of the second.
     const action = await page.locator('li', { hasText: 'Tablet' }).locator('form').getAttribute('action')
     await page.request.post(new URL(action!, page.url()).href)
-    await Promise.all([page.waitForEvent('load'), page.getByRole('button', { name: 'Log out: Tablet' }).click()])
-    await expectMessage(page, /not in the list/, 2)
+    await logOut(page, 'Tablet')
+    await expectMessage(page, /The device is logged out/, 3)
+    await expectAccessible(page)
 
     await page.getByRole('button', { name: 'Log out all other devices' }).click()
     await expectMessage(page, /All other devices are logged out/, 1)

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import {
   type EndReceipt,
+  hasHandleForm,
   type Session,
   type SessionApi,
   type SubjectSession,
@@ -18,6 +19,7 @@ import { BaseSession, type SessionOwner } from '../request/app-session.js'
 import { openOnce } from '../store/opening.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { defaultTexts, type LogoutOutcome, OUTCOMES, renderDevicesPage, renderVisitorPage, STYLE } from './page.js'
+import { formatRows, hasRowForEach, parseRows, type Row, rowsOf, tagOf } from './rows.js'
 
 export interface DevicesRequest extends IncomingRequest {
   readonly url?: string | undefined
@@ -55,11 +57,17 @@ const jsonResponse = (status: number, body: object): DevicesAnswer => ({
 const htmlResponse = (status: number, body: string): DevicesAnswer => ({ status, headers: HTML_HEADERS, body })
 
 /** Sends a browser back to the page after a `POST`, so that a reload repeats nothing. */
-const redirectToPage = (outcome?: LogoutOutcome): DevicesAnswer => ({
+const redirectToPage = (query = ''): DevicesAnswer => ({
   status: 303,
-  headers: { ...NO_STORE_HEADERS, location: outcome ? `?outcome=${outcome}` : '?' },
+  headers: { ...NO_STORE_HEADERS, location: `?${query}` },
   body: '',
 })
+
+/** Returns the query of the page after a logout. If the device had a row, the outcome takes its place. */
+const queryAfter = (outcome: LogoutOutcome, rows: readonly Row[], target: string): string => {
+  const row = outcome === 'ended' || outcome === 'pending' ? rows.indexOf(tagOf(target)) : -1
+  return row < 0 ? `outcome=${outcome}` : `outcome=${outcome}&row=${row}&rows=${formatRows(rows.with(row, outcome))}`
+}
 
 const parameterOf = ({ url = '' }: DevicesRequest, name: string): string | null =>
   new URLSearchParams(url.split('?')[1]).get(name)
@@ -98,22 +106,30 @@ export const devices = (options: DevicesOptions) => {
     }
     const allSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
+    const list = { current: current.handle, sessions: shorten(allSessions, current, maxSessions) }
+    const rows = parseRows(parameterOf(request, 'rows'), maxSessions)
     if (request.method === 'POST') {
       const origin = owner?.settings.cookie.origin
-      const { outcome, status, body } = await logOut(sessions, { request, origin, current, allSessions })
+      const target = parameterOf(request, 'end') ?? ''
+      const { outcome, status, body } = await logOut(sessions, { request, origin, current, allSessions, target, rows })
       // This clears the cookie. While it stays, browsers keep the user's pages for the Back button, despite `no-store`.
-      if (status === 200 && parameterOf(request, 'end') === current.handle) await owner?.destroy()
-      return wantsHtml ? redirectToPage(outcome) : jsonResponse(status, body)
+      if (status === 200 && target === current.handle) await owner?.destroy()
+      if (!wantsHtml) return jsonResponse(status, body)
+      return redirectToPage(queryAfter(outcome, rows ?? rowsOf(list.sessions, current.handle), target))
     }
-    // `sessionsOf` lists the oldest login first. So a list that is too long keeps this device and the latest logins.
-    const others = allSessions.filter(({ handle }) => handle !== current.handle)
-    const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
-    const list = { current: current.handle, sessions: allSessions.filter((session) => !omitted.has(session)) }
     if (!wantsHtml) return jsonResponse(200, list)
     const now = sessions.now?.() ?? clock.now()
     const outcome = OUTCOMES.find((name) => name === parameterOf(request, 'outcome'))
-    return htmlResponse(200, renderDevicesPage({ ...list, now, outcome }, pageSettings))
+    const outcomeRow = Number(parameterOf(request, 'row'))
+    return htmlResponse(200, renderDevicesPage({ ...list, now, outcome, rows, outcomeRow }, pageSettings))
   }
+}
+
+/** Keeps this device and the latest logins of a list that is too long. `sessionsOf` lists the oldest login first. */
+const shorten = (allSessions: readonly SubjectSession[], current: Session, maxSessions: number): SubjectSession[] => {
+  const others = allSessions.filter(({ handle }) => handle !== current.handle)
+  const omitted = new Set(others.slice(0, Math.max(0, allSessions.length - maxSessions)))
+  return allSessions.filter((session) => !omitted.has(session))
 }
 
 interface LogoutRequest {
@@ -124,6 +140,10 @@ interface LogoutRequest {
   readonly current: Session
   /** All sessions of its user. */
   readonly allSessions: readonly SubjectSession[]
+  /** A handle, or `others`. */
+  readonly target: string
+  /** The rows of the page on which the user has clicked. */
+  readonly rows: readonly Row[] | undefined
 }
 
 /** The result of a `POST`: the message for a browser, and the answer in JSON. */
@@ -140,21 +160,30 @@ const resultOf = (receipt: EndReceipt, confirmation: LogoutOutcome): LogoutResul
   body: receipt,
 })
 
+const NOT_LISTED: LogoutResult = {
+  outcome: 'notListed',
+  status: 404,
+  body: { error: 'No device of this user has that handle' },
+}
+
 /** Ends the session that the query names, or all but the requesting one. */
 const logOut = async (
   sessions: SessionApi,
-  { request, origin, current, allSessions }: LogoutRequest,
+  { request, origin, current, allSessions, target, rows }: LogoutRequest,
 ): Promise<LogoutResult> => {
   try {
     rejectCrossSiteWrite(request, origin)
   } catch (error) {
     return { outcome: 'refused', status: 403, body: { error: (error as Error).message } }
   }
-  const target = parameterOf(request, 'end')
   if (target === 'others') return resultOf(await sessions.endOthers(current.id, { reason: 'revoked' }), 'endedOthers')
-  // Handles are not secret (they appear in logs), so only this user's own may be ended. A handle that is not in the list
-  // may be live in a region that is ahead of this one, but here nothing tells whose it is.
+  // Handles are not secret (they appear in logs), so only this user's own may be ended.
   const device = allSessions.find(({ handle }) => handle === target)
-  if (!device) return { outcome: 'notListed', status: 404, body: { error: 'No device of this user has that handle' } }
-  return resultOf(await sessions.endHandle(device.handle, { reason: 'revoked' }), 'ended')
+  if (device) return resultOf(await sessions.endHandle(device.handle, { reason: 'revoked' }), 'ended')
+  // The device has left the list since the page was made, as it has for the second request of a double click. If
+  // another one has joined, that may be the same device with a new handle.
+  if (!hasHandleForm(target) || !rows?.includes(tagOf(target)) || !hasRowForEach(rows, allSessions)) return NOT_LISTED
+  // It may also be live in a region that is ahead of this one. So it counts as logged out only if all regions agree.
+  const result = resultOf(await sessions.endHandle(target, { subject: current.subject!, reason: 'revoked' }), 'ended')
+  return result.outcome === 'ended' ? result : NOT_LISTED
 }

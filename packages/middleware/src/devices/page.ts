@@ -1,6 +1,7 @@
 /** Renders the HTML page that lists a user's devices, each with a logout button. It works without JavaScript. */
 import type { SubjectSession } from '@sojourn/core'
 import { deviceName } from '@sojourn/core/internal'
+import { formatRows, hasRowForEach, type Row, rowsOf, tagOf } from './rows.js'
 
 /** All texts on the page. Apps can override them to translate it. */
 export const TEXTS = {
@@ -14,7 +15,7 @@ export const TEXTS = {
   endedOthers: 'All other devices are logged out.',
   pending: 'The logout has not reached all servers yet. Until it does, a device may still be logged in.',
   notListed:
-    'Nobody was logged out, because that device is not in the list. Its login may be over, or not known here yet. To be sure, log out all other devices.',
+    'That device is not in the list. It may be logged out, or have a login that is new or not known here yet. To be sure, log out all other devices.',
   refused: 'Nobody was logged out, because the request came from another site.',
   notLoggedIn: 'You are not logged in.',
   back: 'Back to the app',
@@ -49,6 +50,9 @@ export interface DeviceList {
   readonly now: number
   /** The result of the logout that has led to this page. */
   readonly outcome: LogoutOutcome | undefined
+  /** The rows that the logout of a single device has left, and the index of the one with its outcome. */
+  readonly rows: readonly Row[] | undefined
+  readonly outcomeRow: number
 }
 
 const ENTITIES: { readonly [character: string]: string } = {
@@ -96,7 +100,12 @@ const renderLastUse = (recordedAt: number, now: number, { language, texts }: Pag
 const renderButton = (query: string, text: string, label = text): string =>
   `<form method="post" action="?${escapeHtml(query)}"><button aria-label="${escapeHtml(label)}">${escapeHtml(text)}</button></form>`
 
-const renderDevice = (session: SubjectSession, { current, now }: DeviceList, settings: PageSettings): string => {
+const renderDevice = (
+  session: SubjectSession,
+  { current, now }: DeviceList,
+  rows: readonly Row[],
+  settings: PageSettings,
+): string => {
   const { handle, device, lastUsedAt, region } = session
   const { texts } = settings
   const name = device ? deviceName(device) : texts.unknownDevice
@@ -105,22 +114,27 @@ const renderDevice = (session: SubjectSession, { current, now }: DeviceList, set
   return `<li>
 <h2>${renderText(name)}</h2>
 <p>${use}${region ? ` · ${renderText(region)}` : ''}</p>
-${renderButton(`end=${handle}`, texts.end, `${texts.end}: ${name}`)}
+${renderButton(`end=${handle}&rows=${formatRows(rows)}`, texts.end, `${texts.end}: ${name}`)}
 </li>`
 }
 
+/** All rows have one height, which fits the lines of a phone. So a row keeps its height when a message takes it. */
 export const STYLE = `:root{color-scheme:light dark;background:Canvas;font:16px/1.5 system-ui,sans-serif}
 body{max-width:40rem;margin:2rem auto;padding:0 1rem}
-ul{list-style:none;padding:0}
-li{display:grid;grid-template-columns:1fr auto;align-items:center;gap:0 1rem;padding:.75rem 0;border-bottom:1px solid #8884}
+ul{display:grid;grid-auto-rows:1fr;list-style:none;padding:0}
+li{display:grid;grid-template-columns:1fr auto;min-height:2lh;align-items:center;align-content:center;gap:0 1rem;padding:.75rem 0;border-bottom:1px solid #8884}
 h1{font-size:1.5rem}
 h2{font-size:1rem;margin:0;overflow-wrap:anywhere}
 li p{margin:0;grid-column:1}
 li form{grid-column:2;grid-row:1/3}
 [role=status]{padding:.75rem 1rem;border-inline-start:4px solid #888;background:#8882}
-button{font:inherit;padding:.4rem .8rem}`
+li [role=status]{grid-column:1/3;padding-block:0;background:none;outline:0}
+button{font:inherit;padding:.4rem .8rem}
+@media(width<36rem){li{min-height:4lh}}`
 
-const renderMessage = (text: string): string => text && `<p role="status">${renderText(text)}</p>`
+/** @param hasFocus makes a screen reader begin at the message, and scrolls it into view in a long list */
+const renderMessage = (text: string, hasFocus = false): string =>
+  text && `<p role="status"${hasFocus ? ' tabindex="-1" autofocus' : ''}>${renderText(text)}</p>`
 
 const renderPage = (content: string, { language, texts, backUrl }: PageSettings): string => `<!doctype html>
 <html lang="${escapeHtml(language)}" dir="${directionOf(language)}">
@@ -139,14 +153,24 @@ ${content}
 export const renderVisitorPage = (settings: PageSettings): string =>
   renderPage(renderMessage(settings.texts.notLoggedIn), settings)
 
+/** Renders a device, or the outcome of its logout. The row of a device that has gone in another way stays empty. */
+const renderRows = (rows: readonly Row[], list: DeviceList, settings: PageSettings): string[] =>
+  rows.map((row, index) => {
+    const session = list.sessions.find(({ handle }) => tagOf(handle) === row)
+    if (session) return renderDevice(session, list, rows, settings)
+    const text = row === 'ended' || row === 'pending' ? settings.texts[row] : ''
+    return `<li>${renderMessage(text, index === list.outcomeRow)}</li>`
+  })
+
 export const renderDevicesPage = (list: DeviceList, settings: PageSettings): string => {
-  const { sessions, outcome } = list
+  const { sessions, current, outcome } = list
   const hasOthers = sessions.length > 1
-  // The outcome comes from the URL, which may be older than the latest login.
-  const isOutdated = outcome === 'endedOthers' && hasOthers
-  const content = `${outcome && !isOutdated ? renderMessage(settings.texts[outcome]) : ''}
+  // The rows and the outcome come from the URL, which may be older than the latest login. Then only a warning remains.
+  const rows = list.rows && hasRowForEach(list.rows, sessions) ? list.rows : undefined
+  const isOutdated = outcome === 'ended' || (outcome === 'endedOthers' && hasOthers)
+  const content = `${outcome && !rows && !isOutdated ? renderMessage(settings.texts[outcome]) : ''}
 <ul>
-${sessions.map((session) => renderDevice(session, list, settings)).join('\n')}
+${renderRows(rows ?? rowsOf(sessions, current), list, settings).join('\n')}
 </ul>
 ${hasOthers || outcome === 'notListed' ? renderButton('end=others', settings.texts.endOthers) : ''}`
   return renderPage(content, settings)
