@@ -7,7 +7,7 @@ import { connect, SojournStore } from 'sojourn'
 import { devicesRouter } from 'sojourn/devices'
 import { checkOrigin } from 'sojourn/identity'
 import { isProduct } from './catalog.js'
-import { renderShop } from './page.js'
+import { renderShop, showError } from './page.js'
 
 const { SOJOURN_URL = 'ws://127.0.0.1:7401', SOJOURN_TOKEN, COOKIE_SECRET, NODE_ENV } = process.env
 const isProduction = NODE_ENV === 'production'
@@ -91,6 +91,7 @@ app.post('/logout', async (req, res) => {
 })
 
 app.use('/devices', devicesRouter({ sessions }))
+app.use(showError)
 
 const server = app.listen(process.env.PORT ?? 3000, (error) => {
   if (error) throw error

@@ -7,7 +7,7 @@ import { openRegion } from 'sojourn'
 import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
 import { isProduct } from './catalog.js'
-import { renderShop } from './page.js'
+import { renderShop, showError } from './page.js'
 
 // The address in the browser. For any but localhost, the cookie needs HTTPS.
 const { APP_URL = 'http://localhost:3000', PORT = 3000 } = process.env
@@ -65,6 +65,7 @@ app.post('/logout', async (req, res) => {
 })
 
 app.use('/devices', devicesRouter({ sessions }))
+app.use(showError)
 
 const server = app.listen(PORT)
 server.once('listening', () => console.log(`eu http://localhost:${server.address().port}`))

@@ -10,7 +10,7 @@ import { session } from 'sojourn/express'
 import { logoutTokens } from 'sojourn/identity'
 import { WebSocketServer } from 'ws'
 import { isProduct } from './catalog.js'
-import { renderShop } from './page.js'
+import { renderMessage, renderShop, showError } from './page.js'
 
 // The defaults match provider.js.
 const { APP_URL = 'http://localhost:3000', PORT = 3000, ISSUER = 'http://127.0.0.1:3001' } = process.env
@@ -96,7 +96,9 @@ const MAX_OPEN_LOGINS = 5
 // With ?step-up, the provider asks for a second factor.
 app.get('/login', async ({ session, query }, res) => {
   // Each tab has its own state and verifier.
-  const login = { state: oidc.randomState(), verifier: oidc.randomPKCECodeVerifier() }
+  const login = { state: oidc.randomState(), verifier: oidc.randomPKCECodeVerifier(), startedAt: Date.now() }
+  const isStepUp = 'step-up' in query
+  if (isStepUp && session.claims) login.user = session.claims.sub
   session.logins ??= []
   if (session.logins.push(login) > MAX_OPEN_LOGINS) session.logins.shift()
   const url = oidc.buildAuthorizationUrl(provider, {
@@ -105,7 +107,10 @@ app.get('/login', async ({ session, query }, res) => {
     state: login.state,
     code_challenge: await oidc.calculatePKCECodeChallenge(login.verifier),
     code_challenge_method: 'S256',
-    ...('step-up' in query && { acr_values: 'mfa', prompt: 'login' }),
+    // A device that was logged out from another one still has the provider's cookie, which must not log it in again.
+    prompt: 'login',
+    max_age: '0',
+    ...(isStepUp && { acr_values: 'mfa' }),
   })
   res.redirect(url.href)
 })
@@ -113,12 +118,19 @@ app.get('/login', async ({ session, query }, res) => {
 app.get('/callback', async (req, res) => {
   const { session, query, originalUrl } = req
   const index = session.logins?.findIndex(({ state }) => state === query.state) ?? -1
-  if (index < 0) return res.redirect('/')
-  const [{ state, verifier }] = session.logins.splice(index, 1)
+  if (index < 0 && session.claims) return res.redirect('/') // the Back button, after the login
+  if (index < 0) return res.status(400).send(renderMessage('This login is no longer open. Please log in again.'))
+  const [{ state, verifier, startedAt, user }] = session.logins.splice(index, 1)
   if (query.error === 'access_denied') return res.redirect('/') // the user has cancelled
-  const checks = { expectedState: state, pkceCodeVerifier: verifier }
+  // A browser can remove `prompt` from the address. So check that the provider has asked since the login began.
+  const maxAge = Math.max(0, Date.now() - startedAt) / 1000
+  const checks = { expectedState: state, pkceCodeVerifier: verifier, maxAge }
   const response = await oidc.authorizationCodeGrant(provider, new URL(originalUrl, APP_URL), checks)
   const claims = response.claims()
+  if (user !== undefined && user !== claims.sub)
+    return res
+      .status(403)
+      .send(renderMessage(`That second factor is another user's. You are still logged in as ${user}.`))
   // A visitor keeps the cart, but a second user must not get that of the first.
   if (session.claims && session.claims.sub !== claims.sub) await session.regenerate()
   req.session.claims = claims // the login: the session gets a new id
@@ -138,21 +150,28 @@ app.post('/logout', async ({ session }, res) => {
 
 app.use('/devices', devicesRouter({ sessions }))
 
-app.use(({ session }, res, next) => (session.claims ? next() : res.status(401).json({ error: 'log in' })))
+app.use('/api', ({ session }, res, next) => (session.claims ? next() : res.status(401).json({ error: 'log in' })))
 
 app.get('/api/profile', async ({ session }, res) => {
   const profile = await oidc.fetchUserInfo(provider, await accessToken(session), session.claims.sub)
   res.json({ user: profile.sub, acr: session.claims.acr, region: REGION, worker: process.pid })
 })
 
-app.use(async (error, { session }, res, next) => {
-  if (isSojournError(error, 'TOKEN_INVALID')) return res.status(400).json({ error: 'invalid_request' })
+app.use('/backchannel-logout', (error, _req, res, next) =>
+  isSojournError(error, 'TOKEN_INVALID') ? res.status(400).json({ error: 'invalid_request' }) : next(error),
+)
+
+app.use('/api', async (error, { session }, res, _next) => {
   // The provider no longer accepts the login.
-  if (error.error === 'invalid_grant') await session.destroy()
-  // Otherwise, another request has logged out, or has logged in again, and its cookie must stay.
-  else if (!isSojournError(error, 'SESSION_NOT_FOUND')) return next(error)
-  res.status(401).json({ error: 'log in' })
+  const isRevoked = error.error === 'invalid_grant'
+  if (isRevoked) await session.destroy()
+  // With SESSION_NOT_FOUND, another request has logged out, or has logged in again, and its cookie must stay.
+  if (isRevoked || isSojournError(error, 'SESSION_NOT_FOUND')) return res.status(401).json({ error: 'log in' })
+  console.error(error)
+  res.status(503).json({ error: 'try again' })
 })
+
+app.use(showError)
 
 const server = app.listen(PORT, (error) => {
   if (error) throw error

@@ -16,6 +16,17 @@ const page = (body) => `<!doctype html>
 <link rel="stylesheet" href="/shop.css">
 <main><h1>OpenID provider</h1><section>${body}</section></main>
 </html>`
+const renderLogin = (message = '') =>
+  page(`<p role="alert">${message}</p>
+    <form class="row" method="post">
+      <label>Name <input name="name" required maxlength="40"></label>
+      <button>Log in</button><button name="cancel" value="yes" formnovalidate>Cancel</button>
+    </form>`)
+
+const ERROR_PAGE = page(
+  `<p role="alert">This request is over, or not valid.</p><a href="${APP_URL}/">Back to the shop</a>`,
+)
+
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
 
 const provider = new Provider(ISSUER, {
@@ -64,9 +75,9 @@ const provider = new Provider(ISSUER, {
       },
     },
   },
-  renderError(ctx, out) {
-    ctx.type = 'json'
-    ctx.body = out
+  renderError(ctx, { error, error_description }) {
+    console.log(`invalid request: ${error_description ?? error}`)
+    ctx.body = ERROR_PAGE
   },
 })
 provider.on('grant.success', (ctx) => console.log(`granted ${ctx.oidc.params.grant_type}`))
@@ -75,26 +86,31 @@ provider.on('backchannel.error', (_ctx, error) => console.log(`the logout failed
 
 const app = express()
 app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
-app.get('/interaction/:uid', (_req, res) => {
-  const buttons = '<button>Log in</button><button name="cancel" value="yes" formnovalidate>Cancel</button>'
-  res.send(
-    page(
-      `<form class="row" method="post"><label>Name <input name="name" required maxlength="40"></label>${buttons}</form>`,
-    ),
-  )
+app.get('/interaction/:uid', async (req, res) => {
+  await provider.interactionDetails(req, res) // fails if the login is over
+  res.set('cache-control', 'no-store').send(renderLogin())
 })
 app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
   if (req.body?.cancel) return provider.interactionFinished(req, res, { error: 'access_denied' })
   const accountId = req.body?.name
-  if (typeof accountId !== 'string' || accountId === '') return res.status(400).send('Enter a name.')
+  if (typeof accountId !== 'string' || accountId === '') return res.status(400).send(renderLogin('Enter a name.'))
+  const { params, session } = await provider.interactionDetails(req, res)
+  const isStepUp = params.acr_values === 'mfa'
+  // The provider would log the first user out.
+  if (isStepUp && session && session.accountId !== accountId)
+    return res.status(400).send(renderLogin('For a second factor, enter the name with which you have logged in.'))
   const grant = new provider.Grant({ accountId, clientId: 'shop' })
   grant.addOIDCScope('openid')
-  const { params } = await provider.interactionDetails(req, res)
-  const factors = params.acr_values === 'mfa' ? { acr: 'mfa', amr: ['pwd', 'otp'] } : { amr: ['pwd'] }
+  const factors = isStepUp ? { acr: 'mfa', amr: ['pwd', 'otp'] } : { amr: ['pwd'] }
   const result = { login: { accountId, ...factors }, consent: { grantId: await grant.save() } }
   await provider.interactionFinished(req, res, result)
 })
 app.use(provider.callback())
+// The Back button leads to the form of a login that is over.
+app.use((error, _req, res, _next) => {
+  console.log(`invalid request: ${error.error_description ?? error.message}`)
+  res.status(error.status ?? 500).send(ERROR_PAGE)
+})
 
 const { port, hostname } = new URL(ISSUER)
 app.listen(Number(port), hostname, (error) => {

@@ -1,4 +1,4 @@
-/** The shop's page, as HTML. */
+/** The shop's pages, as HTML. */
 import { formatPrice, linesOf, PRODUCTS, totalOf } from './catalog.js'
 
 const escapeHtml = (text) => text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
@@ -34,18 +34,34 @@ const renderRegions = (current, urls) =>
     .map(([region, url]) => (region === current ? `<b>${region}</b>` : `<a href="${url}">${region}</a>`))
     .join(' · ')
 
-export const renderShop = ({ user, cart }, region, urls) => `<!doctype html>
+const renderPage = (title, content) => `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>Shop in ${region}</title>
+<title>${title}</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="/shop.css">
-<main>
-  <h1>Shop in ${region}</h1>
-  <nav>Regions: ${renderRegions(region, urls)}</nav>
-  <section><h2>Account</h2> ${renderAccount(user)}</section>
-  <section><h2>Products</h2> <ul>${PRODUCTS.map(renderProduct).join('')}</ul></section>
-  <section id="cart"><h2>Cart</h2> ${renderCart(linesOf(cart))}</section>
-</main>
+<main><h1>${title}</h1> ${content}</main>
 </html>`
+
+export const renderShop = ({ user, cart }, region, urls) =>
+  renderPage(
+    `Shop in ${region}`,
+    `<nav>Regions: ${renderRegions(region, urls)}</nav>
+    <section><h2>Account</h2> ${renderAccount(user)}</section>
+    <section><h2>Products</h2> <ul>${PRODUCTS.map(renderProduct).join('')}</ul></section>
+    <section id="cart"><h2>Cart</h2> ${renderCart(linesOf(cart))}</section>`,
+  )
+
+/** A page with one message, and the way back. */
+const renderMessage = (text) =>
+  renderPage('Shop', `<section><p role="alert">${escapeHtml(text)}</p><a href="/">Back to the shop</a></section>`)
+
+/** An error handler. That of Express would show the visitor a stack trace. */
+export const showError = (error, _req, res, next) => {
+  if (res.headersSent) return next(error)
+  console.error(error)
+  const status = error.status ?? 500
+  const text = status < 500 ? 'The shop has refused this request.' : 'The shop cannot answer right now.'
+  res.status(status).send(renderMessage(`${text} Please try again.`))
+}

@@ -4,7 +4,7 @@ import express from 'express'
 import { devicesRouter } from 'sojourn/devices'
 import { session } from 'sojourn/express'
 import { isProduct } from './catalog.js'
-import { renderShop } from './page.js'
+import { renderShop, showError } from './page.js'
 
 /** @param urls the addresses of all shops, by region */
 export const createShop = (sessions, urls) => {
@@ -57,5 +57,6 @@ export const createShop = (sessions, urls) => {
   })
 
   app.use('/devices', devicesRouter({ sessions }))
+  app.use(showError)
   return app
 }

@@ -35,7 +35,7 @@ const start = async (cwd: string, file: string, env: NodeJS.ProcessEnv, listener
   const child = spawn(process.execPath, [file], { cwd, env, detached: true })
   const printed = outputOf(child)
   onTestFinished(async () => {
-    if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL')
+    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, 'SIGKILL')
     await printed.ended
   })
   const lines = (pattern: RegExp) => wholeLines(printed.stdout).filter((line) => pattern.test(line))
@@ -86,8 +86,8 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
     const provider = await start(directory, 'provider.js', env)
     await start(directory, 'app.js', { ...env, PORT, ...appEnv })
-    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
-    return { page, provider, APP_URL }
+    const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket|status of [45]/ })
+    return { page, provider, APP_URL, ISSUER }
   }
 
   it("[EXAMPLE-1] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
@@ -203,7 +203,7 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
   })
 
   it('[EXAMPLE-1] the OIDC example keeps the cart of a visitor, gives it to no second user, and logs out', async () => {
-    const { page } = await startShop()
+    const { page, APP_URL } = await startShop()
     await click(page, 'Add Käse')
     await showsCart(page, '1 × Käse')
     await goToProvider(page, 'Log in')
@@ -214,6 +214,10 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     // Somebody else is at the provider now, which therefore sends no logout for the first user.
     await page.context().clearCookies({ domain: '127.0.0.1' })
     await goToProvider(page, 'Add a second factor', 'bob')
+    await answer(page, 'Log in', "That second factor is another user's. You are still logged in as ada.")
+    await page.context().clearCookies({ domain: '127.0.0.1' })
+    await page.goto(`${APP_URL}/login`)
+    await page.getByLabel('Name').fill('bob')
     await answer(page, 'Log in', 'Connected as bob')
     await showsCart(page)
 
@@ -223,5 +227,49 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     await answer(page, 'Log out', 'Log out at the provider?')
     await page.goBack()
     await shows(page, 'Logged out')
+  })
+
+  it('[EXAMPLE-1] in the OIDC example, the provider asks again on a device that another one has logged out', async () => {
+    const { page: phone, APP_URL, ISSUER } = await startShop()
+    const laptop = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket/ })
+    for (const page of [phone, laptop]) {
+      await goToProvider(page, 'Log in')
+      await answer(page, 'Log in', 'Connected as ada')
+    }
+    await laptop.getByRole('link', { name: 'Your devices' }).click()
+    await answer(laptop, 'Log out all other devices', 'All other devices are logged out.')
+    await shows(phone, 'Logged out')
+    await goToProvider(phone, 'Log in')
+    await answer(phone, 'Log in', 'Connected as ada')
+  })
+
+  it('[EXAMPLE-1] the OIDC example explains Back after a login, a wrong name and a stopped provider', async () => {
+    const { page, provider, APP_URL } = await startShop()
+    const backToShop = async () => {
+      await page.getByRole('link', { name: 'Back to the shop' }).click()
+      await shows(page, 'Connected as ada')
+    }
+    await page.goto(`${APP_URL}/callback?state=old`)
+    await shows(page, 'This login is no longer open. Please log in again.')
+    await page.goto(APP_URL)
+    await goToProvider(page, 'Log in')
+    await answer(page, 'Log in', 'Connected as ada')
+    await page.goBack()
+    await shows(page, 'This request is over, or not valid.')
+    await backToShop()
+
+    await goToProvider(page, 'Add a second factor', 'bob')
+    await answer(page, 'Log in', 'For a second factor, enter the name with which you have logged in.')
+    await expectAccessible(page)
+    await answer(page, 'Cancel', 'Connected as ada')
+
+    // The provider stops after it has sent the browser back with a code.
+    const toProvider = await page.request.get(`${APP_URL}/login`, { maxRedirects: 0 })
+    const { searchParams, origin } = new URL(toProvider.headers().location!)
+    await provider.stop()
+    await page.goto(`${APP_URL}/callback?code=any&state=${searchParams.get('state')}&iss=${origin}`)
+    await shows(page, 'The shop cannot answer right now. Please try again.')
+    await backToShop()
+    expect(await (await page.request.get(`${APP_URL}/api/profile`)).json()).toEqual({ error: 'try again' })
   })
 })

@@ -46,12 +46,17 @@ const runScript = (directory: string, name: string, env: NodeJS.ProcessEnv) => {
   return { child, output, waitFor }
 }
 
-/** Starts the server of client-and-server, and returns its address for clients. */
-const startServer = async (directory: string): Promise<string> => {
+/** Starts the server of client-and-server, and returns its address for clients, and a function that kills it. */
+const startServer = async (directory: string) => {
   const file = join(directory, 'ports')
   const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`
-  const { waitFor } = runScript(directory, 'server', { NODE_OPTIONS, TEST_PORTS_FILE: file })
-  return `ws://127.0.0.1:${await waitFor(() => existsSync(file) && mappedPorts(readFileSync(file, 'utf8'))[7401])}`
+  const { child, output, waitFor } = runScript(directory, 'server', { NODE_OPTIONS, TEST_PORTS_FILE: file })
+  const port = await waitFor(() => existsSync(file) && mappedPorts(readFileSync(file, 'utf8'))[7401])
+  const kill = async () => {
+    child.kill('SIGKILL')
+    await output.ended
+  }
+  return { url: `ws://127.0.0.1:${port}`, kill }
 }
 
 /** Prepares an example, and returns a function that starts its app, again and again in the same folder. */
@@ -59,7 +64,8 @@ export const prepareShop = async (name: ShopName) => {
   const directory = await emptyDirectory()
   onTestFinished(() => rm(directory, { recursive: true, force: true }))
   await copyExample(name, directory)
-  const env = name === 'client-and-server' ? { SOJOURN_URL: await startServer(directory) } : {}
+  const server = name === 'client-and-server' ? await startServer(directory) : undefined
+  const env = server && { SOJOURN_URL: server.url }
   return async () => {
     const { child, output, waitFor } = runScript(directory, 'start', { PORT: '0', ...env })
     const urlOf = (region: string) => new RegExp(`^${region} (http://\\S+)\\n`, 'm').exec(output.stdout)?.[1]
@@ -74,6 +80,6 @@ export const prepareShop = async (name: ShopName) => {
       child.kill('SIGTERM')
       expect(await output.ended).toMatchObject({ code: 0 })
     }
-    return { urls, stop }
+    return { urls, stop, killServer: server?.kill }
   }
 }

@@ -23,6 +23,17 @@ const openTab = async (page: Page): Promise<Page> => {
   return tab
 }
 
+/** A visit without JavaScript, on the narrowest phone. */
+export const goShoppingPlainly = async (open: ReturnType<typeof useChromium>, url: string): Promise<void> => {
+  const page = await open(url, { javaScriptEnabled: false, viewport: { width: 320, height: 640 } })
+  await showsCart(page)
+  await click(page, 'Add Tea')
+  await showsCart(page, '1 × Tea')
+  await logIn(page, 'W'.repeat(40))
+  await showsCart(page, '1 × Tea')
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(320)
+}
+
 export const goShopping = async (open: ReturnType<typeof useChromium>, url: string): Promise<void> => {
   const page = await open(url)
   await showsCart(page)
