@@ -5,7 +5,7 @@
 #   docker-compose -f docker-compose.scale.yml up -d --scale server-eu=5       two more servers for eu, which take their share
 #   docker-compose -f docker-compose.scale.yml exec server-eu sh -c 'SOJOURN_TOKEN=$(cat /run/secrets/admin_token) sojourn status'
 #
-# Everything is published on this machine only, and nothing speaks TLS.
+# Everything is published on this machine only, and nothing has a certificate.
 
 x-database: &database
   image: ${POSTGRES_IMAGE:-postgres:17-alpine}

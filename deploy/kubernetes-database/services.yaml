@@ -9,8 +9,7 @@ spec:
   ports:
     - { name: clients, port: 7401, targetPort: clients }
 ---
-# Other regions link to any pod, which passes a link on to the one that runs the shard. Set up TLS before you
-# give it an external address.
+# Other regions link to any pod, which passes a link on to the one that runs the shard.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,13 +1,6 @@
 /** The entry point of `@sojourn/client`, through which apps call a Sojourn server over a WebSocket or `fetch`. */
 /// <reference types="node" preserve="true" />
-import {
-  type AnyData,
-  type DeclaredData,
-  isUnencryptedRemote,
-  reportUnsafe,
-  withCallChecks,
-  withTraces,
-} from '@sojourn/core/internal'
+import { type AnyData, type DeclaredData, withCallChecks, withTraces } from '@sojourn/core/internal'
 import { withRegionCapabilities } from '@sojourn/wire'
 import { Client } from './client.js'
 import { fetchClient } from './fetch/fetch-client.js'
@@ -17,21 +10,16 @@ import { SocketTransport } from './socket-transport.js'
 
 /**
  * Connects to the nearest server that can be reached, and offers the session API over the connection. If the connection
- * ends, the client opens another one. `connect<Shop>()` types the data of all calls.
+ * ends, the client opens another one. Toward another machine, it uses TLS with a key from the token, which needs no
+ * certificate. `connect<Shop>()` types the data of all calls.
  * @example
  * const sessions = await connect({ urls: ['wss://eu.example.net:7401'], token: process.env.SOJOURN_TOKEN })
  * const session = await sessions.get(id)
  * @throws INVALID_OPTION, TOKEN_REFUSED, LINK_VERSION, UNAVAILABLE (no server accepted the client within
  * `connectTimeout`)
  */
-export const connect = async <D = AnyData>(options: ClientOptions | FetchOptions): Promise<Client<DeclaredData<D>>> => {
-  const client = withCallChecks(isForFetch(options) ? fetchClient(options) : await connectOverSocket(options))
-  if ((options.urls ?? [options.url!]).some(isUnencryptedRemote))
-    reportUnsafe(
-      'Calls to a server on another machine are not encrypted, so the network can read the token, ids and data. Set clients.tls on the server, and connect to wss:// or https://',
-    )
-  return client
-}
+export const connect = async <D = AnyData>(options: ClientOptions | FetchOptions): Promise<Client<DeclaredData<D>>> =>
+  withCallChecks(isForFetch(options) ? fetchClient(options) : await connectOverSocket(options))
 
 const connectOverSocket = async (options: ClientOptions): Promise<Client> => {
   const client = withTraces(openClient(options))

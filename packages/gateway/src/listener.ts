@@ -26,6 +26,8 @@ export interface ClientListener {
   status(): ClientsStatus
   /** Applies changed tokens: closes connections whose token is gone, and updates the scopes of the others. */
   recheck(): void
+  /** Counts a client whose token was already refused in its TLS handshake. */
+  countRefusedToken(): void
   /** Invalidates every session that a client has cached. */
   takeCopiesBack(): void
   /** Sends clients the owner of each shard, so that they can call it directly. */
@@ -130,6 +132,7 @@ const runListener = (
       totals: structuredClone(host.totals),
     }),
     recheck: () => connections.recheckTokens(),
+    countRefusedToken: () => host.countRefusal('TOKEN_REFUSED'),
     takeCopiesBack: () => watches.changedAll(),
     showOwners: (owners) => connections.publishOwners(owners),
     close: ({ drainMs = 0 } = {}) => {

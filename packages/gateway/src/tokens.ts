@@ -89,10 +89,16 @@ export const isTokenList = (text: string): boolean => {
  * tokens.check('a-long-random-text') // { name: 'shop', scope: 'write' }
  */
 export class Tokens implements TokenBook {
-  #entries: readonly TokenEntry[]
+  #entries: readonly TokenEntry[] = []
+  #digests: readonly Buffer[] = []
 
   constructor(entries: readonly TokenEntry[]) {
-    this.#entries = entries
+    this.replace(entries)
+  }
+
+  /** The SHA-256 hashes, from which the TLS keys of clients follow. */
+  get digests(): readonly Buffer[] {
+    return this.#digests
   }
 
   get size(): number {
@@ -101,6 +107,7 @@ export class Tokens implements TokenBook {
 
   replace(entries: readonly TokenEntry[]): void {
     this.#entries = entries
+    this.#digests = entries.map(({ digest }) => digest)
   }
 
   /**

@@ -9,8 +9,8 @@ import { pipeline } from 'node:stream/promises'
 import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
 import { loadHttp } from './http-module.js'
 import { sharedLookup, withLookupDelay } from './name-lookup.js'
-import { dialedMismatchOf } from './secret-keys.js'
-import type { TlsOptions } from './tls.js'
+import { mismatchOf } from './pre-shared-keys.js'
+import type { TlsOptions } from './tls-targets.js'
 
 /** The longest line of a streamed response. */
 const MAX_LINE_BYTES = 64 * 1024
@@ -60,7 +60,7 @@ export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<Incomin
     outgoing.on('timeout', () =>
       outgoing.destroy(new Error(withLookupDelay(`silent for ${timeoutMs / 1_000} s`, [url.hostname]))),
     )
-    outgoing.on('error', (error) => reject(dialedMismatchOf(error, tls) ?? error))
+    outgoing.on('error', (error) => reject(mismatchOf(error, tls) ?? error))
     outgoing.end(body)
   })
 }

@@ -1,6 +1,6 @@
 /**
  * Loads TLS certificates from PEM files, and creates servers that use them. The files can be reloaded at run time, so
- * that a renewed certificate needs no restart. Without certificates, links use keys from their secret (`secret-keys.ts`).
+ * that a renewed certificate needs no restart. Without certificates, links and clients use `pre-shared-keys.ts`.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import type { RequestListener, Server, ServerOptions } from 'node:http'
@@ -18,15 +18,11 @@ import {
 import { firstHostOf, isCertificateFor, isForClients } from './certificate.js'
 import { loadHttp } from './http-module.js'
 import { acceptPlainToo } from './optional-tls.js'
-import {
-  checkRuntime,
-  checkSecrets,
-  hasPreSharedKeys,
-  type LinkSecrets,
-  mismatchOf,
-  secretKeysOf,
-} from './secret-keys.js'
+import { checkRuntime, hasPreSharedKeys, mismatchOf } from './pre-shared-keys.js'
+import { checkSecrets, type LinkSecrets, secretKeysOf } from './secret-keys.js'
 import { readText } from './text-file.js'
+import { type DialTarget, type TlsOptions, withTls } from './tls-targets.js'
+import { type ListenerTokens, tokenListeningOptions } from './token-keys.js'
 import { faultOf } from './websocket-faults.js'
 
 /** Creates a plain or TLS server, with the signature of `http.createServer`. */
@@ -43,35 +39,15 @@ export interface TlsSettings extends LinkSecrets {
    * another machine that has no certificate.
    */
   readonly fromSecret?: boolean | undefined
-}
-
-/** The address and the TLS options with which a connection is dialed. */
-export interface DialTarget {
-  readonly url: string
-  readonly tls: TlsOptions
+  /** For the listener of clients. Without a certificate, it accepts the keys from these tokens. */
+  readonly tokens?: ListenerTokens | undefined
 }
 
 /** Node.js's own time limit for a handshake, in milliseconds. */
 const DEFAULT_HANDSHAKE_MS = 120_000
 
-/** Turns a `ws://` address into the `wss://` address with the same port. */
-const withTls = (url: string): string => {
-  const { hostname, port, pathname, search } = new URL(url)
-  return `wss://${hostname}:${port || 80}${pathname}${search}`
-}
-
 /** @param code undefined if the connection was only cut or silent, which says nothing about certificates or keys */
 type HandshakeListener = (why: string, code?: ErrorCode) => void
-
-/** Certificates of a dialed connection, as in Node's `tls.connect`. */
-export interface TlsOptions {
-  /** Trusted authorities. Default: those that Node.js trusts. */
-  readonly ca?: string | Buffer | readonly (string | Buffer)[]
-  readonly cert?: string | Buffer
-  readonly key?: string | Buffer
-  /** The name in the server's certificate, if it differs from the address. */
-  readonly servername?: string
-}
 
 /** The contents of the PEM files. */
 export interface PemContents extends TlsOptions {
@@ -100,7 +76,10 @@ export class TlsFiles {
   readonly #ownHost: string | undefined
   readonly #isDialing: boolean
   readonly #secretKeys: ReturnType<typeof secretKeysOf> | undefined
+  /** The options with which a listener accepts pre-shared keys. Undefined if it has a certificate, or no keys. */
+  readonly #listenerKeys: ReturnType<typeof tokenListeningOptions> | undefined
   #onHandshakeFailed: HandshakeListener = () => {}
+  #onPlainConnection: (address: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
   #flaws: readonly Flaw[]
@@ -116,11 +95,13 @@ export class TlsFiles {
     this.#option = option
     this.#settings = settings
     this.#ownHost = ownHost
-    const { fromSecret, secret, acceptedSecret } = settings
+    const { fromSecret, secret, acceptedSecret, tokens } = settings
     if (fromSecret) checkSecrets(settings, `${option}.fromSecret`)
     this.#secretKeys = secret && fromSecret !== false ? secretKeysOf(secret, acceptedSecret) : undefined
     this.#credentials = this.#read()
     this.#flaws = this.#flawsOf(this.#credentials)
+    if (this.#credentials.cert === undefined && hasPreSharedKeys())
+      this.#listenerKeys = tokens ? tokenListeningOptions(tokens) : this.#secretKeys?.listening
   }
 
   get credentials(): PemContents {
@@ -132,7 +113,7 @@ export class TlsFiles {
     const keys = this.#secretKeys
     if (keys && isUnencryptedRemote(url)) return { url: withTls(url), tls: keys.dialing }
     if (this.#settings.fromSecret) return { url, tls: keys!.dialing }
-    return { url, tls: { ...this.#credentials, ...this.#listenerKeys?.offering } }
+    return { url, tls: { ...this.#credentials, ...(this.#listenerKeys && keys?.offering) } }
   }
 
   /** @throws INVALID_OPTION if connections to this address need a key from the secret, which the runtime cannot use */
@@ -198,12 +179,18 @@ export class TlsFiles {
     this.#onHandshakeFailed = listener
   }
 
+  /** Sets the listener for connections without TLS to a port that also accepts keys. It gets the remote address. */
+  onPlainConnection(listener: (address: string) => void): void {
+    this.#onPlainConnection = listener
+  }
+
   /** Creates an HTTPS server, or a plain HTTP server without a certificate or keys. */
   readonly createServer: CreateServer = (options, handler) => {
     if (!this.#isSecure) return loadHttp().createServer(options, handler)
     const handshakeTimeout = options.headersTimeout ?? DEFAULT_HANDSHAKE_MS
     const server = this.#trackServer(createSecure({ ...options, ...this.#serverOptions, handshakeTimeout }, handler))
-    return this.#listenerKeys && !this.#settings.fromSecret ? acceptPlainToo(server, handshakeTimeout) : server
+    if (!this.#listenerKeys || this.#settings.fromSecret) return server
+    return acceptPlainToo(server, handshakeTimeout, (address) => this.#onPlainConnection(address))
   }
 
   /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
@@ -214,20 +201,13 @@ export class TlsFiles {
     return server.on('tlsClientError', (_, socket) => socket.destroy())
   }
 
-  /** The keys from the secret, if they take the place of a certificate. */
-  get #listenerKeys() {
-    return this.#credentials.cert === undefined && hasPreSharedKeys() ? this.#secretKeys : undefined
-  }
-
   get #isSecure(): boolean {
     return this.#credentials.cert !== undefined || this.#listenerKeys !== undefined
   }
 
   get #serverOptions() {
     const isMutual = this.#settings.requireClientCertificate
-    return (
-      this.#listenerKeys?.listening ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
-    )
+    return this.#listenerKeys ?? { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
   }
 
   #trackServer<S extends TlsServer>(server: S): S {
@@ -235,7 +215,7 @@ export class TlsFiles {
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refusalReason = socket.authorizationError as unknown as string | null | undefined
-      const mismatch = this.#listenerKeys && mismatchOf(error)
+      const mismatch = mismatchOf(error, this.#listenerKeys)
       if (mismatch) this.#onHandshakeFailed(messageOf(mismatch), mismatch.code)
       else if (refusalReason)
         this.#onHandshakeFailed(`the certificate of the other side was refused: ${refusalReason}`, 'LINK_TLS')

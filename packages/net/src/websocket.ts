@@ -16,8 +16,8 @@ import {
 import type { WebSocket } from 'ws'
 import { verifiedCertificate } from './certificate.js'
 import { sharedLookup, withLookupDelay } from './name-lookup.js'
-import { dialedMismatchOf } from './secret-keys.js'
-import type { TlsOptions } from './tls.js'
+import { mismatchOf } from './pre-shared-keys.js'
+import type { TlsOptions } from './tls-targets.js'
 import { errorText, faultOf, frameFault } from './websocket-faults.js'
 import { loadWs } from './websocket-library.js'
 
@@ -110,7 +110,7 @@ export class WebSocketConnection implements SocketConnection {
     this.#closeTimeoutMs = closeTimeoutMs
     socket.on('error', (error: Error & { code?: string }) => {
       const fault = faultOf(error)
-      const mismatch = dialedMismatchOf(error, tls)
+      const mismatch = mismatchOf(error, tls)
       if (mismatch) this.#failure ??= { why: messageOf(mismatch), code: mismatch.code, fault }
       const why = fault === 'timeout' ? this.explainTimeout(errorText(error)) : errorText(error)
       this.#failure ??= { why, code: frameFault(error), fault }

@@ -13,7 +13,8 @@ import type { Logger } from './log.js'
 export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   const { settings } = config
   const { clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
-  for (const [name, { host, port, tls }] of Object.entries({ clients, admin, identity, redis, memcached }))
+  // Clients bring their own TLS key, so their listener warns only once a caller has come without one.
+  for (const [name, { host, port, tls }] of Object.entries({ admin, identity, redis, memcached }))
     if (port !== undefined && tls.certFile === undefined && !isLoopback(host))
       log.warn(
         { listener: name },

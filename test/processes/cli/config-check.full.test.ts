@@ -78,12 +78,13 @@ describe('sojourn config check', () => {
     const env = {
       SOJOURN_SUBJECT_KEY: `"${KEY}"`,
       SOJOURN_CLIENTS_HOST: '0.0.0.0',
+      SOJOURN_ADMIN_HOST: '0.0.0.0',
       SOJOURN_TOKENS: `app:write:${TOKEN}`,
     }
     const { code, stdout, stderr } = await check([...args, ...tls], env)
     expect(code).toBe(0)
     expect(stderr.trim().split('\n')).toEqual([
-      expect.stringMatching(/^sojourn: clients listens beyond this machine without TLS/),
+      expect.stringMatching(/^sojourn: admin listens beyond this machine without TLS/),
       expect.stringMatching(/^sojourn: subjectKey has spaces or quotes around it/),
       expect.stringMatching(/^sojourn: memory is \d+ MB, so this process can need/),
       expect.stringMatching(/^sojourn: links\.tls\.certFile: .* only the extended key usage serverAuth/),

@@ -14,7 +14,6 @@ const token = 'a token that no server checks'
 const UNSAFE = `
 const peers = { us: 'ws://us.invalid:7101' }
 const sessions = await openRegion({ ...eu, secret: 'a short secret of ours', peers })
-await connect({ url: 'http://eu.invalid:7401', token })
 session({ sessions, signed: false, cookie: { insecureLocalhost: true } })
 session({ sessions, signed: false })
 await sessions.close()
@@ -36,7 +35,7 @@ const findings = (...patterns: RegExp[]) => ['[SOJOURN_UNSAFE]', ...patterns.map
 
 it('one warning lists all unsafe settings, each once and with its remedy', async () => {
   expect(await warningsOf(UNSAFE)).toEqual([
-    findings(/fewer than 32.*openssl rand/, /^Calls to a server.*https:/, /plain HTTP.*url/, /not signed.*cookieKeys/),
+    findings(/fewer than 32.*openssl rand/, /plain HTTP.*url/, /not signed.*cookieKeys/),
   ])
 })
 

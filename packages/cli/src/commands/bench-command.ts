@@ -1,6 +1,6 @@
 /** Declares `sojourn bench`, which measures a cluster through one of its servers, and prints the figures. */
-import { isSojournError, type SessionApi, SojournError } from '@sojourn/core/internal'
-import { ADMIN_FLAGS, CERTIFICATE_FLAGS, readCredentials } from '../admin/admin-client.js'
+import type { SessionApi } from '@sojourn/core/internal'
+import { CLIENT_FLAGS, connectToServer } from '../admin/server-client.js'
 import { type BenchFigures, Benchmark, type BenchPlan, lifetimeMsOf, SESSIONS_PER_CALLER } from '../bench/benchmark.js'
 import { command, type Invocation } from '../command.js'
 import { EXIT, exitCodeOfSignal } from '../exit-codes.js'
@@ -31,8 +31,7 @@ const FLAGS = {
   callers: countFlag({ about: 'The number of concurrent calls', default: '32' }, MAX_CALLERS),
   size: countFlag({ about: 'The bytes of data in each session', default: '1000' }),
   duration: durationFlag({ about: 'How long the writes run, and then the reads', default: '10s' }),
-  tokenFile: ADMIN_FLAGS.tokenFile,
-  ...CERTIFICATE_FLAGS,
+  ...CLIENT_FLAGS,
   ...JSON_FLAG,
   ...QUIET_FLAG,
 }
@@ -49,19 +48,12 @@ const planOf = ({ level, callers, size, duration }: Invocation<typeof FLAGS>['fl
   return { level, callers, sizeBytes: size, durationMs: duration }
 }
 
-/** @throws INVALID_OPTION, and the errors of `connect` */
-const connectToServer = async (flags: Invocation<typeof FLAGS>['flags'], env: NodeJS.ProcessEnv) => {
-  const { url } = flags
+/** @throws INVALID_OPTION */
+const urlOf = ({ url }: Invocation<typeof FLAGS>['flags']): string => {
   const allowed = 'the clients port of a server with ws:// or wss://, such as ws://127.0.0.1:7401'
   if (url === undefined) throw usageError('url', `give --url: ${allowed}`)
   if (!/^wss?:/i.test(url)) throw invalidFlagError('--url', url, allowed)
-  const credentials = readCredentials(flags, env)
-  const { connect } = await import('@sojourn/client')
-  return connect({ url, ...credentials }).catch((error: unknown) => {
-    if (credentials.token !== undefined || !isSojournError(error, 'TOKEN_REFUSED')) throw error
-    // The server's advice names an option of `connect`, which this command does not have.
-    throw new SojournError('TOKEN_REFUSED', 'the server needs a token. Set SOJOURN_TOKEN, or give --token-file')
-  })
+  return url
 }
 
 const reportText = (plan: BenchPlan, figures: Record<string, BenchFigures>, { paint }: Output): string => {
@@ -126,7 +118,7 @@ It uses only sessions that it has created, and ends them, also after Ctrl-C. The
 The load reaches every region, and slows down your users' calls. Exits with 5 if any call fails.`,
   async run({ flags, env, out }) {
     const plan = planOf(flags)
-    const sessions = await connectToServer(flags, env)
+    const sessions = await connectToServer({ url: urlOf(flags) }, { flags, env })
     return runBenchmark(sessions, plan, out).finally(() => sessions.close())
   },
 })

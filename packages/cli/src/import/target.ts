@@ -1,9 +1,9 @@
 /** Opens the target of `sojourn import`: a server (`--url`), or an app's directory or database (`--location`). */
 import type { Limits, SessionApi } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
-import { ADMIN_FLAGS, CERTIFICATE_FLAGS, readCredentials } from '../admin/admin-client.js'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { readRegionSecrets } from '../admin/location-client.js'
+import { CLIENT_FLAGS, connectToServer } from '../admin/server-client.js'
 import type { Invocation } from '../command.js'
 import { directoryFlag, durationFlag, textFlag, usageError } from '../flags/flags.js'
 import { isDatabase, rethrowWithFlagHint, SECRET_FLAGS } from '../flags/location-flags.js'
@@ -11,8 +11,7 @@ import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
 export const TARGET_FLAGS = {
   url: textFlag({ about: 'The clients port of the server to fill, such as ws://127.0.0.1:7401' }, '<url>'),
-  tokenFile: ADMIN_FLAGS.tokenFile,
-  ...CERTIFICATE_FLAGS,
+  ...CLIENT_FLAGS,
   location: directoryFlag({
     about: 'Instead of --url: the directory or database that an app opens, also while it runs',
   }),
@@ -48,9 +47,7 @@ export const openTarget = async ({
   if ((url === undefined) === (location === undefined))
     throw usageError('url', 'give --url for a server, or --location for the directory of an app')
   if (url !== undefined) {
-    const { connect } = await import('@sojourn/client')
-    const { token, tls } = readCredentials(flags, env)
-    const sessions = await connect({ url, token, tls, timeout: WRITE_TIMEOUT, whenUnavailable: 'wait' })
+    const sessions = await connectToServer({ url, timeout: WRITE_TIMEOUT, whenUnavailable: 'wait' }, { flags, env })
     return { sessions, close: () => sessions.close() }
   }
   const { notedOptions, regionAt, visitRegion } = await import('@sojourn/region')

@@ -5,6 +5,7 @@ import {
   FUNCTION_RULE,
   group,
   isAddress,
+  isUnencryptedRemote,
   limit,
   optional,
   refuseOption,
@@ -26,6 +27,11 @@ export const FETCH_OPTIONS = {
   token: TOKEN,
   timeout: TIMEOUT,
   whenUnavailable: WHEN_UNAVAILABLE,
+  tls: optional(
+    typedOption<false>('false', { allowed: 'false', takes: (value) => value === false }),
+    '`false` allows an `http://` address of another machine, which is not encrypted',
+    'only `https://` to other machines',
+  ),
   limits: group({
     maxInFlight: limit(4_096, 'Calls waiting for an answer. Beyond it: `OVERLOADED`'),
     maxAnswerBytes: limit(8 * 1024 * 1024, 'Bytes of the answer to one call'),
@@ -44,11 +50,18 @@ const readSettings = settingsReader(FETCH_OPTIONS, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveFetchOptions = (given: InputOf<typeof FETCH_OPTIONS>) => {
-  const { url, urls, timeout, ports, ...others } = readSettings(given)
+  const { url, urls, timeout, tls, ports, ...others } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
+  const addresses = urls ?? [url!]
+  // `fetch` cannot derive a TLS key from the token, as a WebSocket client does.
+  if (tls !== false && addresses.some(isUnencryptedRemote))
+    refuseOption(
+      url === undefined ? 'urls' : 'url',
+      'http:// would send the token and the sessions to another machine unencrypted. Use https://, or in Node.js ws://, which needs no certificate. In a network that you trust, set `tls: false`',
+    )
   return {
     ...others,
-    urls: (urls ?? [url!]).map((address) => address.replace(/\/+$/, '')),
+    urls: addresses.map((address) => address.replace(/\/+$/, '')),
     timeoutMs: timeout,
     clock: ports.clock ?? systemClock,
     random: ports.random ?? systemRandom,

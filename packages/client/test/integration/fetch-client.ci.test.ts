@@ -23,6 +23,7 @@ const connectThrough = async (
   opened.add(
     await connect({
       timeout: '30s',
+      tls: false,
       ...options,
       ports: { fetch: (url, init) => send(url, init, fetch), ...options.ports },
     }),

@@ -157,7 +157,7 @@ describe('a server that is down', () => {
   it("the default connect timeout is longer than a starting server's wait for its peers", () => {
     const flags = new Map([['region', 'eu']])
     const { readyPeerWait } = loadConfig({ file: undefined, env: {}, flags }).settings
-    expect(resolveOptions({ url: 'ws://x' }).connectTimeoutMs).toBeGreaterThan(readyPeerWait + 1_000)
+    expect(resolveOptions({ url: 'ws://localhost' }).connectTimeoutMs).toBeGreaterThan(readyPeerWait + 1_000)
   })
 })
 

@@ -1,5 +1,5 @@
 /**
- * The one warning about unsafe settings in production. Regions, clients and cookies each report their findings when
+ * The one warning about unsafe settings in production. Regions and cookies each report their findings when
  * they are created, and the process prints them together.
  */
 import { node } from '../ports/platform.js'
