@@ -55,7 +55,7 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: import from redis': ['sh'],
   'run: server': ['sh'],
   'run: operators of the server': ['sh'],
-  'run: servers in three regions': ['sh', 'yaml', 'js'],
+  'run: servers in three regions': ['sh', 'yaml'],
   'run: transcript of the cluster': ['console'],
   'run: transcript of the demo': ['console'],
   'run: transcript of the demo, started again': ['console'],

@@ -5,6 +5,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
+import { CLIENT_APP } from '#support/pages/scaled-shop.js'
 import { commandOf, emptyDirectory, snippetsOfPage } from '#support/pages/snippets.js'
 import { BARE_ENV } from '#support/processes/bare-env.js'
 import { has, output, run } from '#support/processes/program.js'
@@ -66,18 +67,25 @@ it.runIf(hasOpenSsl)(
         () => `${script} to succeed:\n${log}`,
       )
 
-    const secrets = snippetWith('openssl rand')
-    await shell(secrets)
+    const certificates = snippetWith('openssl req')
+    await shell(snippetWith('openssl rand') + certificates)
     for (const region of REGIONS) for (const port of [7400, 7401, 7402]) ports.set(region + port, await freePort())
-    for (const region of REGIONS) await writeFile(join(cwd, `${region}.yaml`), snippetWith('secretFile', region))
+    for (const region of REGIONS)
+      await writeFile(join(cwd, `${region}.yaml`), snippetWith('secretFile', region) + snippetWith('admin:  ', region))
     const stops = REGIONS.map(serve)
     await succeeds(snippetWith('sojourn status'))
     for (const path of ['readyz', 'livez'])
       await shell(`curl -sSf --cacert ca.crt https://localhost:${ports.get('eu7402')}/${path}`)
 
-    await writeFile(join(cwd, 'app.mjs'), snippetWith('connect('))
+    await writeFile(join(cwd, 'app.mjs'), CLIENT_APP)
     const PORT = await freePort()
-    const stopApp = start('node app.mjs', { PORT })
+    const env = {
+      PORT,
+      SOJOURN_URLS: REGIONS.map((region) => `wss://localhost:${ports.get(`${region}7401`)}`).join(),
+      SOJOURN_TOKEN: await shell('cat shop_token'),
+      COOKIE_KEY: await shell('openssl rand -base64 32'),
+    }
+    const stopApp = start('node app.mjs', env)
     const app = `http://127.0.0.1:${PORT}`
     const healthIs = (status: number) =>
       until(
@@ -86,16 +94,19 @@ it.runIf(hasOpenSsl)(
       )
     await healthIs(200)
     const headers = { 'x-forwarded-proto': 'https' }
-    const cookie = (await fetch(app, { headers })).headers.getSetCookie()[0]!.split(';')[0]!
-    const visit = async () => (await fetch(app, { headers: { ...headers, cookie } })).json()
+    const cookie = (await fetch(`${app}/cart/tea`, { method: 'POST', headers })).headers
+      .getSetCookie()[0]!
+      .split(';')[0]!
+    const add = async (item: string) =>
+      (await fetch(`${app}/cart/${item}`, { method: 'POST', headers: { ...headers, cookie } })).json()
 
     const certificate = await shell('cat eu.crt')
-    await shell(secrets.slice(secrets.lastIndexOf('for region in')))
+    await shell(certificates.slice(certificates.lastIndexOf('for region in')))
     expect(await shell('cat eu.crt')).not.toBe(certificate)
 
     // eu restarts with its renewed certificate, which the others and the command must trust.
     await stops[0]!()
-    expect(await visit()).toEqual({ views: 2 })
+    expect(await add('jam')).toMatchObject({ cart: ['tea', 'jam'] })
     await shell('rm -r data/eu')
     stops[0] = serve('eu')
     await succeeds(snippetWith('sojourn status'))
@@ -110,8 +121,8 @@ it.runIf(hasOpenSsl)(
     await succeeds(`curl -sSf --cacert ca.crt https://localhost:${ports.get('eu7402')}/livez`)
     REGIONS.slice(1).forEach(serve)
     await succeeds(snippetWith('sojourn status'))
-    start('node app.mjs', { PORT })
+    start('node app.mjs', env)
     await healthIs(200)
-    expect(await visit()).toEqual({ views: 3 })
+    expect(await add('milk')).toMatchObject({ cart: ['tea', 'jam', 'milk'] })
   },
 )

@@ -19,7 +19,7 @@ export const REGIONS = ['eu', 'us', 'ap']
 /** A machine's instances. */
 export const SLOTS = [0, 1]
 
-const snippetWith = (page: string, text: string): string =>
+export const snippetWith = (page: string, text: string): string =>
   snippetsOfPage(page).find(({ code }) => code.includes(text))!.code
 
 const firstApp = snippetWith(ONE_MACHINE, 'app.listen')

@@ -41,11 +41,13 @@ export class ShopInstance {
   #failedChecks = CHECKS_TO_FALL
   #answeredAt: number | undefined
 
-  constructor(name: string, cwd: string, port: number, settings: Readonly<Record<string, string>>) {
+  /** @param launcher the words before its command, which run it on another machine */
+  constructor(name: string, cwd: string, port: number, settings: NodeJS.ProcessEnv, launcher: readonly string[] = []) {
     this.name = name
     this.#url = `http://127.0.0.1:${port}`
-    const env = { ...BARE_ENV, ...settings, NODE_ENV: 'production', HOST: '127.0.0.1', PORT: String(port) }
-    this.#child = spawn(process.execPath, ['app.mjs'], { cwd, env })
+    const env = { ...BARE_ENV, NODE_ENV: 'production', HOST: '127.0.0.1', PORT: String(port), ...settings }
+    const [program, ...args] = [...launcher, process.execPath, 'app.mjs']
+    this.#child = spawn(program!, args, { cwd, env })
     for (const stream of [this.#child.stdout!, this.#child.stderr!])
       stream.on('data', (chunk) => {
         this.#printed += chunk

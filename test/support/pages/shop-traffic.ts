@@ -10,30 +10,33 @@ const PACE_MS = 250
 const ITEMS = Array.from({ length: 3 }, (_, index) => `item-${index}`)
 const READS_AT_ONCE = 32
 
+/** The load balancer of a region. */
+type Balancer = Pick<Machine, 'region' | 'balance'>
+
 export interface Visit {
   readonly user: string
-  readonly writes: Write[]
+  readonly writes: Write<Balancer>[]
   cookie: string
 }
 
 /** A request that changes a session. Its `item` is in the cart afterwards, unless it is a login or a logout. */
-export interface Write {
+export interface Write<M extends Balancer = Machine> {
   readonly visit: Visit
   readonly item: string
-  readonly machine: Machine
+  readonly machine: M
   readonly instance: ShopInstance | undefined
 }
 
-export interface Failure extends Write {
+export interface Failure<M extends Balancer = Machine> extends Write<M> {
   readonly text: string
 }
 
 /** Users who log in, fill a cart, and log out at every other visit. The global load balancer is `routes`. */
-export class Traffic {
-  readonly routes = new Map<string, Machine>()
+export class Traffic<M extends Balancer = Machine> {
+  readonly routes = new Map<string, M>()
   /** The ledger: the confirmed writes, in the order of their responses. */
-  readonly confirmed: Write[] = []
-  readonly failures: Failure[] = []
+  readonly confirmed: Write<M>[] = []
+  readonly failures: Failure<M>[] = []
   readonly visitsUnderWay = new Set<Visit>()
   readonly #stops: (() => Promise<void>)[] = []
   #visitCount = 0
@@ -43,7 +46,7 @@ export class Traffic {
   }
 
   /** Starts a user who visits again and again. Returns a function that stops the user after the current request. */
-  addUser(route: () => Machine, items: readonly string[]): () => Promise<void> {
+  addUser(route: () => M, items: readonly string[]): () => Promise<void> {
     let isStopping = false
     const shop = async () => {
       for (let count = 0; !isStopping; count++) {
@@ -71,9 +74,9 @@ export class Traffic {
   }
 
   /** Waits until each of the machines has confirmed further writes, with a logout among them. */
-  async flows(machines = [...this.routes.values()]): Promise<void> {
+  async flows(machines: readonly M[] = [...this.routes.values()]): Promise<void> {
     const { length } = this.confirmed
-    const hasLogout = (region: Machine) =>
+    const hasLogout = (region: M) =>
       this.confirmed.slice(length).some(({ machine, item }) => machine === region && item === 'logout')
     await until(
       () => machines.every(hasLogout),
@@ -81,7 +84,7 @@ export class Traffic {
     )
   }
 
-  async #write(visit: Visit, item: string, machine: Machine): Promise<boolean> {
+  async #write(visit: Visit, item: string, machine: M): Promise<boolean> {
     const write = { visit, item, machine, instance: machine.balance() }
     visit.writes.push(write)
     try {
@@ -117,10 +120,10 @@ const readAt = (instance: ShopInstance, visit: Visit): Promise<Shown> => {
 }
 
 /** Returns the writes of a visit that the instance does not show. */
-const missingOf = async (instance: ShopInstance, visit: Visit): Promise<Write[]> => {
+const missingOf = async (instance: ShopInstance, visit: Visit): Promise<Write<Balancer>[]> => {
   const { user, cart } = await readAt(instance, visit)
   const mayHaveEnded = visit.writes.some(({ item }) => item === 'logout')
-  const holds = ({ item }: Write) => {
+  const holds = ({ item }: Write<Balancer>) => {
     if (item === 'logout') return user === null
     return user === null ? mayHaveEnded : user === visit.user && (item === 'login' || cart.includes(item))
   }
@@ -128,13 +131,16 @@ const missingOf = async (instance: ShopInstance, visit: Visit): Promise<Write[]>
 }
 
 /** Returns those of the writes that the instance does not show. */
-export const missingAt = async (instance: ShopInstance, writes: readonly Write[]): Promise<Write[]> => {
+export const missingAt = async <W extends Write<Balancer>>(
+  instance: ShopInstance,
+  writes: readonly W[],
+): Promise<W[]> => {
   const visits = [...new Set(writes.map(({ visit }) => visit))]
-  const missing: Write[] = []
+  const missing: Write<Balancer>[] = []
   while (visits.length > 0) {
     const batch = visits.splice(0, READS_AT_ONCE).map((visit) => missingOf(instance, visit))
     missing.push(...(await Promise.all(batch)).flat())
   }
-  const asked = new Set(writes)
-  return missing.filter((write) => asked.has(write))
+  const asked = new Set<Write<Balancer>>(writes)
+  return missing.filter((write): write is W => asked.has(write))
 }

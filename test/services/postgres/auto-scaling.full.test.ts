@@ -1,0 +1,33 @@
+/** Follows docs/operations/auto-scaling.md in two regions. Each machine is a network namespace with its own address. */
+import { describe, expect, it } from 'vitest'
+import { hasNamespaces, NamespaceNetwork } from '#support/machines/networks.js'
+import { Platform, ScaledShop, withPostgres, withServers } from '#support/pages/scaled-shop.js'
+import { hasPostgres } from '#support/services/postgres.js'
+
+const REGIONS = ['eu', 'us']
+const canStartPostgres = await hasPostgres()
+
+describe.runIf(await hasNamespaces())(
+  '[README-1] two regions are scaled out, replaced, crashed and scaled in, and no healthy machine fails a request',
+  { timeout: 600_000 },
+  () => {
+    it('[TLS-8] with servers, every confirmed login, write and logout holds, also after a lost disk', async () => {
+      const platform = await Platform.create(await NamespaceNetwork.create())
+      const setUp = await withServers(platform)
+      const shop = await ScaledShop.open(platform, setUp, REGIONS)
+      await shop.scaleAndReplace()
+      const eu = setUp.servers[0]!
+      await shop.step('the loss of a server and its disk', () => eu.loseDisk())
+      await shop.step('its return', () => eu.start())
+      await shop.expectLedger()
+      for (const { log } of setUp.servers) expect(log).not.toMatch(/without TLS|handshake failed/)
+    })
+
+    it.runIf(canStartPostgres)('with PostgreSQL, every confirmed login, write and logout holds', async () => {
+      const platform = await Platform.create(await NamespaceNetwork.create())
+      const shop = await ScaledShop.open(platform, await withPostgres(platform, REGIONS), REGIONS)
+      await shop.scaleAndReplace()
+      await shop.expectLedger()
+    })
+  },
+)
