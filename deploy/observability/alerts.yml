@@ -57,7 +57,7 @@ groups:
 
       - alert: SojournErrors
         expr: >
-          sum by (region) (rate(sojourn_errors_total{code!~"SESSION_NOT_FOUND|SESSION_EXISTS|SESSION_CHANGED|SESSION_TOO_LARGE|SUBJECT_LIMIT|SCOPE_REFUSED|INVALID_.*"}[5m])
+          sum by (region) (rate(sojourn_errors_total{code!~"SESSION_NOT_FOUND|SESSION_EXISTS|SESSION_CHANGED|SESSION_CONFLICT|SESSION_TOO_LARGE|SUBJECT_LIMIT|SCOPE_REFUSED|INVALID_.*"}[5m])
             or rate(sojourn_protocol_errors_total{code=~"STORE_.*|QUORUM_UNMET|OVERLOADED|UNAVAILABLE|CONNECTION_LOST|BUG"}[5m]))
           / sum by (region) (rate(sojourn_request_seconds_count[5m]) or rate(sojourn_protocol_commands_total[5m])) > 0.01
         for: 5m
