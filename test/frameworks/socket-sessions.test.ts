@@ -188,6 +188,7 @@ const openStoreSocket = async (_response: object, _isVisitor: boolean, handshake
 it.for([
   ['an upgrade', { ...UPGRADE, upgrade: true }],
   ['a long poll', LONG_POLL],
+  ["Socket.IO's handshake object", { ...UPGRADE, xdomain: false, issued: 1 }],
 ] as const)("the session of %s can be cloned, as Socket.IO's cluster adapter does", async ([, handshake]) => {
   for (const open of [openSocket, openStoreSocket]) {
     const { request, read } = await open({}, false, handshake)

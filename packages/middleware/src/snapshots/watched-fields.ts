@@ -174,11 +174,11 @@ const NONE: readonly string[] = []
 const MAX_STALE_SAVES = 8
 
 /**
- * True for the handshake of a socket, and for a long poll of Socket.IO. It looks at no header, because a customer must
- * not be able to take a request out of the order.
+ * True for the handshake of a socket, for a long poll of Socket.IO, and for that library's `handshake` object, which
+ * has `xdomain`. It looks at no header, because a customer must not be able to take a request out of the order.
  */
 export const keepsSessionOpen = (request: object): boolean =>
-  (request as { readonly upgrade?: boolean }).upgrade === true || '_query' in request
+  (request as { readonly upgrade?: boolean }).upgrade === true || '_query' in request || 'xdomain' in request
 
 /** The flags that decide whether an overlap may drop a save. */
 export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
