@@ -1,5 +1,5 @@
-/** `sojourn import` from a Redis Cluster. */
-import { Cluster } from 'ioredis'
+/** `sojourn import` from a Redis Cluster, and from a Redis that refuses a command. */
+import { Cluster, Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { hasService, startService } from '#support/services/services.js'
@@ -22,3 +22,15 @@ it.runIf(await hasService('redis-cluster'))(
     expect(refused.stderr).toContain('NOPERM')
   },
 )
+
+it.runIf(await hasService('redis'))('`sojourn import` fails if Redis refuses to select its database', async () => {
+  await using service = await startService('redis')
+  const redis = new Redis(service.url).on('error', () => {})
+  onTestFinished(() => redis.disconnect())
+  await redis.set('sess:of-another-app', JSON.stringify({ cookie: { originalMaxAge: 3_600_000 } }), 'EX', 3_600)
+  await redis.call('acl', 'setuser', 'default', '-select')
+  const flags = ['--location', await scratchDirectory(), '--region', 'eu']
+  const refused = await sojourn(['import', 'redis', new URL('/1', service.url).href, ...flags])
+  expect(refused.code).not.toBe(0)
+  expect(refused.stderr).toContain('NOPERM')
+})

@@ -56,6 +56,8 @@ export const openRedis = async (address: string, prefix: string): Promise<Import
       const fault = sentinelAccess.sentinelFault(error.message)
       onError(fault ? new Error(fault.reason) : (lastError ?? error))
     })
+    // If its own SELECT is refused, the driver only emits an error, and goes on in database 0.
+    if (redis.options.db) await redis.select(redis.options.db).catch(onError)
     return { redis, onError }
   }
   try {
