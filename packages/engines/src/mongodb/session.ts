@@ -28,6 +28,8 @@ const TRANSIENT_CODES: readonly unknown[] = [
   6, 7, 43, 64, 89, 91, 133, 175, 189, 262, 9001, 10_107, 11_600, 11_602, 13_435, 13_436,
 ]
 const TRANSIENT_NAMES = /Network|ServerSelection|Pool|Closed|NotConnected|ExpiredSession/
+/** The label of a command that an overloaded server has rejected without running it. */
+const RETRYABLE = 'RetryableError'
 
 const ADVICE: Readonly<Record<string, string>> = {
   13: 'the user lacks a right. Grant the role readWrite on the database',
@@ -98,11 +100,11 @@ export class MongoSession implements DatabaseSession {
 
   #translateError(error: unknown): SojournError {
     if (isSojournError(error)) return error
-    const { name, message, code, errorResponse } = error as MongoBulkWriteError
+    const { name, message, code, errorResponse, errorLabels } = error as MongoBulkWriteError
     // A bulk write wraps the connection's error in its own.
     const isConnectionLost =
       !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || NETWORK_ERROR.test(codeOf(error))
-    const isTransient = isConnectionLost || TRANSIENT_CODES.includes(code)
+    const isTransient = isConnectionLost || TRANSIENT_CODES.includes(code) || errorLabels?.includes(RETRYABLE) === true
     return storeError(this.#location.name, message, isTransient, ADVICE[`${code}`])
   }
 
