@@ -23,8 +23,7 @@ export const kafkaTopic = (options: KafkaOptions) => {
     ...(url.user && {
       sasl: { mechanism: settings.sasl, username: url.user, password: passwordOf(url, settings) ?? '' },
     }),
-    // Hosted brokers route by the TLS server name (SNI), which must not be an IP address.
-    ...(usesTls(settings) && { tls: certificatesOf(settings), tlsServerName: !/^[\d.]+$|:/.test(url.hosts[0]!.host) }),
+    ...(usesTls(settings) && { tls: certificatesOf(settings) }),
   })
   return { topic: url.path, destinationName: `Kafka at ${url.servers}`, settings, clientOptions }
 }
