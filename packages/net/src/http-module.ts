@@ -4,5 +4,7 @@
  */
 import type * as Http from 'node:http'
 
-export const loadHttp = (): Pick<typeof Http, 'Agent' | 'createServer' | 'request'> =>
-  process.getBuiltinModule('node:http')
+export const loadHttp = (): Pick<
+  typeof Http,
+  'Agent' | 'createServer' | 'globalAgent' | 'request' | 'setGlobalProxyFromEnv'
+> => process.getBuiltinModule('node:http')

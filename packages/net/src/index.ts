@@ -31,6 +31,7 @@ export {
   useSharedLookup,
   withLookupDelay,
 } from './name-lookup.js'
+export { globalProxy, trustAuthorities, trustedAuthorities, useGlobalProxy } from './network-defaults.js'
 export type { LinkSecrets } from './secret-keys.js'
 export { ownAddress, sourceAddress } from './source-address.js'
 export { readText } from './text-file.js'

@@ -4,6 +4,7 @@
  */
 import { closeSync, readdirSync, readlinkSync } from 'node:fs'
 import { deferred, systemClock, Task, tryOrUndefined, VERSION, yieldToLoop } from '@sojourn/core/internal'
+import { trustAuthorities, useGlobalProxy } from '@sojourn/net'
 import type { ReplicaEvents } from '@sojourn/replica'
 import { AppProcess } from './admin/app-process.js'
 import {
@@ -11,6 +12,7 @@ import {
   BEAT_MS,
   CLOSE_MS,
   type FromKeeper,
+  type KeeperBatch,
   type KeeperRequest,
   OTHER_VERSION_EXIT,
   sentError,
@@ -21,7 +23,7 @@ import { hostRegion } from './opening.js'
 import type { Region } from './region.js'
 
 /** Terminals and supervisors send these to the whole tree, while the apps still need their sessions. */
-const IGNORED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR2']
+const IGNORED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2']
 const LEVEL_FILE = /\/(LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(log|ldb|dbtmp))( \(deleted\))?$/
 /** The most messages that wait for a blocked parent. Beyond it, events and warnings are dropped. */
 const MAX_UNSENT = 50_000
@@ -63,7 +65,8 @@ class Outbox {
     const batch = this.#batch
     if (batch.length === 0) return this.#lastSend
     this.#batch = []
-    this.#lastSend = new Promise((resolve) => process.send!(batch, resolve)).then(() => this.#onSent(batch.length))
+    const message: KeeperBatch = { fromKeeper: batch }
+    this.#lastSend = new Promise((resolve) => process.send!(message, resolve)).then(() => this.#onSent(batch.length))
     return this.#lastSend
   }
 
@@ -80,7 +83,8 @@ const outbox = new Outbox()
 const listeners = new Map<keyof ReplicaEvents, (event: unknown) => void>()
 
 /** Grants the wishes that need no open region. */
-const prepare = (region: Region, { isIsolated, events, hasMetrics }: Wishes): void => {
+const prepare = (region: Region, { isIsolated, events, hasMetrics, authorities }: Wishes): void => {
+  trustAuthorities(authorities)
   for (const [name, listener] of listeners)
     if (!events.includes(name)) {
       region.off(name, listener)
@@ -131,9 +135,10 @@ const end = (): void => {
   systemClock.after(CLOSE_MS, () => process.exit(1))
 }
 
-const keep = async ({ version, parentPid, id, options, env, wishes }: Assignment): Promise<void> => {
+const keep = async ({ version, parentPid, id, options, env, proxy, wishes }: Assignment): Promise<void> => {
   if (version !== VERSION) process.exit(OTHER_VERSION_EXIT)
   Object.assign(process.env, env)
+  useGlobalProxy(proxy)
   const opened = deferred<Region>()
   process.on('message', (message: ToKeeper) => {
     if (message.type === 'close') end()

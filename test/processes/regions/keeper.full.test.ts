@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { rootCertificates } from 'node:tls'
 import type { Health, RegionOptions, RegionStatus, ShardStatus } from '@sojourn/region'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
@@ -67,6 +68,24 @@ const twoApps = async (more?: Partial<RegionOptions>) => {
   const region = await newRegion(more)
   const apps = [await region.serve(), await region.serve()]
   return { ...region, apps, ...(await keeperOf(apps)) }
+}
+
+/** Returns a command under which keepers run this code first. They get the preloaded file of Yarn's Plug'n'Play. */
+const preloadInKeepers = (folder: string, code: string): string[] => {
+  const file = join(folder, '.pnp.cjs')
+  writeFileSync(file, `if (process.argv[1].endsWith('keeper.js')) { ${code} }`)
+  return ['env', `NODE_OPTIONS=--require ${file}`]
+}
+
+/** Returns a command under which keepers do not load until they are released. */
+const holdKeepers = (folder: string) => {
+  const [loading, released] = [join(folder, 'loading'), join(folder, 'go')]
+  const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)'
+  const wait = `while (fs.existsSync('${loading}') && !fs.existsSync('${released}')) ${sleep}`
+  const command = preloadInKeepers(folder, `const fs = require('fs'); fs.writeFileSync('${loading}', ''); ${wait}`)
+  const release = () => writeFileSync(released, '')
+  onTestFinished(release)
+  return { command, isLoading: () => existsSync(loading), release }
 }
 
 if (process.platform === 'linux') {
@@ -149,30 +168,58 @@ if (process.platform === 'linux') {
     },
   )
 
-  it('the first app may hang two seconds after the second has joined, even if its keeper is slow to start', async () => {
+  it('[KEEPER-1] the apps serve until a keeper that is slow to start is ready', async () => {
     const region = await newRegion()
-    // A keeper gets the preloaded file of Yarn's Plug'n'Play.
-    const slow = join(region.folder, '.pnp.cjs')
-    const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000)'
-    writeFileSync(slow, `if (process.argv[1].endsWith('keeper.js')) ${sleep}`)
-    const first = await region.serve({}, ['env', `NODE_OPTIONS=--require ${slow}`])
-    const { id } = await first.call('create', { n: 0 })
-    const second = await region.serve()
-    await pause(2_000)
-    await first.call('hang')
-    expect((await second.call('add', id)).data).toEqual({ n: 1 })
+    const { command, isLoading, release } = holdKeepers(region.folder)
+    const apps = [await region.serve({}, command), await region.serve({}, command)] as const
+    await until(isLoading, 'a keeper to load')
+    const { id } = await apps[0].call('create', { n: 0 })
+    for (let n = 1; n <= 20; n++, await pause(100)) {
+      expect((await statusOf(apps[0])).shards[0]!.process).toBeDefined()
+      expect((await apps[1].call('add', id)).data).toEqual({ n })
+    }
+    release()
+    await keeperOf([...apps])
   })
 
-  it('calls with a short timeout do not wait for a keeper that is slow to start', async () => {
-    const region = await newRegion({ processes: { timeout: '2s' } })
-    const slow = join(region.folder, '.pnp.cjs')
-    const sleep = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6000)'
-    writeFileSync(slow, `if (process.argv[1].endsWith('keeper.js')) ${sleep}`)
-    const first = await region.serve({}, ['env', `NODE_OPTIONS=--require ${slow}`])
-    const second = await region.serve()
-    await until(async () => (await statusOf(first)).keeper?.pid, 'the start of a keeper')
-    await pause(1_500)
-    expect((await second.call('create', { n: 0 })).data).toEqual({ n: 0 })
+  it("a parent ignores the messages that are not its keeper's, as those of `node --watch`", async () => {
+    const region = await newRegion()
+    const command = preloadInKeepers(
+      region.folder,
+      `for (const m of [{ 'watch:require': [] }, [0], null]) process.send(m)`,
+    )
+    const { other } = await keeperOf([await region.serve({}, command), await region.serve({}, command)])
+    expect((await other.call('create', { n: 0 })).data).toEqual({ n: 0 })
+  })
+
+  it('a keeper trusts the authorities and uses the proxy of its parent, also after a change', async () => {
+    const region = await newRegion()
+    const report = join(region.folder, 'report')
+    const state = `[require('tls').getCACertificates().length, require('http').globalAgent.options.proxyEnv?.HTTP_PROXY]`
+    const write = `require('fs').writeFileSync('${report}', ${state}.join())`
+    const proxy = `http://127.0.0.1:${await freePort()}`
+    const preload = preloadInKeepers(region.folder, `setInterval(() => ${write}, 20)`)
+    const command = [...preload, 'NODE_USE_ENV_PROXY=1', `HTTP_PROXY=${proxy}`]
+    const apps = [await region.open({}, command), await region.open({}, command)]
+    const trusts = (count: number) =>
+      until(() => existsSync(report) && readFileSync(report, 'utf8') === `${count},${proxy}`, `${count} authorities`)
+    for (const app of apps) await app.call('trust', rootCertificates.slice(0, 2))
+    for (const app of apps) await app.call('serve')
+    const { parent } = await keeperOf(apps)
+    await trusts(2)
+    await parent.call('trust', rootCertificates.slice(0, 1))
+    await trusts(1)
+  })
+
+  it('SIGUSR1 neither ends a keeper nor opens its debugger', async () => {
+    const region = await newRegion()
+    const report = join(region.folder, 'report')
+    const write = `require('fs').writeFileSync('${report}', String(require('inspector').url()))`
+    const code = `process.debugPort = 0; process.on('SIGUSR2', () => setTimeout(() => ${write}, 500))`
+    const command = preloadInKeepers(region.folder, code)
+    const { pid } = await keeperOf([await region.serve({}, command), await region.serve({}, command)])
+    for (const signal of ['SIGUSR1', 'SIGUSR2']) process.kill(pid, signal)
+    expect(await until(() => existsSync(report) && readFileSync(report, 'utf8'), 'the report')).toBe('undefined')
   })
 
   describe('the parent stands for its keeper', () => {
@@ -288,19 +335,15 @@ if (process.platform === 'linux') {
       'if it is still loading at a %s of its parent, it delays and opens nothing',
       async (end) => {
         const { folder, options, serve } = await newRegion()
-        const [gate, isLoading, mayLoad] = ['.pnp.cjs', 'loading', 'go'].map((name) => join(folder, name))
-        const wait = `while (!fs.existsSync('${mayLoad}')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)`
-        const load = `const fs = require('fs'); fs.writeFileSync('${isLoading}', ''); ${wait}`
-        writeFileSync(gate!, `if (process.argv[1].endsWith('keeper.js')) { ${load} }`)
-        const command = ['env', `NODE_OPTIONS=--require ${gate}`]
+        const { command, isLoading, release } = holdKeepers(folder)
         const apps = [await serve({}, command), await serve({}, command)]
-        await until(() => existsSync(isLoading!), 'a keeper to load')
+        await until(isLoading, 'a keeper to load')
         const keepers = apps.flatMap(({ pid }) => childrenOf(pid))
         try {
           await Promise.all(apps.map((app) => (end === 'kill' ? app.close() : app.call('close'))))
           rmSync(options.location, { recursive: true })
         } finally {
-          writeFileSync(mayLoad!, '')
+          release()
         }
         await until(() => !keepers.some(isRunning), 'the end of the keeper')
         expect(existsSync(options.location)).toBe(false)

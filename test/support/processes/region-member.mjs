@@ -1,6 +1,7 @@
 // A process or thread that joins a region, and makes the calls that a test sends (see region-member.ts).
 import { once } from 'node:events'
 import { createServer } from 'node:net'
+import { setDefaultCACertificates } from 'node:tls'
 import { parentPort } from 'node:worker_threads'
 
 const { openRegion } = await import(process.env.REGION_MODULE ?? '@sojourn/region')
@@ -20,6 +21,7 @@ const OTHERS = {
     region = await openRegion(options)
   },
   warnings: () => warnings,
+  trust: setDefaultCACertificates,
   address: () => region.address,
   /** Makes this process a web app, which counts towards a keeper at once. */
   serve: async () => void (await once(createServer().listen(0, '127.0.0.1'), 'listening')),

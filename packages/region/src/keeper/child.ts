@@ -12,12 +12,22 @@ import {
 } from '@sojourn/core/internal'
 import type { ReplicaEvents, ReplicaStatus } from '@sojourn/replica'
 import { keeperFlags, startEnvironment } from './launch.js'
-import { type Assignment, CLOSE_MS, type FromKeeper, type KeeperRequest, type ToKeeper } from './messages.js'
+import {
+  type Assignment,
+  CLOSE_MS,
+  type FromKeeper,
+  type KeeperBatch,
+  type KeeperRequest,
+  type ToKeeper,
+} from './messages.js'
 
 /** A keeper may be silent this many times as long while it opens or closes a large store. */
 const HANDOVER_FACTOR = 3
 /** How long it may take to load its code. It has no lock until then, and the next one would be no faster. */
 const LOAD_MS = 60_000
+
+/** The parent prints the warnings. A SIGUSR1 to the whole process tree would open a debugger, and expose the secret. */
+const OWN_FLAGS = ['--no-warnings', '--disable-sigusr1']
 
 export interface KeeperChildOptions {
   readonly program: string
@@ -57,7 +67,7 @@ export class KeeperChild {
     this.#options = options
     this.#watchdog = new Task(blameClockOf(clock))
     const flags = keeperFlags(process.execArgv, process.env.NODE_OPTIONS)
-    const args = [...flags, `--dns-result-order=${getDefaultResultOrder()}`, '--no-warnings', program]
+    const args = [...flags, `--dns-result-order=${getDefaultResultOrder()}`, ...OWN_FLAGS, program]
     this.#process = spawn(process.execPath, args, {
       cwd,
       env: startEnvironment(process.env),
@@ -66,7 +76,7 @@ export class KeeperChild {
       windowsHide: true,
     })
     this.#process
-      .on('message', (batch: readonly FromKeeper[]) => this.#receive(batch))
+      .on('message', (batch: Partial<KeeperBatch> | null) => batch?.fromKeeper && this.#receive(batch.fromKeeper))
       // Unlike `exit`, this comes after the last message, and also if the process could not be started.
       .on('close', (code, signal) => this.#onExit(code, signal))
       .on('error', ({ message }) => {

@@ -7,7 +7,7 @@
  * run them.
  *
  * A keeper never outlives its parent, and so never keeps old code or options. It stands in for the parent's own shards:
- * the parent passes on peers, keys and isolation, and gets its events, metrics and warnings.
+ * the parent passes on peers, keys, trust and isolation, and gets its events, metrics and warnings.
  */
 import {
   backoffMs,
@@ -18,6 +18,7 @@ import {
   tryOrUndefined,
   VERSION,
 } from '@sojourn/core/internal'
+import { globalProxy, trustedAuthorities } from '@sojourn/net'
 import type { Encryption, ReplicaStatus } from '@sojourn/replica'
 import type { Metric } from '../admin/metrics/instruments.js'
 import type { DesiredSettings } from '../desired.js'
@@ -33,6 +34,7 @@ import {
   findProgram,
   isServer,
   isUsableDirectory,
+  laterEnvironment,
   NO_PROGRAM,
   optionObstacle,
   runtimeObstacle,
@@ -40,7 +42,7 @@ import {
 import { type KeeperSamples, OTHER_VERSION_EXIT, sentError, type Wishes } from './messages.js'
 import { KeeperMetrics } from './metrics.js'
 import { type PostingApp, planKeeper } from './plan.js'
-import { EXPECTED_MS, type Post, type PostedKeeper } from './posts.js'
+import type { Post, PostedKeeper } from './posts.js'
 
 /** A process that accepts no connections may be a short job. It counts as an app once it has had the region for this long. */
 const JOB_MS = 5_000
@@ -97,6 +99,8 @@ export class Keeping {
   #identity: Pick<Post, 'process' | 'container'> | undefined
   #keeper: { readonly child: KeeperChild; readonly posted: PostedKeeper } | undefined
   #hasMetrics = false
+  /** The certificate authorities that the keeper was last given. No event tells of a change, so each check compares them. */
+  #sentAuthorities: readonly string[] = []
   /** The plan's latest action, and the monotonic time since which it has had that action. */
   #planned = { action: 'none', since: 0 }
   #failures = { count: 0, silentCount: 0, retryAt: 0, why: '' }
@@ -132,10 +136,8 @@ export class Keeping {
     if (!this.#identity && (isServer() || this.#now - this.#openedAt >= JOB_MS)) this.#becomeApp()
     if (this.#identity) this.#followPlan()
     this.#publish()
-    // The time at which the apps release their shards must not wait for the next roster.
-    const isStarting = posts.isKeeperStarting
-    if (!this.#identity || isStarting || this.#planned.action === 'start')
-      this.#task.after(CHECK_MS, isStarting ? () => shards.requestStep() : this.check)
+    if (this.#keeper && this.#sentAuthorities !== trustedAuthorities()) this.sendWishes()
+    if (!this.#identity || this.#planned.action === 'start') this.#task.after(CHECK_MS, this.check)
   }
 
   #becomeApp(): void {
@@ -225,7 +227,7 @@ export class Keeping {
     const { settings, desired, events } = this.#context
     const { clock, random, location } = settings
     const { peers, encryption } = desired.replicaOptions
-    const { count, silentCount } = this.#failures
+    const { silentCount } = this.#failures
     const program = findProgram()
     // The options may have relative paths, so the keeper needs the same working directory.
     if (program === undefined || !isUsableDirectory(this.#cwd)) {
@@ -237,8 +239,7 @@ export class Keeping {
     const current = copyOf({ location: location.placeName, memory: this.#budget, peers, encryption }) as object
     const options = { ...this.#options!, ...current }
     const startedAt = this.#now
-    const canCallsWait = this.#context.membership().router.timeoutPolicy.maxMs >= EXPECTED_MS
-    const posted = { id, startedAt: clock.now(), isAwaited: count <= 1 && canCallsWait }
+    const posted = { id, startedAt: clock.now() }
     try {
       // The post comes first, because a spawn takes long enough for another app to start a keeper, too.
       this.#context.membership().posts!.publish({ ...this.#identity!, canStart: false, keeper: posted })
@@ -251,8 +252,9 @@ export class Keeping {
           parentPid: process.pid,
           id,
           options,
-          env: { ...process.env },
-          wishes: this.#wishes,
+          env: laterEnvironment(process.env),
+          proxy: globalProxy(),
+          wishes: this.#takeWishes(),
         },
         clock,
         maxSilenceMs: backoffMs(silentCount + 1, MIN_SILENCE_MS, MAX_SILENCE_MS),
@@ -284,20 +286,23 @@ export class Keeping {
     this.#context.events.emitFault(new SojournError('UNAVAILABLE', text))
   }
 
-  get #wishes(): Wishes {
+  /** Returns the wishes for a message to the keeper. */
+  #takeWishes(): Wishes {
     const { desired, events, isDraining } = this.#context
+    this.#sentAuthorities = trustedAuthorities()
     return {
       peers: { ...desired.replicaOptions.peers },
       isIsolated: desired.isIsolated,
       isDraining: isDraining(),
       events: events.relayedNames,
       hasMetrics: this.#hasMetrics,
+      authorities: this.#sentAuthorities,
     }
   }
 
   /** Call it when the app has changed its peers, isolation or listeners, or has begun to drain. */
   readonly sendWishes = (): void => {
-    this.#keeper?.child.send({ type: 'wishes', wishes: this.#wishes })
+    this.#keeper?.child.send({ type: 'wishes', wishes: this.#takeWishes() })
   }
 
   /** Gives the keeper new keys, and resolves when its shards have them. A key provider ends it instead. */

@@ -51,7 +51,7 @@ export const optionObstacle = (value: unknown, path: readonly string[] = []): st
 
 /** The flags that decide whom a process trusts and how it connects. All others are meant for the app's code. */
 const NETWORK_FLAG =
-  /^--(use-\w+-ca|tls-(min|max|cipher)|openssl-|(enable|force)-fips|(no-)?network-family-autoselection|use-env-proxy)/
+  /^--(use-\w+-ca|tls-(min|max|cipher)|openssl-|(enable|force)-fips|(no-)?network-family-autoselection)/
 /** Those of them whose value may be the next argument. */
 const FLAG_WITH_VALUE = /^--(tls-cipher-list|openssl-config|network-family-autoselection-attempt-timeout)$/
 /** Yarn's Plug'n'Play resolves packages with these preloaded files. */
@@ -68,12 +68,22 @@ export const keeperFlags = (execArgv: readonly string[], nodeOptions = ''): stri
   })
 }
 
-/** The variables that Node.js and the system read before any code runs. The others may be secrets, and are sent later. */
+/** The variables that Node.js and the system read before any code runs. */
 const START_VARIABLE =
   /^(PATH|HOME|TZ|LANG|LC_\w+|TMPDIR|TE?MP|SYSTEMROOT|(DY)?LD_\w+|MALLOC_\w+|UV_\w+|SSL_CERT_\w+|OPENSSL_\w+|RES_OPTIONS|LOCALDOMAIN|NODE_(ENV|PATH|ICU_DATA|EXTRA_CA_CERTS|USE_SYSTEM_CA|COMPILE_CACHE))$/i
 
-export const startEnvironment = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
-  Object.fromEntries(Object.entries(env).filter(([name]) => START_VARIABLE.test(name)))
+const variablesLike = (pattern: RegExp, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv =>
+  Object.fromEntries(Object.entries(env).filter(([name]) => pattern.test(name)))
+
+export const startEnvironment = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => variablesLike(START_VARIABLE, env)
+
+/**
+ * The variables that are read later: by TLS, and by the database drivers of an archive. They may be secrets, so they are
+ * sent in a message. A keeper gets no others, because those of a supervisor or of `node --watch` would change it.
+ */
+const LATER_VARIABLE = /^(NODE_TLS_REJECT_UNAUTHORIZED|PG\w+|(MONGODB|OIDC|AWS|AZURE|KRB5)_?\w+|USER(NAME)?|APPDATA)$/i
+
+export const laterEnvironment = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => variablesLike(LATER_VARIABLE, env)
 
 /** True if this process accepts connections, and so is no short job. Workers of `node:cluster` leave that to the primary. */
 export const isServer = (): boolean =>

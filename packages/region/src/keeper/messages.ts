@@ -15,6 +15,8 @@ export interface Wishes {
   /** The events for which the app has listeners. */
   readonly events: readonly (keyof ReplicaEvents)[]
   readonly hasMetrics: boolean
+  /** The certificate authorities that the app trusts by default. */
+  readonly authorities: readonly string[]
 }
 
 /** The first message. Its `version` must stay where it is, because a deploy may have replaced the keeper's files. */
@@ -24,6 +26,8 @@ export interface Assignment {
   readonly id: string
   readonly options: RegionOptions
   readonly env: NodeJS.ProcessEnv
+  /** The variables of the app's global HTTP proxy. */
+  readonly proxy: NodeJS.ProcessEnv
   readonly wishes: Wishes
 }
 
@@ -56,6 +60,11 @@ export type FromKeeper =
   | { readonly type: 'answer'; readonly number: number; readonly result?: unknown; readonly error?: SentError }
   /** The keeper has failed, and exits. */
   | { readonly type: 'failure'; readonly message: string }
+
+/** The messages of one turn of the keeper's event loop. Node.js and preloaded code may use the channel, too. */
+export interface KeeperBatch {
+  readonly fromKeeper: readonly FromKeeper[]
+}
 
 /** The exit code of a keeper whose files belong to another version than its parent. */
 export const OTHER_VERSION_EXIT = 65

@@ -22,20 +22,10 @@ export interface PostedKeeper {
   /** Its id in the roster. The parent chooses it, because it may be blocked by the time the keeper joins. */
   readonly id: string
   readonly startedAt: number
-  /**
-   * False after a start has failed, so that the apps do not stop serving for each further attempt. Also false if their
-   * calls would time out during the wait.
-   */
-  readonly isAwaited: boolean
 }
 
-/**
- * The apps go on running the shards for this long after a keeper's start, which is enough for it unless the machine is
- * busy. Then they release them, and calls wait for the keeper: an owner that blocked now could not hand them over.
- */
-const RELEASE_AFTER_MS = 1_000
 /** How long after its start the apps expect a keeper that has not joined yet. */
-export const EXPECTED_MS = 10_000
+const EXPECTED_MS = 10_000
 
 export class Posts {
   /** The posts of the last roster, by the ids of their authors. */
@@ -77,21 +67,9 @@ export class Posts {
   isAlive = (keeper: PostedKeeper): boolean =>
     this.#joinedIds.includes(keeper.id) ? this.#listedIds.includes(keeper.id) : this.#ageOf(keeper) < EXPECTED_MS
 
-  /** True if the apps are on standby. */
+  /** True if the apps are on standby. They still run the shards until the keeper has joined. */
   get hasKeeper(): boolean {
     return this.#keepers.some(this.isAlive)
-  }
-
-  /** True if the apps leave the shards free for a keeper that is slow to start. */
-  get awaitsKeeper(): boolean {
-    const alive = this.#keepers.filter(this.isAlive)
-    const isLate = (keeper: PostedKeeper) => keeper.isAwaited && this.#ageOf(keeper) >= RELEASE_AFTER_MS
-    return alive.some(isLate) && !alive.some(({ id }) => this.#listedIds.includes(id))
-  }
-
-  /** True while a keeper is on its way. */
-  get isKeeperStarting(): boolean {
-    return this.#keepers.some((keeper) => this.isAlive(keeper) && !this.#listedIds.includes(keeper.id))
   }
 
   get #keepers(): PostedKeeper[] {

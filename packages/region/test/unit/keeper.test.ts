@@ -6,7 +6,7 @@ import { keeperBudget, systemClock } from '@sojourn/core/internal'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Metric } from '../../src/admin/metrics/instruments.js'
 import { takesKeepers } from '../../src/keeper/keeping.js'
-import { keeperFlags, optionObstacle, startEnvironment } from '../../src/keeper/launch.js'
+import { keeperFlags, laterEnvironment, optionObstacle, startEnvironment } from '../../src/keeper/launch.js'
 import type { KeeperSamples } from '../../src/keeper/messages.js'
 import { KeeperMetrics } from '../../src/keeper/metrics.js'
 import { type PostingApp, planKeeper } from '../../src/keeper/plan.js'
@@ -63,33 +63,29 @@ describe('[KEEPER-1] the apps that start keepers', () => {
 
 describe('a keeper that starts', () => {
   /** Returns a function that shows the view of the app `b`, at a time after `a` has started the keeper `k`. */
-  const watch = (isAwaited: boolean) => {
+  const watch = () => {
     const folder = mkdtempSync(join(tmpdir(), 'posts-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))
     let now = 0
     const clock = { ...systemClock, now: () => now }
-    const keeper = { id: 'k', startedAt: 0, isAwaited }
+    const keeper = { id: 'k', startedAt: 0 }
     new Posts(folder, 'a', clock).publish({ process: 'a', container: '', canStart: false, keeper })
     const posts = new Posts(folder, 'b', clock)
     return (ms: number, listed: string) => {
       now = ms
       posts.read([...listed].map((id) => ({ id, address: '' })))
-      return posts.awaitsKeeper ? 'releases' : posts.hasKeeper ? 'standby' : 'equal'
+      return posts.hasKeeper ? 'standby' : 'equal'
     }
   }
 
-  it('gets the shards after a second even if it has not joined, but is not awaited for ever', () => {
-    const at = watch(true)
-    expect([at(999, 'ab'), at(1_000, 'ab'), at(10_000, 'ab')]).toEqual(['standby', 'releases', 'equal'])
+  it('puts the apps on standby before it has joined, but not for ever', () => {
+    const at = watch()
+    expect([at(9_999, 'ab'), at(10_000, 'ab')]).toEqual(['standby', 'equal'])
   })
 
-  it('is not awaited once it has joined, nor after it or its parent has ended', () => {
-    const at = watch(true)
+  it('keeps no app on standby after it or its parent has ended', () => {
+    const at = watch()
     expect([at(1_000, 'bc'), at(1_500, 'abk'), at(2_000, 'ab')]).toEqual(['equal', 'standby', 'equal'])
-  })
-
-  it('is not awaited after failures', () => {
-    expect(watch(false)(2_000, 'ab')).toBe('standby')
   })
 })
 
@@ -107,6 +103,11 @@ describe('the start of a keeper', () => {
     const kept = { PATH: '/bin', NODE_EXTRA_CA_CERTS: 'ca.pem', NODE_ENV: 'production' }
     const others = { SOJOURN_SECRET: 's', PGPASSWORD: 'p', NODE_OPTIONS: '-r x', NODE_UNIQUE_ID: '1', pm_id: '0' }
     expect(startEnvironment({ ...kept, ...others, NOTIFY_SOCKET: '/run/notify' })).toEqual(kept)
+  })
+
+  it("is sent the variables of database drivers and TLS, but none of the app's", () => {
+    const kept = { PGPASSWORD: 'p', AWS_REGION: 'eu-west-1', NODE_TLS_REJECT_UNAUTHORIZED: '0' }
+    expect(laterEnvironment({ ...kept, STRIPE_KEY: 'k', WATCH_REPORT_DEPENDENCIES: '1', pm_id: '0' })).toEqual(kept)
   })
 })
 
