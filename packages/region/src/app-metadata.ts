@@ -23,12 +23,12 @@ export interface AppMetadata {
 }
 
 export const writeAppMetadata = async (metadata: Metadata, settings: RegionSettings): Promise<void> => {
-  const { shared, replica, eventData } = settings
+  const { shared, remembered, eventData } = settings
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
   const stored = await readAppMetadata(metadata)
   const { subjectKey = stored.app?.subjectKey } = fingerprintsOf(shared, false)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
-  const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
+  const app = { peers: Object.keys(remembered.peers), subjectKey, eventData, limits }
   const { maxLifetimeMs, hasDefaultLifetime } = settings.lifetimes.current
   const session = { ...nonDefaultOptions(shared.session), ...(!hasDefaultLifetime && { maxLifetime: maxLifetimeMs }) }
   for (const [name, entry] of Object.entries({ session, app })) {

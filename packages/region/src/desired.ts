@@ -16,11 +16,10 @@ import { collectShardStatuses, needsRekey } from './status.js'
 const POLL_MS = 100
 
 export class DesiredSettings {
-  /** The replica options for the next shard that opens. */
-  replicaOptions: RegionSettings['replica']
   isIsolated = false
   readonly #settings: RegionSettings
   readonly #onError: (error: unknown) => void
+  #encryption: Encryption | undefined
   /** Each shard's re-encryption (*rekey*) since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
 
@@ -28,23 +27,31 @@ export class DesiredSettings {
   constructor(settings: RegionSettings, onError: (error: unknown) => void) {
     this.#onError = onError
     this.#settings = settings
-    this.replicaOptions = settings.replica
+    this.#encryption = settings.replica.encryption
+  }
+
+  /** The replica options for the next shard that opens. */
+  get replicaOptions(): RegionSettings['replica'] {
+    const { replica, remembered } = this.#settings
+    return remembered.applyTo({ ...replica, encryption: this.#encryption })
   }
 
   /** @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
     const { secret = '', certificates } = this.#settings.links
     checkPeer({ region: this.#settings.region, secret, certificates }, region, url)
-    this.replicaOptions = { ...this.replicaOptions, peers: { ...this.replicaOptions.peers, [region]: url } }
+    const { remembered } = this.#settings
+    remembered.setPeers({ ...remembered.peers, [region]: url })
   }
 
   /** Returns false if the region was not a peer. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
-    const { peers: currentPeers = {} } = this.replicaOptions
+    const { remembered, levels } = this.#settings
+    const currentPeers = remembered.peers
     if (!Object.hasOwn(currentPeers, region)) return false
-    checkRemoval({ ...this.#settings.levels, members: Object.keys(currentPeers).length + 1 })
+    checkRemoval({ ...levels, members: Object.keys(currentPeers).length + 1 })
     const { [region]: _, ...peers } = currentPeers
-    this.replicaOptions = { ...this.replicaOptions, peers }
+    remembered.setPeers(peers)
     return true
   }
 
@@ -63,20 +70,15 @@ export class DesiredSettings {
 
   /** Call it before the process joins, so that it gets no shard without its key. @throws ENCRYPTION_KEY */
   async fetchKeys(): Promise<void> {
-    const { encryption } = this.replicaOptions
-    if (isKeyProvider(encryption)) this.#useKeys(await fetchKeys(encryption, this.#settings.clock))
+    if (isKeyProvider(this.#encryption)) this.#encryption = await fetchKeys(this.#encryption, this.#settings.clock)
   }
 
   /** Changes nothing if it fails. @throws INVALID_OPTION, ENCRYPTION_KEY */
   async setKeys(encryption: Encryption | undefined): Promise<void> {
-    checkRekey(this.replicaOptions.encryption !== undefined, encryption)
+    checkRekey(this.#encryption !== undefined, encryption)
     if (encryption)
-      this.#useKeys(isKeyProvider(encryption) ? await fetchKeys(encryption, this.#settings.clock) : encryption)
+      this.#encryption = isKeyProvider(encryption) ? await fetchKeys(encryption, this.#settings.clock) : encryption
     this.#rekeys = new WeakMap()
-  }
-
-  #useKeys(encryption: Encryption): void {
-    this.replicaOptions = { ...this.replicaOptions, encryption }
   }
 
   /** Rekeys a shard once. Resolves to false if the shard stopped taking calls, so that the rekey must be repeated. */
@@ -89,7 +91,7 @@ export class DesiredSettings {
     if (!rekeys.has(ownShard))
       rekeys.set(
         ownShard,
-        ownShard.replica.rekey(this.replicaOptions.encryption).then(() => true, onInterrupted),
+        ownShard.replica.rekey(this.#encryption).then(() => true, onInterrupted),
       )
     return rekeys.get(ownShard)!
   }
@@ -124,7 +126,7 @@ export class DesiredSettings {
           throw incompleteRekeyError(
             new SojournError('STORE_FAILED', `the owner of shard ${shard} reports: ${failure}`),
           )
-      const { active } = this.replicaOptions.encryption!
+      const { active } = this.#encryption!
       // An owner that has restarted since the app called `rekey` there has forgotten that call, so ask it to resume.
       if (others.some(([, status]) => needsRekey(status, active)))
         await askOwners({ call: 'resumeRekey', args: [active] })

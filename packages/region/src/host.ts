@@ -24,6 +24,8 @@ export interface RegionHost {
     readonly awaitsAllIfRestored: boolean
     readonly isRemoved: () => boolean
   }
+  /** True for the path of an option that the operator has set. Default: the given options have it. */
+  readonly isOptionSet?: (path: string) => boolean
   /** True for a command, which runs shards only while no app does. */
   readonly isCommand?: boolean
   /** Set for an app that may have a keeper run its shards (`keeper/keeping.ts`): the options to give to that. */

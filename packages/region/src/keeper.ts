@@ -103,8 +103,10 @@ const prepare = (region: Region, { isIsolated, events, hasMetrics, authorities }
 const grant = (region: Region, wishes: Wishes): void => {
   const { peers, isDraining } = wishes
   prepare(region, wishes)
-  for (const [name, url] of Object.entries(peers)) if (region.peers[name] !== url) region.addPeer(name, url)
-  for (const name of Object.keys(region.peers)) if (!Object.hasOwn(peers, name)) region.removePeer(name)
+  if (peers) {
+    for (const [name, url] of Object.entries(peers)) region.addPeer(name, url)
+    for (const name of Object.keys(region.peers)) if (!Object.hasOwn(peers, name)) region.removePeer(name)
+  }
   if (isDraining) region.drain()
 }
 

@@ -23,8 +23,7 @@ export const hostRegion = async (
 ): Promise<Region> => {
   const settings = await resolveRegion(options, host)
   const hasCustomPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
-  // Commands need the stored settings only where they can attach: not in memory, and not behind custom ports.
-  const storesSettings = !host.isCommand && !hasCustomPorts && settings.location.sockets !== undefined
+  const { storesSettings } = settings
   const emptyStart =
     storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined

@@ -1,6 +1,7 @@
 /**
  * Compares the options that take effect only in the process that runs a shard. When an app leaves its shards to servers,
- * such an option is easily left behind, and writes would no longer reach a peer or a sink, without any error.
+ * such an option is easily left behind. A sink would then get no events, and the others would be only those that the
+ * region remembers (`remembered-options.ts`).
  *
  * Unlike the options in `shards/fingerprints.ts`, these may differ between owners, as they do in a rolling deploy.
  */
@@ -8,7 +9,7 @@
 /** The options that a process has changed from their defaults, by their paths. They contain no address and no secret. */
 export type OwnerOptions = { readonly [path: string]: unknown }
 
-const PATHS = [
+export const OWNER_PATHS = [
   'consistency.read',
   'consistency.write',
   'consistency.timeout',
@@ -21,7 +22,7 @@ const PATHS = [
   'limits.maxDepth',
 ]
 
-const valueAt = (settings: object, path: string): unknown =>
+export const valueAt = (settings: object, path: string): unknown =>
   path.split('.').reduce((group, name) => Object(group)[name], settings)
 
 /** @param sinks the names of the sinks, including the archive */
@@ -30,7 +31,7 @@ export const ownerOptionsOf = (
   defaults: object,
   sinks: readonly string[],
 ): OwnerOptions => {
-  const changedPaths = PATHS.filter((path) => valueAt(settings, path) !== valueAt(defaults, path))
+  const changedPaths = OWNER_PATHS.filter((path) => valueAt(settings, path) !== valueAt(defaults, path))
   return Object.fromEntries([
     ...changedPaths.map((path) => [path, valueAt(settings, path)]),
     ...Object.keys(settings.peers).map((peer) => [`peers.${peer}`, true]),

@@ -89,6 +89,7 @@ export class Placement {
       membership.metadata.reservation(),
     ])
     if (departure || (reservation && !located.reservation)) return false
+    await settings.remembered.load({ storage, location: located.location })
     await this.#context.phase.readMetadata(storage, String(located.location.pathOrUrl))
     if (wantedShards !== undefined && wantedShards < count && !host.isCommand)
       refuseOption(
@@ -139,6 +140,7 @@ export class Placement {
         void currentMove()!.step()
         this.#eraseIfDue()
         host.changed?.()
+        this.#context.onRoster()
       },
       async *answer(request) {
         if (currentMove() === undefined)

@@ -4,6 +4,7 @@
  * It wires the parts of a region, and starts each call. The public API follows, and then the members that only
  * Sojourn's own servers, gateways and middleware use.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   type AnyData,
   blameClockOf,
@@ -100,6 +101,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
       const { encryption } = desired.replicaOptions
       if (encryption && settings.processes.runsShards && !host.isCommand)
         await proveKeys(region.membership, encryption, settings.clock)
+      await region.#updateRemembered()
       region.#hasOpened = true
       region.#phase.watch()
       await region.#ownerReports.start()
@@ -131,6 +133,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     const onShardOpened = (ownShard: OwnShard) => {
       events.watch(ownShard.replica)
       desired.apply(ownShard)
+      settings.remembered.onShardOpened()
       if (ownShard.syncTracker.isFilling) settings.clock.soon(phase.onShardChange)
     }
     const ownerDelay = new OwnerDelay(settings.clock, {
@@ -158,6 +161,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
       replicaOptions,
       onShardOpened,
       isDraining,
+      onRoster: () => this.#followRemembered(),
       keeping: this.#keeping,
       onError: events.emitFault,
       warn: (code, message) => events.warn(code, message),
@@ -502,6 +506,23 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   #applyDesired(): void {
     for (const ownShard of this.#shards.all) if (!ownShard.isLeaving) this.#desired.apply(ownShard)
     this.keeping?.sendWishes()
+    this.#followRemembered()
+  }
+
+  /** Waits until the region has opened, because a process that is refused must store no option. */
+  #followRemembered(): void {
+    if (this.#hasOpened && !this.#closing) this.#updateRemembered().catch(this.#events.emitFault)
+  }
+
+  /** Stores the options of this process, and gives its shards those that others have stored. */
+  async #updateRemembered(): Promise<void> {
+    const { remembered } = this.#settings
+    const { membership, storage } = this
+    const { peers } = remembered
+    await remembered.update({ storage, location: membership.located.location })
+    if (this.#closing) return
+    membership.releaseOutdatedShards()
+    if (!isDeepStrictEqual(peers, remembered.peers)) this.#applyDesired()
   }
 
   /**
@@ -574,7 +595,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
 
   /** @internal The other regions, with their addresses. */
   get peers(): NonNullable<RegionSettings['replica']['peers']> {
-    return this.#desired.replicaOptions.peers ?? {}
+    return this.#settings.remembered.peers
   }
 
   /** @internal */

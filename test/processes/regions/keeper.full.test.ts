@@ -182,6 +182,14 @@ if (process.platform === 'linux') {
     await keeperOf([...apps])
   })
 
+  it('[PROC-30] the keeper is that of the app, even if a worker without peers has started one before', async () => {
+    const { apps: workers, pid, serve } = await twoApps()
+    const app = await serve({ peers: { us: null } })
+    await keeperOf([app])
+    await until(() => !isRunning(pid), "the end of the workers' keeper")
+    expect((await statusOf(workers[0]!)).keeper?.whyNone).toContain('does not set peers')
+  })
+
   it("a parent ignores the messages that are not its keeper's, as those of `node --watch`", async () => {
     const region = await newRegion()
     const command = preloadInKeepers(

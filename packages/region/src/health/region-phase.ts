@@ -64,8 +64,8 @@ export class RegionPhase {
    * @throws INVALID_OPTION for a restored region, if this process would run shards without peers to wait for
    */
   async readMetadata(storage: SharedStorage, location: string): Promise<void> {
-    const { settings, host } = this.#context
-    const hasPeers = Object.keys(settings.replica.peers ?? {}).length > 0
+    const { settings, host, peers } = this.#context
+    const hasPeers = peers().length > 0
     const asksPeers = hasPeers && !host.isCommand
     const willWait = host.awaitsRestored || asksPeers || !settings.processes.runsShards
     const isRestored = await checkRestored(storage, location, willWait)

@@ -27,6 +27,7 @@ import { randomId } from '../moving/move-metadata.js'
 import type { RegionOptions } from '../options.generated.js'
 import type { RegionSettings } from '../options.js'
 import type { RegionEvents } from '../region-events.js'
+import { JOB_MS } from '../remembered-options.js'
 import type { KeeperStatus } from '../status.js'
 import { KeeperChild, type KeeperExit } from './child.js'
 import {
@@ -41,15 +42,15 @@ import {
 } from './launch.js'
 import { type KeeperSamples, OTHER_VERSION_EXIT, sentError, type Wishes } from './messages.js'
 import { KeeperMetrics } from './metrics.js'
-import { type PostingApp, planKeeper } from './plan.js'
+import { type KeeperPlan, type PostingApp, planKeeper } from './plan.js'
 import type { Post, PostedKeeper } from './posts.js'
 
-/** A process that accepts no connections may be a short job. It counts as an app once it has had the region for this long. */
-const JOB_MS = 5_000
 /** The pause between checks while something is about to happen. Otherwise, each roster brings a check. */
 const CHECK_MS = 100
 /** A keeper ends after it was not needed for this long. That outlasts the restart of an instance. */
 const SPARE_MS = 60_000
+/** A keeper whose parent lacks an option of the region ends sooner, but outlasts a call of `addPeer` in each process. */
+const LACKING_MS = 2_000
 /**
  * A silent keeper is killed after this time, which is when the apps turn unhealthy: their load balancer has not removed
  * them yet. The time doubles if the next keeper is silent, too, as on a slow disk.
@@ -133,6 +134,7 @@ export class Keeping {
     if (this.#openedAt === undefined || this.#task.isClosed) return
     const { posts, shards } = this.#context.membership()
     if (posts === undefined || (shards.roster.members.length < 2 && !this.#identity)) return
+    // A process that accepts connections is no short job.
     if (!this.#identity && (isServer() || this.#now - this.#openedAt >= JOB_MS)) this.#becomeApp()
     if (this.#identity) this.#followPlan()
     this.#publish()
@@ -151,12 +153,16 @@ export class Keeping {
     const { posts, shards } = this.#context.membership()
     // Another app may have started a keeper since the last roster.
     if (this.#planned.action === 'start') posts!.read(shards.roster.members)
-    const plan = planKeeper(shards.member.id, this.#apps, this.#appShardCount)
+    const { lackingOption } = this.#context.settings.remembered
+    const plan: KeeperPlan = lackingOption
+      ? { action: 'stop' }
+      : planKeeper(shards.member.id, this.#apps, this.#appShardCount)
     if (plan.action !== this.#planned.action) this.#planned = { action: plan.action, since: this.#now }
     const plannedMs = this.#now - this.#planned.since
     const child = this.#keeper?.child
     if (plan.action === 'start' && plannedMs >= plan.afterMs && this.#canStart) this.#startKeeper()
-    if (plan.action === 'stop' && plannedMs >= SPARE_MS && child?.isClosing === false) void child.close()
+    if (plan.action === 'stop' && plannedMs >= (lackingOption ? LACKING_MS : SPARE_MS) && child?.isClosing === false)
+      void child.close()
   }
 
   /** The apps that have posts. This process's own post may be newer than the last roster. */
@@ -189,7 +195,9 @@ export class Keeping {
   }
 
   get #whyNone(): string | undefined {
+    const { lackingOption } = this.#context.settings.remembered
     if (this.#obstacle) return this.#obstacle
+    if (lackingOption) return `this process does not set ${lackingOption}, which the region has`
     if (this.#now < this.#failures.retryAt) return `the last one has ended: ${this.#failures.why}`
     return this.#budget === undefined ? 'its container has too little memory' : undefined
   }
@@ -226,7 +234,8 @@ export class Keeping {
   #startKeeper(): void {
     const { settings, desired, events } = this.#context
     const { clock, random, location } = settings
-    const { peers, encryption } = desired.replicaOptions
+    const { encryption } = desired.replicaOptions
+    const peers = settings.remembered.ownPeers
     const { silentCount } = this.#failures
     const program = findProgram()
     // The options may have relative paths, so the keeper needs the same working directory.
@@ -288,10 +297,10 @@ export class Keeping {
 
   /** Returns the wishes for a message to the keeper. */
   #takeWishes(): Wishes {
-    const { desired, events, isDraining } = this.#context
+    const { settings, desired, events, isDraining } = this.#context
     this.#sentAuthorities = trustedAuthorities()
     return {
-      peers: { ...desired.replicaOptions.peers },
+      peers: settings.remembered.ownPeers && { ...settings.remembered.ownPeers },
       isIsolated: desired.isIsolated,
       isDraining: isDraining(),
       events: events.relayedNames,

@@ -9,7 +9,8 @@ import type { RegionOptions } from '../options.generated.js'
 
 /** Everything that the app has set at run time, apart from keys. The parent sends all of it after each change. */
 export interface Wishes {
-  readonly peers: NonNullable<RegionOptions['peers']>
+  /** Undefined if the app leaves them to the region's storage. */
+  readonly peers: RegionOptions['peers']
   readonly isIsolated: boolean
   readonly isDraining: boolean
   /** The events for which the app has listeners. */

@@ -261,7 +261,7 @@ export class Shards implements ShardStates {
     return this.own(ownShard.number) === ownShard ? this.#states[ownShard.number]!.name : undefined
   }
 
-  dispatch(ownShard: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
+  dispatch(ownShard: OwnShard, name: 'pause' | 'resume' | 'give' | 'lose'): void {
     if (this.stateOf(ownShard)) this.#apply(ownShard.number, { name })
   }
 
