@@ -41,6 +41,12 @@ groups:
         annotations:
           summary: "The link from {{ $labels.region }} to {{ $labels.peer }} keeps failing: {{ $labels.reason }}"
 
+      - alert: SojournTwoClusters
+        expr: sum by (region) (increase(sojourn_faults_total{code="LINK_CLUSTER"}[15m])) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.region }} has met a second cluster with its secret"
+
       - alert: SojournLag
         expr: sojourn_link_lag_seconds > 10 and sojourn_link_up == 1
         for: 2m

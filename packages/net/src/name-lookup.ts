@@ -11,7 +11,7 @@
  * answer replaces the kept one. No other address is cached.
  */
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
-import type { LookupFunction, Socket } from 'node:net'
+import { isIP, type LookupFunction, type Socket } from 'node:net'
 import { systemClock } from '@sojourn/core/internal'
 import { routableAddresses } from './routing-table.js'
 
@@ -109,6 +109,14 @@ export const withLookupDelay = (message: string, hosts: readonly string[]): stri
  */
 export const sharedLookup: LookupFunction = (host, options, done) =>
   void joinLookup(host, options).then((result) => done(...result))
+
+/** The `lookup` option for a connection to one address of a host. */
+export const fixedLookup =
+  (address: string): LookupFunction =>
+  (_host, { all }, done) => {
+    const family = isIP(address)
+    systemClock.soon(() => (all ? done(null, [{ address, family }]) : done(null, address, family)))
+  }
 
 /**
  * Returns the addresses of a host.

@@ -15,7 +15,7 @@ import {
 } from '@sojourn/core/internal'
 import type { WebSocket } from 'ws'
 import { verifiedCertificate } from './certificate.js'
-import { sharedLookup, withLookupDelay } from './name-lookup.js'
+import { fixedLookup, sharedLookup, withLookupDelay } from './name-lookup.js'
 import { mismatchOf } from './pre-shared-keys.js'
 import type { TlsOptions } from './tls-targets.js'
 import { errorText, faultOf, frameFault } from './websocket-faults.js'
@@ -256,6 +256,8 @@ export interface WebSocketDialOptions {
   readonly maxFrameBytes: number
   /** Time to establish the connection, milliseconds. */
   readonly connectTimeoutMs: number
+  /** The IP address to connect to. The URL still names the host for HTTP and TLS. Default: any address of that host. */
+  readonly address?: string | undefined
   /** Time for the other side to answer a close, milliseconds; 0 destroys the socket at once. Default 1,000. */
   readonly closeTimeoutMs?: number
   /** If true, limits what the other side may send until `authenticated` is called. Default: false. */
@@ -285,7 +287,7 @@ export const dialWebSocket = (
   const { ca, ...otherTlsOptions } = tls
   const socket = new (loadWs().WebSocket)(url, protocol, {
     // ws passes this on to the socket, although its types omit it.
-    ...{ lookup: sharedLookup },
+    ...{ lookup: options.address === undefined ? sharedLookup : fixedLookup(options.address) },
     ...otherTlsOptions,
     ...(ca !== undefined && { ca: Array.isArray(ca) ? [...ca] : (ca as string | Buffer) }),
     perMessageDeflate: false,

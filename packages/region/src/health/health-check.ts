@@ -9,7 +9,7 @@ export type Health = { readonly isHealthy: true } | { readonly isHealthy: false;
 export interface HealthCheckOptions {
   /** Returns the status of this process's shards, joined into one. */
   readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt' | 'isRefusingWrites'> &
-    Partial<Pick<ReplicaStatus, 'vector'>>
+    Partial<Pick<ReplicaStatus, 'region' | 'vector'>>
   /** Returns the reasons why the region has not caught up. */
   readonly catchUpReasons: () => readonly string[]
   /** Returns true if this region has been removed from the member list. */

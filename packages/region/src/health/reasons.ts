@@ -1,6 +1,13 @@
 /** Says in an operator's words why a region's shards still wait for their peers. */
 import { quoted } from '@sojourn/core/internal'
-import { isRefusal, isWrongAnswer, type LinkStatus, type ReplicaStatus, type ShardStart } from '@sojourn/replica'
+import {
+  isRefusal,
+  isWrongAnswer,
+  type LinkStatus,
+  NEEDS_SERVER,
+  type ReplicaStatus,
+  type ShardStart,
+} from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
 
 export type ShardProgress = Pick<ReplicaStatus, 'links' | 'phase'>
@@ -68,5 +75,6 @@ export const refusalOf = (link: LinkStatus): string | undefined => {
     : 'A proxy must pass on the headers Upgrade and Connection'
   if (isWrongAnswer(link.lastError))
     return `its address answers, but not with a WebSocket (${why}). Check the address. ${remedy}`
+  if (code === 'LINK_CLUSTER') return `several machines run as one region. ${NEEDS_SERVER}`
   return isRefusal(link.lastError) ? `the link is refused: ${code}` : undefined
 }

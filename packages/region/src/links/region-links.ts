@@ -106,6 +106,7 @@ export class RegionLinks {
     const acceptors = this.#acceptors
     return {
       dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#watchForSplit(handler), options),
+      addressesOf: transport.addressesOf?.bind(transport),
       listen: async (address, accept) => {
         acceptors.set(shard, accept)
         const isLowestShard = () => acceptors.get(shard) === accept && shard === Math.min(...acceptors.keys())

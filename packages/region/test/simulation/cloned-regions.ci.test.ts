@@ -23,6 +23,7 @@ const refusalsOf = (process: Running) =>
 const start = async (address: string | null, usOptions: Options = {}) => {
   const world = new MovingWorld(`copies ${address}`)
   onTestFinished(() => world.close())
+  world.routing = 'dns'
   const common = { shards: 2, secret: SECRET }
   const openEu = (name: string, location: string, options: Options = {}) =>
     world.open(name, { ...common, region: 'eu', location, peers: { us: 'ws://us:7100' }, ...options })

@@ -16,6 +16,7 @@ const isHealthy = ({ region }: Running) => region.health().isHealthy
 const start = async (shards = 1, oldLocation = 'old', links: RegionOptions['links'] = {}, seed = 'new machine') => {
   const world = new MovingWorld(seed)
   onTestFinished(() => world.close())
+  world.routing = 'balancer'
   let machineOfEu = 'old'
   world.aroundLinks = (transport) => ({
     ...transport,

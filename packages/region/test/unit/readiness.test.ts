@@ -131,7 +131,8 @@ it('a server is not ready if all its peers are linked with another process of th
   takenAt.push('ap')
   expect(readiness.reasons()).not.toContainEqual(expect.stringContaining('another process'))
   takenAt.push('us')
-  const other = 'another process runs as this region, and is linked with ap, us. To replace that machine, stop it first'
+  const other =
+    'another process runs as this region, and is linked with ap, us. The machines of a region need a server or a database. To replace that machine, stop it first'
   expect(readiness.reasons()).toContain(other)
   expect(readiness.mayOpen).toBe(false)
   takenAt.pop()

@@ -87,6 +87,7 @@ describe('removePeer', () => {
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
     await regions.cutOff('c')
+    const headOfC = regions.c.status().head
     // Without b, a has no majority of three.
     await regions.cut('a', 'b')
     await expect(regions.a.increment(id, '/n', 1, { write: 'majority', timeout: 50 })).rejects.toThrow(/QUORUM_UNMET/)
@@ -101,7 +102,7 @@ describe('removePeer', () => {
     const refusals = regions.a.status().totals.refused.LINK_REGION ?? 0
     regions.healAll()
     await until(() => (regions.a.status().totals.refused.LINK_REGION ?? 0) > refusals, 'c to be refused')
-    expect((await regions.c.get(id))!.data.n).toBe(1)
+    expect(regions.c.status().head).toBe(headOfC)
     expect(regions.a.status().links.c).toBeUndefined()
   })
 
@@ -135,7 +136,7 @@ describe('removePeer', () => {
     const { id } = await regions.a.create({})
     // One region alone is a majority.
     expect(await regions.a.touch(id, { write: 'majority' })).toBeDefined()
-    expect(await regions.b.get(id)).toBeUndefined()
+    await expect(regions.b.get(id)).rejects.toThrow('the peers have removed the region "b"')
   })
 
   test('removePeer fails if the default consistency level needs more regions than would remain', async () => {

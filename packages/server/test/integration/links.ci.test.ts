@@ -96,7 +96,8 @@ it('a second server with the same region name logs why it is unready, until an o
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
   const second = await start('eu', 'second', { flags })
-  const reason = 'another process runs as this region, and is linked with us. To replace that machine, stop it first'
+  const reason =
+    'another process runs as this region, and is linked with us. The machines of a region need a server or a database. To replace that machine, stop it first'
   await until(() => second.status().reasons.includes(reason), 'the second one to know')
   expect(await readyz(second)).toMatchObject({ status: 503, text: expect.stringContaining(reason) })
   expect(second.status().listeners.clients).toBeUndefined()

@@ -16,6 +16,7 @@ import { Directory, directoryEngine } from '../processes/directory-engine.js'
 import { LINK_PORT } from '../regions/region.js'
 
 const WIRE = { latencyMs: 0.2, jitterMs: 0.3, bytesPerMs: 100_000, loss: 0, duplication: 0 }
+const BALANCER = 'the balancer'
 const SPEED = { writeMs: 0.5, syncMs: 1, appendMs: 0 }
 
 export const regionOf = (name: string): string => name.split('-')[0]!
@@ -40,6 +41,11 @@ export class Deployment {
   readonly running = new Set<Running>()
   /** Lets a script put faults into the links of a process. */
   aroundLinks: (transport: Transport, name: string) => Transport = (transport) => transport
+  /**
+   * What the name of a region leads to. With `dns`, it has an address for each machine. Otherwise, it has that of a load
+   * balancer, which picks a machine at random, or by the caller's name. Without a value, names cannot be looked up.
+   */
+  routing: 'dns' | 'balancer' | ((caller: string, machines: readonly string[]) => string) | undefined
   /** The one-way delay between two regions. Set it before they open. */
   distanceMs = WIRE.latencyMs
   /** Longer steps make an idle world faster. But time then flies while a process loads a module, as it does at its start. */
@@ -94,10 +100,7 @@ export class Deployment {
     const shared = this.#engine(host)
     const ports: RegionOptions['ports'] = {
       ...{ clock, shared, movedFrom: shared, random: this.random.fork(`process ${this.#starts++}`) },
-      transport: this.aroundLinks(
-        { ...direct, dial: (url, ...more) => direct.dial(this.#balanced(url), ...more) },
-        name,
-      ),
+      transport: this.aroundLinks(this.#withNames(direct, name), name),
       processes: {
         listen: simulatedSockets({ clock, ports: { transport: direct } }, { onSend() {} }),
         dial: (url, handler, { connectTimeoutMs }) => network.dial(host, url, handler, connectTimeoutMs),
@@ -114,14 +117,29 @@ export class Deployment {
     return running
   }
 
-  /** The address of a region leads to one of its processes. */
-  #balanced(url: string): string {
-    const address = new URL(url)
-    const machines = this.#machines.filter((name) => name.startsWith(`${address.hostname}-`))
+  /** Lets the name of a region lead to its processes. */
+  #withNames(direct: Transport, caller: string): Transport {
+    const machineFor = (url: string, address = BALANCER) => {
+      if (address !== BALANCER) return address
+      const machines = this.#machinesAt(url)
+      return typeof this.routing === 'function' ? this.routing(caller, machines) : this.random.pick(machines)
+    }
+    return {
+      ...direct,
+      addressesOf: this.routing && (async (url) => (this.routing === 'dns' ? this.#machinesAt(url) : [BALANCER])),
+      dial: (url, handler, options) => {
+        const target = Object.assign(new URL(url), { hostname: machineFor(url, options.address) })
+        this.#wire(target.hostname)
+        return direct.dial(target.href, handler, options)
+      },
+    }
+  }
+
+  /** The machines of the region that a URL names. Those that do not listen count only if none does. */
+  #machinesAt(url: string): string[] {
+    const machines = this.#machines.filter((name) => name.startsWith(`${new URL(url).hostname}-`))
     const listening = machines.filter((name) => this.network.hasListener(name, LINK_PORT))
-    address.hostname = this.random.pick(listening.length > 0 ? listening : machines.length > 0 ? machines : ['none'])
-    this.#wire(address.hostname)
-    return address.href
+    return listening.length > 0 ? listening : machines.length > 0 ? machines : ['none']
   }
 
   async stop(running: Running): Promise<void> {

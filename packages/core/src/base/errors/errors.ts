@@ -57,6 +57,7 @@ const ERRORS = {
   LINK_SECRET: [500, 'The peer has another link secret. Set the same in all regions. A line break from a file counts as part of it.'],
   LINK_REGION: [500, 'The peer is not a member. Check `peers`, or run `sojourn region add`. A damaged region also refuses peers that cannot refill it.'],
   LINK_REGION_TAKEN: [500, 'Two stores run, or have run, as the same region. Stop the clone, or give it its own `secret` and `peers`.'],
+  LINK_CLUSTER: [500, 'Several stores answer as one region, or two clusters share the secret. The machines of a region need a server or a database.'],
   LINK_SKEW: [500, 'The clocks differ by more than maxClockSkew. Fix NTP.'],
   LINK_TLS: [500, "The TLS handshake failed: a certificate is untrusted, expired, missing, or for another host, or only one side has `fromSecret`."],
   LINK_CERTIFICATE: [500, "The peer's certificate is not for its region (`bindRegion`). Issue one with that name."],

@@ -260,10 +260,14 @@ export interface TransportOptions {
   readonly maxHandshakes: number
   /** The limit of unauthenticated connections from one address. */
   readonly maxHandshakesPerAddress: number
+  /** For a dial: one of {@link Transport.addressesOf} its URL. Default: any. */
+  readonly address?: string | undefined
 }
 
 export interface Transport {
   dial(url: string, handler: ConnectionHandler, options: TransportOptions): Connection
+  /** Returns the addresses of a URL's host. Without this method, a replica does not look there for a second cluster. */
+  readonly addressesOf?: ((url: string) => Promise<readonly string[]>) | undefined
   /** @param accept called with each new, open connection; returns its handler */
   listen(
     at: { readonly host: string; readonly port: number },

@@ -16,7 +16,9 @@ export const CALL_CODES = [
   'BUG',
 ]
 /** Faults that a replica survives. */
-export const FAULT_CODES = codesMatching(/^(STORE_|CLOCK_|ITEM_|ENCRYPTION_|INVALID_OPTION|OPTIONS_|LINK_REGION_TAKEN)/)
+export const FAULT_CODES = codesMatching(
+  /^(STORE_|CLOCK_|ITEM_|ENCRYPTION_|INVALID_OPTION|OPTIONS_|LINK_REGION_TAKEN|LINK_CLUSTER)/,
+)
 /** Reasons for refusing peers or their frames. */
 export const PEER_CODES = codesMatching(/^(LINK_|FRAME_|RECORD_|CHANGE_|OVERLOADED)/)
 

@@ -109,9 +109,10 @@ export class LinkAdmission {
 
   /**
    * Returns if the peer may link, and replace the current link. Call it before creating the link, which retires feeds.
+   * @param checkLast may still refuse the peer. It comes last, because the rules here must note each clone
    * @throws LINK_REGION_TAKEN; LINK_DUPLICATE until it is known whether the linked process still runs
    */
-  admit(peer: AuthenticatedPeer, current: Link | undefined): void {
+  admit(peer: AuthenticatedPeer, current: Link | undefined, checkLast: () => void): void {
     const { region, hello, dialed } = peer
     const evidence = this.#evidenceOf(region)
     if (dialed) this.#recordAnswer(evidence, hello)
@@ -119,6 +120,7 @@ export class LinkAdmission {
     if (current && !current.isClosed && current.peer.feed !== hello.feed) this.#contest(current, hello)
     else if (this.#known.isClone(region, hello)) this.#awaitHandover(region, current)
     if (this.#isDoubtful(peer) && evidence.atAddress) throw nameTakenError(region)
+    checkLast()
     const isHandover = this.#isHandover(region, hello, current)
     this.#known.addLinked(region, hello)
     evidence.hasLeft = false

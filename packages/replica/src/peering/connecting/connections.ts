@@ -123,8 +123,11 @@ export class Dialers {
     })
   }
 
-  /** Opens one connection, without retries. */
-  connect(url: string, createHandler: (connection: Connection) => ConnectionHandler): Connection {
+  /**
+   * Opens one connection, without retries.
+   * @param address one of the addresses of the URL's host. Default: any
+   */
+  connect(url: string, createHandler: (connection: Connection) => ConnectionHandler, address?: string): Connection {
     const { settings, transportOptions } = this.#options
     let connection: Connection | undefined
     // The handler must exist before the transport dials, so it gets a proxy for the connection that is created below.
@@ -138,7 +141,7 @@ export class Dialers {
       refusalOf: (region) => connection?.refusalOf?.(region),
       explainTimeout: (message) => connection?.explainTimeout?.(message) ?? message,
     })
-    connection = settings.ports.transport.dial(url, handler, transportOptions)
+    connection = settings.ports.transport.dial(url, handler, { ...transportOptions, address })
     return connection
   }
 
@@ -185,7 +188,7 @@ export interface ConnectionEnd {
 
 export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
   /** Returns a promise if {@link createLink} must wait for it. The peer's frames are kept meanwhile. */
-  readonly prepareLink?: (peer: AuthenticatedPeer) => Promise<void> | undefined
+  readonly prepareLink?: (peer: AuthenticatedPeer) => Promise<unknown> | undefined
   /**
    * Creates the link once the peer is authenticated.
    * @param helloAgeMs the maximum age of the peer's first message
@@ -311,7 +314,10 @@ export class PendingLink implements ConnectionHandler {
     this.#finishHandshake()
     const { dialedRegion, onClosed } = this.#options
     // Trust the close reason only of peers and of servers that we dialed, not of unauthenticated callers.
-    const isReasonTrusted = this.#link !== undefined || dialedRegion !== undefined
+    const isReasonTrusted =
+      this.#link !== undefined ||
+      dialedRegion !== undefined ||
+      (this.#handshake.isAuthenticated && parseError(why)?.code === 'LINK_CLUSTER')
     const ownError = this.#refusal ?? this.#link?.closeError
     const code = ownError?.code ?? transportCode ?? (isReasonTrusted ? parseError(why)?.code : undefined)
     const connectionFault = ownError?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault

@@ -1,6 +1,8 @@
 /** Per-peer statistics that outlive single links: failures and traffic since the replica was opened. */
 import type { ErrorCode } from '@sojourn/core/internal'
 import type { LinkFailure, LinkReason } from '@sojourn/wire'
+import type { Link } from '../link.js'
+import { isRemoval } from './refusals.js'
 
 /** A change of the connection to a region. `code` gives the reason if it was refused, lost, or not established. */
 export interface LinkChange {
@@ -16,6 +18,16 @@ export interface LinkChange {
   readonly whole?: boolean
 }
 
+/**
+ * A link that has lasted this long shows that the peer accepts us. A peer that is linked with another process of our
+ * region may accept us briefly, until that process reconnects.
+ */
+const ACCEPTED_LINK_MS = 2_000
+
+/** The link must have a round trip, too: a peer keeps it open in silence while it checks our address. */
+export const hasBeenAccepted = (link: Link | undefined): boolean =>
+  link?.heartbeat.rttMs !== undefined && link.heartbeat.ageMs >= ACCEPTED_LINK_MS
+
 interface PeerHistory {
   lastError: LinkFailure | undefined
   /** Failed and lost connections, by reason. */
@@ -24,13 +36,25 @@ interface PeerHistory {
   readonly traffic: { sent: number; received: number }
   /** True if the peer refused us because another process runs under our region name. */
   isOurNameTaken: boolean
+  /** The peer's word that it has removed our region. After a restart, it says only that it does not know us. */
+  removal?: LinkFailure | undefined
 }
 
 /** The failures with which a peer refuses our name, or says that it has not decided yet. */
 const NAME_CODES = new Set<ErrorCode | undefined>(['LINK_REGION_TAKEN', 'LINK_DUPLICATE'])
 
+/** The most removed regions that are remembered. */
+const MAX_REMOVED = 64
+
 export class LinkHistory {
+  readonly #ownRegion: string
   readonly #regions = new Map<string, PeerHistory>()
+  /** The regions that we have removed, oldest first. */
+  #removed: readonly string[] = []
+
+  constructor(ownRegion: string) {
+    this.#ownRegion = ownRegion
+  }
 
   of(region: string): PeerHistory {
     let history = this.#regions.get(region)
@@ -43,7 +67,9 @@ export class LinkHistory {
 
   recordFailure(region: string, failure: LinkFailure): void {
     const history = this.of(region)
-    history.lastError = failure
+    if (isRemoval(failure, this.#ownRegion)) history.removal = failure
+    const { removal } = history
+    history.lastError = removal && failure.code === 'LINK_REGION' ? { ...removal, at: failure.at } : failure
     this.countFailure(region, failure.reason)
     if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
   }
@@ -69,7 +95,12 @@ export class LinkHistory {
     return regions
   }
 
-  forget(region: string): void {
+  onRemoved(region: string): void {
     this.#regions.delete(region)
+    this.#removed = [...this.#removed.filter((other) => other !== region), region].slice(-MAX_REMOVED)
+  }
+
+  wasRemoved(region: string): boolean {
+    return this.#removed.includes(region)
   }
 }

@@ -18,6 +18,7 @@ import {
   dialWebSocket,
   type HostOf,
   listenForWebSockets,
+  lookUpAddresses,
   type SocketConnection,
   TlsFiles,
   type TlsOptions,
@@ -76,17 +77,23 @@ export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {})
   const { tls, hostOf, name = 'listen', option = 'listen', allowedOrigins = [] } = options
   const { createServer = tls?.createServer, dialOptions } = options
   return {
-    dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
+    dial: (url, handler, { maxFrameBytes, connectTimeoutMs, address }) => {
       const target = tls && !dialOptions ? tls.dialTarget(url) : { url, tls: dialOptions?.() }
       const connection = dialWebSocket(target.url, withTlsErrorCode(handler, tls), {
         protocol: LINK_PROTOCOL,
         maxFrameBytes,
         connectTimeoutMs,
+        address,
         isGuarded: true,
         tls: target.tls,
         clock,
       })
       return forLink(connection, hostOf)
+    },
+
+    addressesOf: async (url) => {
+      const addresses = await lookUpAddresses(new URL(url).hostname.replace(/^\[|\]$/g, ''))
+      return addresses.map(({ address }) => address)
     },
 
     listen: (address, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>

@@ -13,7 +13,7 @@ import { lacksDataError, quoted, SojournError, Task } from '@sojourn/core/intern
 import type { Hello, LinkFailure, LinkStatus, ShardPast } from '@sojourn/wire'
 import type { ReplicaContext } from '../../context.js'
 import { feedsOf } from '../connecting/known-stores.js'
-import { isRefusal, isWrongAnswer } from '../connecting/refusals.js'
+import { isRefusal, isRemovedByAll, isWrongAnswer, NEEDS_SERVER } from '../connecting/refusals.js'
 import type { Link } from '../link.js'
 import type { HandoffState } from './handoff-state.js'
 import { type AwaitedPeer, LINK_WAIT_MS, LinkWaits } from './link-waits.js'
@@ -80,8 +80,10 @@ export class SyncTracker {
   #isAway = false
   /** The store's loss of rows, until a peer has replaced them. Meanwhile, the shard counts as empty. */
   #rowLoss: RowLoss | undefined
-  /** True once a peer has refused our name, until none does. It spares calls the look at each peer. */
+  /** True from a failure of a link until a call has found no reason in it to fail. It spares calls the look at each peer. */
   #mayBeShutOut = false
+  /** When the shard was first in sync with a peer in this run (monotonic), and if both were empty, and so began a cluster. */
+  firstSync: { readonly at: number; readonly isFounding: boolean } | undefined
   /** Caches {@link isSettled}, until the next event. */
   #isSettled = false
 
@@ -185,6 +187,7 @@ export class SyncTracker {
       this.#lacksFirstLink = false
       this.startRefusals.clear()
     }
+    this.#noticeRefusal()
     this.waits.wake()
   }
 
@@ -236,7 +239,7 @@ export class SyncTracker {
     // An empty shard waits without limit for its first peer, and for any that is known to run. Their users would be
     // logged out here. After a loss of rows, it still has most sessions, and so does not wait for a first peer.
     const mayRun = (this.#seenRunning.size === 0 && !this.#rowLoss) || this.#seenRunning.has(peer.region)
-    if (this.#past === 'empty' && !this.#hasBeenFilled && mayRun) return Infinity
+    if (this.isEmpty && mayRun) return Infinity
     const usualEnd = peerWaitMs === undefined || peer.hasLinked ? absentFrom(peer.syncState) : this.#wokeAt + peerWaitMs
     return Math.max(usualEnd, this.#returnWait.endOf(peer.region))
   }
@@ -250,6 +253,16 @@ export class SyncTracker {
   /** True if the shard has been filled, and has been in sync with a peer in this run or an earlier one. */
   get wasFilledByPeers(): boolean {
     return this.#hasBeenFilled && this.#inSyncWith.size + this.#context.store.recovered.progress.vector.length > 0
+  }
+
+  /** True if the shard has started without sessions, and has not been filled. */
+  get isEmpty(): boolean {
+    return this.#past === 'empty' && !this.#hasBeenFilled
+  }
+
+  /** For how long this run has been in a cluster. The cluster itself may be older. */
+  get clusterAgeMs(): number {
+    return this.firstSync ? this.#now - this.firstSync.at : 0
   }
 
   get #needsInitialSync(): boolean {
@@ -343,7 +356,7 @@ export class SyncTracker {
   onHandshakeFailed(region: string, isDialed: boolean): void {
     const { lastError } = this.#links.historyOf(region)
     if (isRefusal(lastError) || isWrongAnswer(lastError)) this.#seenRunning.add(region)
-    if (lastError?.code === 'LINK_REGION_TAKEN') this.#onNameRefused()
+    this.#noticeRefusal()
     const isStarting = this.#phase.name === 'starting' || this.ageMs < this.#timeoutMs
     if (isDialed && isRefusal(lastError) && isStarting && this.wasFilledByPeers)
       this.startRefusals.add(region, [...this.#peers.keys()])
@@ -424,6 +437,8 @@ export class SyncTracker {
       // An initial sync from a restored or half-filled peer would lack logouts or logins.
       if (announcement?.hasCaughtUp && (announcement.isInitialSyncDone || !this.#needsInitialSync)) {
         peer.announcement = undefined
+        const isFounding = this.isEmpty && announcement.target === 0 && this.#context.store.recovered.head === 0
+        this.firstSync ??= { at: this.#now, isFounding }
         // The stored progress also says whether the shard has been filled.
         if (!this.#inSyncWith.has(region)) this.#context.store.scheduleProgressEntry()
         this.#inSyncWith.add(region)
@@ -458,7 +473,7 @@ export class SyncTracker {
     this.sinceFullAtLinkLossMs = this.#context.store.sinceFullMs
     this.#changeSyncState(peer, { name: 'lost' })
     // A peer can refuse us just after our side of the link has opened.
-    if (this.#links.peersRefusingOurName.length > 0) this.#onNameRefused()
+    this.#noticeRefusal()
   }
 
   /** True if a question to this peer would get no answer, even if there is a link. */
@@ -538,33 +553,46 @@ export class SyncTracker {
       )
   }
 
-  #onNameRefused(): void {
+  #noticeRefusal(): void {
     this.#mayBeShutOut = true
-    this.#invalidateCaches()
+    if (this.#shutOutReason !== undefined) this.#invalidateCaches()
   }
 
   /**
-   * Refuses a call while peers refuse this store, because another one runs as its region, and none has accepted it. It
-   * would open sessions that have ended, and confirm logins and logouts that count nowhere else.
+   * Refuses a call while the peers deny this store a place in their cluster. It would open sessions that have ended, and
+   * confirm logins and logouts that count nowhere else. A wrong clock, certificate or secret is no such denial: either
+   * side may be at fault, and the writes arrive once it is corrected.
    * @throws UNAVAILABLE
    */
   checkAccepted(): void {
-    this.#mayBeShutOut &&= this.#links.peersRefusingOurName.length > 0
-    if (!this.#mayBeShutOut || [...this.#peers.values()].some(({ link }) => link?.heartbeat.rttMs !== undefined)) return
+    if (!this.#mayBeShutOut) return
+    const reason = this.#shutOutReason
+    if (reason !== undefined) throw lacksDataError(reason, this.#peers.keys())
+    this.#mayBeShutOut = this.#links.peersRefusingOurName.length > 0
+  }
+
+  get #shutOutReason(): string | undefined {
+    const peers = [...this.#peers.values()]
+    if (peers.some(({ link }) => link?.heartbeat.rttMs !== undefined)) return undefined
+    const { region } = this.#context.settings
+    const lastErrorOf = (peer: string) => this.#links.historyOf(peer).lastError
+    const refusing = this.#links.peersRefusingOurName
     // A peer that is down cannot take its refusal back. A store that was in sync in this run then serves, as in a partition.
-    const stillRefuses = (region: string) =>
-      ['LINK_REGION_TAKEN', 'LINK_DUPLICATE'].includes(this.#links.historyOf(region).lastError?.code ?? '')
-    if (this.#inSyncWith.size > 0 && !this.#links.peersRefusingOurName.some(stillRefuses)) return
-    throw lacksDataError(
-      `the peers refuse this store, because another machine runs as region ${quoted(this.#context.settings.region)}. The machines of a region need a server or a database. If this one replaces the other, stop that one. Give staging its own \`secret\` and \`peers\``,
-      this.#peers.keys(),
-    )
+    const stillRefuses = (peer: string) =>
+      ['LINK_REGION_TAKEN', 'LINK_DUPLICATE'].includes(lastErrorOf(peer)?.code ?? '')
+    if (refusing.some((peer) => this.#inSyncWith.size === 0 || stillRefuses(peer)))
+      return `the peers refuse this store, because another machine runs as region ${quoted(region)}. ${NEEDS_SERVER}. If this one replaces the other, stop that one. Give staging its own \`secret\` and \`peers\``
+    const failures = peers.map((peer) => (peer.link ? undefined : lastErrorOf(peer.region)))
+    if (this.isEmpty && failures.some((failure) => failure?.code === 'LINK_CLUSTER'))
+      return `this store is empty, and several machines run as one region. ${NEEDS_SERVER}`
+    if (this.wasFilledByPeers && isRemovedByAll(region, failures, /* hasHistory */ true))
+      return `the peers have removed the region ${quoted(region)}, so its writes would reach nobody. Stop it, or add it to their \`peers\` again. To let it run alone, remove its own peers`
+    return undefined
   }
 
   /** True while the shard waits for its first sync, and can ask nobody. It then cannot say that a session does not exist. */
   get isEmptyAndAlone(): boolean {
-    const isEmpty =
-      this.isFilling || (this.#phase.name === 'starting' && this.#past === 'empty' && !this.#hasBeenFilled)
+    const isEmpty = this.isFilling || (this.#phase.name === 'starting' && this.isEmpty)
     return isEmpty && !this.#rowLoss && [...this.#peers.values()].every(({ link }) => link === undefined)
   }
 
