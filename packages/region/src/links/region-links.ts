@@ -14,9 +14,9 @@ import type {
   Timer,
   Transport,
 } from '@sojourn/core/internal'
-import { asBuffer } from '@sojourn/core/internal'
+import { asBuffer, blameClockOf } from '@sojourn/core/internal'
 import { interceptClose, tryParseJson } from '@sojourn/net'
-import { type ReplicaOptions, SendWindows } from '@sojourn/replica'
+import { type ReplicaOptions, SendWindows, transportTimeoutMs } from '@sojourn/replica'
 import {
   decodeMessage,
   type LinkShard,
@@ -73,7 +73,8 @@ export class RegionLinks {
       dial(shard, handler) {
         const owner = shards().roster.owners[shard]
         if (owner === undefined || !mayCall(owner.id)) return undefined
-        return sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
+        const connectTimeoutMs = transportTimeoutMs(transportOptions.connectTimeoutMs)
+        return sockets?.dial(owner.address, handler, { ...transportOptions, connectTimeoutMs, tls: {} })
       },
       nextRosterChange() {
         shards().requestStep()
@@ -262,7 +263,7 @@ export class IncomingLink implements ConnectionHandler {
     this.#shard = shard
     const { clock, timeoutMs } = host
     const reason = `LINK_TIMEOUT: no process answered for shard ${shard} within ${timeoutMs} ms`
-    this.#timeout = clock.after(timeoutMs, () => this.#close(reason))
+    this.#timeout = blameClockOf(clock).after(timeoutMs, () => this.#close(reason))
   }
 
   opened(): void {}

@@ -4,6 +4,7 @@
  * handshake, and then passes its frames to the link.
  */
 import {
+  blameClockOf,
   type Connection,
   type ConnectionFault,
   type ConnectionHandler,
@@ -25,6 +26,13 @@ import { type AuthenticatedPeer, Handshake, type HandshakeOptions } from './hand
 const MIN_RECONNECT_DELAY_MS = 50
 /** How often a replica whose shard lease has lapsed checks whether it may dial again. */
 const LEASE_POLL_MS = 100
+
+/**
+ * @internal Returns the time limit of a transport, for a connection whose handler has its own. The transport's is only a
+ * backstop, because it also counts the time in which this process gets no CPU.
+ * @example transportTimeoutMs(5_000) // 30_000
+ */
+export const transportTimeoutMs = (linkTimeoutMs: number): number => 6 * linkTimeoutMs
 
 export interface DialersOptions {
   readonly settings: ReplicaSettings
@@ -141,7 +149,8 @@ export class Dialers {
       refusalOf: (region) => connection?.refusalOf?.(region),
       explainTimeout: (message) => connection?.explainTimeout?.(message) ?? message,
     })
-    connection = settings.ports.transport.dial(url, handler, { ...transportOptions, address })
+    const connectTimeoutMs = transportTimeoutMs(transportOptions.connectTimeoutMs)
+    connection = settings.ports.transport.dial(url, handler, { ...transportOptions, connectTimeoutMs, address })
     return connection
   }
 
@@ -210,7 +219,7 @@ export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
 export class PendingLink implements ConnectionHandler {
   readonly #options: PendingLinkOptions
   readonly #handshake: Handshake
-  readonly #handshakeTimer: Timer
+  #handshakeTimer: Timer | undefined
   /** True until a connection that we dialed has opened. */
   #isConnecting: boolean
   /** The frames that have arrived since the peer's hello, while the link is being prepared. */
@@ -230,16 +239,27 @@ export class PendingLink implements ConnectionHandler {
       const preparing = options.prepareLink?.(peer)
       this.#hasHello = true
       if (preparing === undefined) return openLink()
-      this.#handshakeTimer.cancel()
+      this.#handshakeTimer?.cancel()
       this.#held = { frames: [], bytes: 0 }
       preparing.then(() => this.#held && openLink()).catch((error: unknown) => this.refuse(error))
     }
     this.#handshake = new Handshake({ ...options, onReady })
-    this.#handshakeTimer = clock.after(settings.linkTimeoutMs, () => {
+    this.#awaitNextStep()
+  }
+
+  /**
+   * Gives the other side `links.timeout` for its next step. On a machine that is short of CPU, each step waits for a long
+   * turn of an event loop. A limit for the whole handshake would throw that work away, and the next dials would add to
+   * the load. For the same reason, the time in which our own event loop is blocked does not count.
+   */
+  #awaitNextStep(): void {
+    const { ports, linkTimeoutMs } = this.#options.settings
+    this.#handshakeTimer?.cancel()
+    this.#handshakeTimer = blameClockOf(ports.clock).after(linkTimeoutMs, () => {
       const [code, stage] = this.#isConnecting
         ? (['LINK_UNREACHABLE', 'connection'] as const)
         : (['LINK_TIMEOUT', 'handshake'] as const)
-      const message = `no ${stage} within ${settings.linkTimeoutMs} ms`
+      const message = `no ${stage} within ${linkTimeoutMs} ms`
       this.refuse(new SojournError(code, this.connection.explainTimeout?.(message) ?? message))
     })
   }
@@ -272,12 +292,13 @@ export class PendingLink implements ConnectionHandler {
 
   #finishHandshake(): void {
     this.#held = undefined
-    this.#handshakeTimer.cancel()
+    this.#handshakeTimer?.cancel()
     this.#options.onHandshakeOver(this)
   }
 
   opened(): void {
     this.#isConnecting = false
+    if (!this.#refusal) this.#awaitNextStep()
     this.#handshake.opened()
   }
 
@@ -289,10 +310,16 @@ export class PendingLink implements ConnectionHandler {
         this.#options.onFrame?.(this.#link.peer.region, frame.length)
         this.#link.received(frame)
       } else if (this.#held) this.#hold(frame)
-      else this.#handshake.received(frame)
+      else this.#continueHandshake(frame)
     } catch (error) {
       this.refuse(error)
     }
+  }
+
+  #continueHandshake(frame: Uint8Array): void {
+    const { step } = this.#handshake
+    this.#handshake.received(frame)
+    if (!this.#hasHello && this.#handshake.step !== step) this.#awaitNextStep()
   }
 
   drained(): void {
