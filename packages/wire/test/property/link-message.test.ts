@@ -77,6 +77,7 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   relaying: message('relaying', { region }),
   busy: message('busy', { ms: number }),
   skipping: message('skipping', {}),
+  clusterAge: message('clusterAge', { ms: number }),
   skipped: message('skipped', { number: fc.nat(), keys: fc.array(id) }),
   vouch: message('vouch', { region, at: number }),
   ask: message('ask', { request: number, key: id, version: maybe(id) }),
