@@ -16,7 +16,7 @@ import type {
 } from '@sojourn/core/internal'
 import { asBuffer, blameClockOf } from '@sojourn/core/internal'
 import { interceptClose, tryParseJson } from '@sojourn/net'
-import { type ReplicaOptions, SendWindows, transportTimeoutMs } from '@sojourn/replica'
+import { MAX_TIMEOUT_FACTOR, type ReplicaOptions, SendWindows, transportTimeoutMs } from '@sojourn/replica'
 import {
   decodeMessage,
   type LinkShard,
@@ -65,7 +65,7 @@ export class RegionLinks {
     this.#token = processToken('links', options)
     this.#relayHost = {
       clock,
-      timeoutMs: transportOptions.connectTimeoutMs,
+      timeoutMs: MAX_TIMEOUT_FACTOR * transportOptions.connectTimeoutMs,
       maxFrameBytes: transportOptions.maxFrameBytes,
       maxBufferedBytes: limits.maxBufferedBytes,
       token: this.#token.own,

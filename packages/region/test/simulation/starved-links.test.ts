@@ -32,3 +32,15 @@ it.each([
   expect(us.region.replicas.get(0)!.status()).toMatchObject({ sessions: 0, tombstones: 1 })
   expect(failures()).toEqual(failuresBefore)
 })
+
+it('a dialer gives a peer more time after each timeout, until they link', async () => {
+  const world = new MovingWorld('slow handshakes')
+  onTestFinished(() => world.close())
+  // A connection then takes 7 seconds, as at a peer with a long queue of handshakes.
+  world.distanceMs = 3_500
+  await world.open('us-1', { location: 'us', shards: 1, secret: SECRET, peers: { eu: null } })
+  const eu = await world.open('eu-1', { location: 'eu', shards: 1, secret: SECRET, peers: { us: 'ws://us:7100' } })
+  const link = () => eu.region.replicas.get(0)!.status().links.us!
+  await world.until(() => link().state !== 'down', 40_000)
+  expect(link().failures).toEqual({ timeout: 1 })
+})

@@ -28,11 +28,18 @@ const MIN_RECONNECT_DELAY_MS = 50
 const LEASE_POLL_MS = 100
 
 /**
+ * @internal The longest time for a step of a handshake, in periods of `links.timeout`. A dialer doubles its limit up to
+ * this after each timeout, because the peer may only be short of CPU. A listener allows it at once, and leaves it to the
+ * dialer to give up.
+ */
+export const MAX_TIMEOUT_FACTOR = 4
+
+/**
  * @internal Returns the time limit of a transport, for a connection whose handler has its own. The transport's is only a
  * backstop, because it also counts the time in which this process gets no CPU.
- * @example transportTimeoutMs(5_000) // 30_000
+ * @example transportTimeoutMs(5_000) // 40_000
  */
-export const transportTimeoutMs = (linkTimeoutMs: number): number => 6 * linkTimeoutMs
+export const transportTimeoutMs = (linkTimeoutMs: number): number => 2 * MAX_TIMEOUT_FACTOR * linkTimeoutMs
 
 export interface DialersOptions {
   readonly settings: ReplicaSettings
@@ -46,6 +53,8 @@ interface Dialer {
   readonly region: string
   readonly url: string
   readonly backoff: Backoff
+  /** The time for each step of the next attempt, in periods of `links.timeout`. */
+  timeoutFactor: number
   /** The next attempt, with its time in milliseconds since the epoch; undefined while dialing or linked. */
   nextTry?: { readonly at: number; readonly timer: Timer } | undefined
   connection?: Connection | undefined
@@ -65,7 +74,7 @@ export class Dialers {
     if (url === null) return
     const { ports, maxReconnectDelayMs: maxMs } = this.#options.settings
     const backoff = new Backoff({ random: ports.random, minMs: MIN_RECONNECT_DELAY_MS, maxMs })
-    this.#dialers.set(region, { region, url, backoff })
+    this.#dialers.set(region, { region, url, backoff, timeoutFactor: 1 })
   }
 
   has(region: string): boolean {
@@ -74,6 +83,17 @@ export class Dialers {
 
   nextTryAt(region: string): number | undefined {
     return this.#dialers.get(region)?.nextTry?.at
+  }
+
+  /** Returns the time for each step of a handshake with a dialed region. */
+  stepTimeoutMsOf(region: string): number {
+    return this.#options.settings.linkTimeoutMs * (this.#dialers.get(region)?.timeoutFactor ?? 1)
+  }
+
+  /** Gives the next attempts more time after a timeout, and the usual time after a quick handshake. */
+  adjustTimeout(region: string, outcome: 'timeout' | 'quick'): void {
+    const dialer = this.#dialers.get(region)
+    if (dialer) dialer.timeoutFactor = outcome === 'quick' ? 1 : Math.min(MAX_TIMEOUT_FACTOR, 2 * dialer.timeoutFactor)
   }
 
   /** Removes a region. Returns the connection to it, if there is one. */
@@ -196,6 +216,8 @@ export interface ConnectionEnd {
 }
 
 export interface PendingLinkOptions extends Omit<HandshakeOptions, 'onReady'> {
+  /** The time that the other side has for each step of the handshake. */
+  readonly stepTimeoutMs: number
   /** Returns a promise if {@link createLink} must wait for it. The peer's frames are kept meanwhile. */
   readonly prepareLink?: (peer: AuthenticatedPeer) => Promise<unknown> | undefined
   /**
@@ -248,18 +270,18 @@ export class PendingLink implements ConnectionHandler {
   }
 
   /**
-   * Gives the other side `links.timeout` for its next step. On a machine that is short of CPU, each step waits for a long
+   * Starts the time limit of the other side's next step. On a machine that is short of CPU, each step waits for a long
    * turn of an event loop. A limit for the whole handshake would throw that work away, and the next dials would add to
    * the load. For the same reason, the time in which our own event loop is blocked does not count.
    */
   #awaitNextStep(): void {
-    const { ports, linkTimeoutMs } = this.#options.settings
+    const { settings, stepTimeoutMs } = this.#options
     this.#handshakeTimer?.cancel()
-    this.#handshakeTimer = blameClockOf(ports.clock).after(linkTimeoutMs, () => {
+    this.#handshakeTimer = blameClockOf(settings.ports.clock).after(stepTimeoutMs, () => {
       const [code, stage] = this.#isConnecting
         ? (['LINK_UNREACHABLE', 'connection'] as const)
         : (['LINK_TIMEOUT', 'handshake'] as const)
-      const message = `no ${stage} within ${linkTimeoutMs} ms`
+      const message = `no ${stage} within ${stepTimeoutMs} ms`
       this.refuse(new SojournError(code, this.connection.explainTimeout?.(message) ?? message))
     })
   }
