@@ -236,13 +236,6 @@ export const sessionNotFound = (): SojournError =>
     'no live session has this id here. It has ended or expired, a login has changed its id, or it has not reached this region yet',
   )
 
-/** The start of the message with which a region refuses to store one more logout of an unknown id. */
-export const UNKNOWN_END_TEXT = 'the logout was not stored: no reachable region knows its id'
-
-/** Recognizes that refusal by its message, which a client gets unchanged. */
-export const isUnknownEndRefusal = (error: unknown): boolean =>
-  isSojournError(error, 'OVERLOADED') && error.message.includes(UNKNOWN_END_TEXT)
-
 /** The start of the message for a corrupt record that no peer has repaired so far. */
 export const UNREADABLE_TEXT = 'the stored record cannot be read'
 /** The same, once it is certain that no peer can repair it. */
