@@ -3,6 +3,7 @@ import type { SharedStorage, StorageEngine } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import type { ShardHost, Visit } from '@sojourn/replica'
 import type { RegionOptions } from './options.generated.js'
+import type { RecordedUsers } from './recorded-users.js'
 import type { AnswerRequest } from './shards/process-requests.js'
 
 export interface RegionHost {
@@ -38,6 +39,8 @@ export interface RegionHost {
   readonly notice?: (text: string, code?: string) => void
   /** Called for each shard that this process opens. */
   readonly shardHost?: (shard: number, storage: SharedStorage, failed: (error: unknown) => void) => ShardHost
+  /** Checks that a logout of a user can have ended their sessions. */
+  readonly users?: RecordedUsers
   /** True if the host logs the event `move`. Default: the region prints the main steps. */
   readonly reportsMoves?: boolean
   /** Called when this process may miss changes of a shard's sessions: it hands the shard over, or has fallen behind. */

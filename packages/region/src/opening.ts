@@ -9,6 +9,7 @@ import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
 import { type Probes, timedEngine } from './probes.js'
+import { RecordedUsers } from './recorded-users.js'
 import { Region } from './region.js'
 
 /**
@@ -26,6 +27,7 @@ export const hostRegion = async (
   const { storesSettings } = settings
   const emptyStart =
     storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
+  const users = new RecordedUsers(/* isStored */ !hasCustomPorts)
   let region: Region | undefined
   let probes: Probes
   region = await Region.open(
@@ -37,6 +39,7 @@ export const hostRegion = async (
         if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
         yield* AppProcess.of(region, host.isCommand ? 'command' : 'app').answer(request)
       },
+      users,
       shardHost: (shard, storage, failed) => ({
         visit: host.visit,
         opened(isNew) {
@@ -45,6 +48,7 @@ export const hostRegion = async (
         },
         missed: (id) => emptyStart?.onMiss(id),
         imported: () => emptyStart?.expectMisses(),
+        learned: users.recorderFor(storage),
       }),
       ...host,
     },

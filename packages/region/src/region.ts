@@ -82,6 +82,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   readonly #ownerReports: OwnerReports
   readonly #keeping: Keeping | undefined
   readonly #readPacer: ReadPacer
+  readonly #users: RegionHost['users']
   #hasOpened = false
   #isDraining = false
   #closing: Promise<void> | undefined
@@ -116,6 +117,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#observe(call))
     this.#settings = settings
+    this.#users = host.users
     this.isKeeper = host.keeperId !== undefined
     const events = new RegionEvents(settings, host, this.probes, () => this.#ownShards.map(({ replica }) => replica))
     const desired = new DesiredSettings(settings, events.emitFault)
@@ -216,7 +218,10 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     const { goneError } = this.#shards.storage
     if (goneError) throw goneError
     const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
-    return this.#placement.current.perform(lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call)
+    const result = this.#placement.current.perform(
+      lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call,
+    )
+    return call.name === 'endSubject' && this.#users ? this.#users.review(call, result, this.storage) : result
   }
 
   #checkOpen(): void {

@@ -3,7 +3,6 @@
  * show in a call's arguments, and others only in its result.
  */
 import { SojournError } from '../base/errors/errors.js'
-import { KEY_SUBJECT } from '../crdt/record/login-limits.js'
 import { hasHandleForm, isGenerated, sessionKey } from '../crdt/record/session-id.js'
 import type { CallOptions } from './call.js'
 import { CALLS, type CallDeclaration } from './calls.js'
@@ -15,7 +14,7 @@ import {
   withArgumentChecks,
 } from './ignored-arguments.js'
 import type { EndReceipt, SessionApi } from './session.js'
-import { trackSubjectUse } from './subject-use.js'
+import { isUser, missingSubjectError, recordsUser, trackSubjectUse } from './subject-use.js'
 
 const signatureOf = ({ parameters, options, returns }: CallDeclaration): MethodSignature => {
   const all = options.rules.size > 0 ? [...parameters, 'options'] : parameters
@@ -28,9 +27,6 @@ const OWNER_OPTIONS: LenientParameter = {
   allowed: 'the `subject` of a user who is logged in',
   takes: (options) => !('subject' in Object(options)) || Object(options).subject !== undefined,
 }
-
-/** False for the subjects under which the key-value adapters keep their keys. */
-const isUser = (subject: unknown): boolean => subject !== undefined && !String(subject).startsWith(KEY_SUBJECT)
 
 /**
  * Adds the checks to the object that an app gets.
@@ -93,15 +89,11 @@ const reviewsOf = (sessions: SessionApi): MethodSignatures => {
     if (!isUser(subject)) return receipt
     use.isUsed ||= receipt.ended > 0
     if (use.isUsed || !use.isMissing) return receipt
-    throw new SojournError(
-      'INVALID_OPTION',
-      "endSubject has ended nothing, because the middleware or SojournStore does not know a session's user. Give it `subject`, such as (session) => session.user",
-      { option: 'subject', mayHaveApplied: true },
-    )
+    throw missingSubjectError()
   }
   const login: MethodSignature = {
     review: (result, [, options]) => {
-      use.isUsed ||= isUser((options as CallOptions | undefined)?.subject)
+      use.isUsed ||= recordsUser(options as CallOptions | undefined)
       return result
     },
   }
