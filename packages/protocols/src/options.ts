@@ -20,11 +20,6 @@ export const KEYSPACE_OPTIONS = {
     ['*_LOCK', 'memc.sess.key.lock.*'],
     'Keys that are locks: kept in the memory of one region, for 5 minutes at most',
   ),
-  ask: option(
-    PATTERNS,
-    ['*'],
-    'Keys that a region fetches from its peers if a read does not find them. Such a miss takes a round trip. Locks are never fetched',
-  ),
   prefixes: option(
     textsRule('beginnings of keys, such as shop:, separated by commas'),
     [],

@@ -23,14 +23,12 @@ const counterOf = (key: string, stored: string | null) => {
 const isUsed = async (store: KeyValues, counterKey: string): Promise<boolean> => Number(await store.get(counterKey)) > 0
 
 export const readVerification = async (store: KeyValues, key: string): Promise<string | null> => {
-  const stored = await store.get(key, 'ask and wait')
+  const stored = await store.get(key)
   const counter = counterOf(key, stored)
   return counter && (await isUsed(store, counter.key)) ? null : stored
 }
 
 export const takeVerification = async (store: KeyValues, key: string): Promise<string | null> => {
-  // Another region may just have sent a new code, which an attempt against the old one would delete.
-  if (counterOf(key, await store.get(key))) await store.awaitPeers(key)
   if ((await readVerification(store, key)) === null) return null
   const taken = await store.take(key)
   const counter = counterOf(key, taken)

@@ -32,8 +32,8 @@ interface ListEntry {
 }
 
 /**
- * Chooses how a read goes on if this region lacks the key. For a session token, it asks the peers, because a browser
- * can arrive before its session has been replicated.
+ * Chooses how a read goes on if this region lacks the key. For a session token, it asks the peers, because Better Auth
+ * would clear the cookie of a login that a stalled link has held up.
  */
 const onMissOf = (key: string): OnMiss => {
   if (TOKEN.test(key)) return 'ask'
@@ -70,10 +70,10 @@ const read = async (store: KeyValues, key: string): Promise<string | null> => {
 
 const write = async (store: KeyValues, key: string, value: string, ttl: number | undefined): Promise<void> => {
   if (key.startsWith(LIST_PREFIX)) return writeList(store, key, JSON.parse(value))
-  if (ttl === undefined)
-    return RATE_LIMIT.test(value)
-      ? store.set(key, value, RATE_LIMIT_TTL_SECONDS)
-      : refuseUntimedValue('secondaryStorage')
+  // Every request writes its rate limit, and no user reads it, so it does not wait for other regions.
+  if (RATE_LIMIT.test(value) && !TOKEN.test(key))
+    return void (await store.store(key, value, ttl ?? RATE_LIMIT_TTL_SECONDS))
+  if (ttl === undefined) return refuseUntimedValue('secondaryStorage')
   if (key.startsWith(VERIFICATION_PREFIX)) return writeVerification(store, key, value, ttl)
   const login = TOKEN.test(key) ? parseLogin(value) : undefined
   // A merge of two rows could keep a role that the later one has taken away.
@@ -85,7 +85,7 @@ const write = async (store: KeyValues, key: string, value: string, ttl: number |
 }
 
 const deleteSession = async (store: KeyValues, token: string): Promise<void> => {
-  const stored = await store.get(token, 'ask')
+  const stored = await store.get(token)
   const userId = parseLogin(stored)?.session.userId
   // Tokens are never reused, and another region may have the login or have just refreshed it.
   await store.delete(token, stored === null || userId !== undefined ? Number.POSITIVE_INFINITY : DELETED_FOR_MS)

@@ -19,8 +19,7 @@ export const sojournDriver = (options: KeyValueOptions) => {
   const order = new KeyCallOrder()
   // With `deletedFor`, all keys are sessions.
   const isSession = (key: string) => values.guardsDeletions || SESSION_KEY.test(key)
-  // A browser can bring the key of a session before its value has arrived.
-  const get = (key: string) => order.run(key, 'read', () => values.get(key, isSession(key) ? 'ask' : 'accept'))
+  const get = (key: string) => order.run(key, 'read', () => values.get(key))
   return withRegion(values, {
     name: 'sojourn',
     options,
@@ -30,7 +29,9 @@ export const sojournDriver = (options: KeyValueOptions) => {
     setItem: async (key: string, value: string, itemOptions?: { readonly ttl?: number }) => {
       if (!(itemOptions?.ttl ?? options.ttl) && !isSession(key)) refuseUntimedValue('sojournDriver')
       // A merge of two objects would be a value that nobody has set.
-      return order.run(key, 'write', () => values.set(key, value, itemOptions?.ttl, /* atomic */ ['']))
+      const written = await order.run(key, 'write', () => values.store(key, value, itemOptions?.ttl, /* atomic */ ['']))
+      // The wait comes after the key's turn, so that parallel saves wait together.
+      await values.awaitLinks(written)
     },
     removeItem: (key: string) => order.run(key, 'write', () => values.delete(key)),
     getKeys: (base: string) => values.keys(base),

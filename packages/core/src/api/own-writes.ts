@@ -8,10 +8,15 @@
  * **A change waits for the linked regions, unless its request has brought the follow cookie.**
  *
  * The wait costs a round trip, and never fails (`replica/agreement/write-quorum.ts`). A renewal is no change. Neither is
- * a new session, because a region asks its peers for an id that it does not know.
+ * a request's new session, because a region asks its peers for an id that it does not know.
+ *
+ * A driver or an endpoint sees keys, but no request, so each of its writes waits. That includes a new key, because its
+ * readers cannot tell a value that is on its way from one that was never set.
  */
+import { isSojournError } from '../base/errors/errors.js'
 import { addContext } from './call-context.js'
-import { isAboveLocal, type Level, regionsNeeded } from './consistency.js'
+import { formatWritePosition, isAboveLocal, type Level, parseWritePosition, regionsNeeded } from './consistency.js'
+import type { Session, SessionApi } from './session.js'
 
 /**
  * Marks the options of a `replace`, in place, as those of a user's change.
@@ -19,6 +24,31 @@ import { isAboveLocal, type Level, regionsNeeded } from './consistency.js'
  */
 export const asOwnWrite = <O extends object>(options: O, isFollowed: boolean): O =>
   isFollowed ? options : addContext(options, { awaitsLinks: true })
+
+/**
+ * Waits for the linked regions after a write of a key. A key's calls run one at a time, so a wait inside the write would
+ * make parallel saves wait one after the other. The write is stored, so a failure of this call is not its failure.
+ */
+export const awaitOwnWrite = async (sessions: SessionApi, { id, written }: Pick<Session, 'id' | 'written'>) => {
+  // A call that changes nothing waits for the session's last commit.
+  const options = addContext({ base: {}, touch: false }, { readAt: written })
+  await sessions.replace(id, {}, asOwnWrite(options, /* isFollowed */ false)).catch((error: unknown) => {
+    if (!isSojournError(error)) throw error
+  })
+}
+
+/** More commits than any feed will have. */
+const UNREACHED_SEQUENCES = 2 ** 48
+
+/**
+ * Returns a position for a write that has not been committed yet. No region ever reaches it, so every other region asks
+ * this one for the session.
+ * @param readAt the position at which the request has read the session. It makes the result unique to this write
+ */
+export const positionOfComingWrite = (readAt: string): string => {
+  const { feed, sequence } = parseWritePosition(readAt)
+  return formatWritePosition({ feed, sequence: sequence + UNREACHED_SEQUENCES })
+}
 
 /** The consistency levels of a region. */
 interface RegionLevels {

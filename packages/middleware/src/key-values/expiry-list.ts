@@ -6,13 +6,14 @@
  * page lasts for a whole maximum lifetime, even if its entries need less.
  */
 import {
+  awaitOwnWrite,
   exactDuration,
   isSojournError,
   KEY_EXPIRY_FIELD,
   longestLifetimeMs,
   SojournError,
 } from '@sojourn/core/internal'
-import { ignoring } from '../store/store-calls.js'
+import { ignoring, mayHavePeers } from '../store/store-calls.js'
 import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey } from './key-sessions.js'
 import type { ValueSession } from './stored-value.js'
 
@@ -103,6 +104,7 @@ export class ExpiryList {
         { idleTimeout: exactDuration(lifeMs) },
       )
       this.#pages.set(page.id, written)
+      if (mayHavePeers(key.sessions)) await awaitOwnWrite(key.sessions, written)
       return true
     } catch (error) {
       if (isSojournError(error, 'SESSION_NOT_FOUND') || isSojournError(error, 'SESSION_TOO_LARGE')) return false

@@ -3,6 +3,7 @@
  * and turns times to live into the lifetimes of sessions. `key-sessions.ts` says how a key finds its sessions.
  */
 import {
+  awaitOwnWrite,
   isSojournError,
   KEY_EXPIRY_FIELD,
   longestLifetimeMs,
@@ -13,11 +14,11 @@ import {
 } from '@sojourn/core/internal'
 import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
 import { SessionsSource } from '../store/opening.js'
-import type { ResilientSessions } from '../store/store-calls.js'
+import { mayHavePeers, type ResilientSessions } from '../store/store-calls.js'
 import { type Entries, ExpiryList, type IsRemoved } from './expiry-list.js'
 import { currentTime, MAX_PARALLEL_CALLS, SessionsOfKey } from './key-sessions.js'
 import { type KeyContent, KeyValue, type OnMiss } from './key-value.js'
-import { asFields, asText, decodeValue, type ValueSessionData } from './stored-value.js'
+import { asFields, asText, decodeValue, type ValueSession, type ValueSessionData } from './stored-value.js'
 
 const MAX_LISTED_KEYS = 10_000
 
@@ -86,20 +87,27 @@ export class KeyValues {
     return this.#valueOf(await this.source.get(), key).use(onMiss)
   }
 
-  /** Waits for a round trip to the linked peers, in which their latest writes of a key arrive. */
-  async awaitPeers(key: string): Promise<void> {
-    await new SessionsOfKey(await this.source.get(), this.#nameOf(key)).awaitPeers()
+  /** Stores a value as {@link store} does, and waits for the linked regions. */
+  async set(key: string, value: string, ttl?: number, atomic?: readonly string[]): Promise<void> {
+    await this.awaitLinks(await this.store(key, value, ttl, atomic))
+  }
+
+  /** Waits until the linked regions have the result of {@link store}. */
+  async awaitLinks(written: ValueSession | undefined): Promise<void> {
+    const sessions = await this.source.get()
+    if (written && mayHavePeers(sessions)) await awaitOwnWrite(sessions, written)
   }
 
   /**
-   * Replaces a key's whole value. Only concurrent writes in different regions merge by field.
+   * Replaces a key's whole value in this region. Only concurrent writes in different regions merge by field.
    *
    * It writes nothing, and reports no error, while the key rejects new values after a {@link delete}, or if a
    * concurrent call deletes the value. So a slow request cannot undo a logout.
    * @param ttl in seconds. 0 means none
    * @param atomic JSON pointers of objects in the value that do not merge by field. `''` is the whole value
+   * @returns the session that has changed, if any
    */
-  async set(key: string, value: string, ttl = this.#settings.ttl, atomic?: readonly string[]): Promise<void> {
+  async store(key: string, value: string, ttl = this.#settings.ttl, atomic?: readonly string[]) {
     const sessions = await this.source.get()
     const lifeMs = lifeMsOf(sessions, ttl || undefined)
     const labels = {

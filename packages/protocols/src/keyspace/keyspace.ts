@@ -79,7 +79,6 @@ export class Keyspace {
       clock,
       locks: this.locks,
       isFinal: matchAnyOf(settings.final),
-      asksPeers: matchAnyOf(settings.ask),
       random: options.random ?? systemRandom,
     })
     this.isLock = matchAnyOf(settings.locks)

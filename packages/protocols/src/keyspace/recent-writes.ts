@@ -1,6 +1,11 @@
-/** Implements Redis's `WAIT`: remembers the sessions that a connection last wrote, and waits for their replication. */
-import { isSojournError, sessionKey, type WriteOptions } from '@sojourn/core/internal'
+/**
+ * Remembers the sessions that a connection last wrote, and waits for their replication: before the reply to each change
+ * (`core/api/own-writes.ts`), and for Redis's `WAIT`.
+ */
+import { awaitOwnWrite, isSojournError, sessionKey, type WriteOptions } from '@sojourn/core/internal'
+import type { Key } from './entry.js'
 import type { Keyspace } from './keyspace.js'
+import type { KeySession } from './sessions-of-keys.js'
 
 /** The size of the ring buffer. A shard replicates in order, so a later write also covers its earlier ones. */
 const MAX_WRITES = 128
@@ -9,6 +14,8 @@ export class RecentWrites {
   readonly #keyspace: Keyspace
   readonly #sessionIds: string[] = []
   #count = 0
+  /** The changes of the running commands, by the ids of their keys. */
+  readonly #changes = new Map<string, KeySession>()
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace
@@ -16,6 +23,27 @@ export class RecentWrites {
 
   add(id: string): void {
     this.#sessionIds[this.#count++ % MAX_WRITES] = id
+  }
+
+  /** Records a write that is more than a renewal, so that its command waits in {@link awaitChanges}. */
+  addChange(key: Key, session: KeySession): void {
+    this.add(session.id)
+    if (this.#keyspace.peerCount() > 0) this.#changes.set(key.id, session)
+  }
+
+  /**
+   * Waits for the linked regions, if a command has changed anything. Call it after each command.
+   * @param keys undefined for a command that has run alone, and may have changed any key
+   */
+  awaitChanges(keys: readonly Key[] | undefined): Promise<unknown> | undefined {
+    if (this.#changes.size === 0) return undefined
+    const waits: Promise<void>[] = []
+    for (const id of keys?.map((key) => key.id) ?? [...this.#changes.keys()]) {
+      const session = this.#changes.get(id)
+      this.#changes.delete(id)
+      if (session) waits.push(awaitOwnWrite(this.#keyspace.sessions, session))
+    }
+    return waits.length > 0 ? Promise.all(waits) : undefined
   }
 
   /** Waits until `peerCount` regions have the writes. Returns that number, or a lower one after the timeout. */

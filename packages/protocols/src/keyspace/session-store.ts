@@ -107,7 +107,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
     const { sessionsOfKeys, reads, lifetimes } = this.#keyspace
-    return andThen(purpose === 'change' ? sessionsOfKeys.find(key) : sessionsOfKeys.findForRead(key), (session) => {
+    return andThen(sessionsOfKeys.find(key), (session) => {
       const entry = session && new SessionEntry(session, lifetimes)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)
@@ -170,7 +170,10 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     const options = addContext({ idleTimeout: this.#toIdleTimeout(ttlMs) }, { readAt: session.written })
     if (this.#outlasts(ttlMs, entry)) addContext(options, { prolongs: true })
     const touched = this.#keyspace.sessions.touchNow(session.id, options)
-    return andThen(touched, (renewed) => renewed !== undefined && this.#recordWrite(renewed))
+    return andThen(touched, (renewed) => {
+      if (renewed) this.#recentWrites.add(renewed.id)
+      return renewed !== undefined
+    })
   }
 
   async #delete(key: Key, entry: SessionEntry | undefined): Promise<boolean> {
@@ -191,11 +194,6 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     return (await this.#keyspace.sessionsOfKeys.wasDeleted(handle)) && this.#dropLateWrite()
   }
 
-  #recordWrite({ id }: KeySession): true {
-    this.#recentWrites.add(id)
-    return true
-  }
-
   /** Creates or replaces the session. If the store rejects the value as fields, retries it as one opaque value. */
   #write(
     key: Key,
@@ -208,8 +206,11 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     const pendingWrite = rejectOnThrow<KeySession | boolean>(() =>
       entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
-    const onWritten = (result: KeySession | boolean) =>
-      typeof result === 'boolean' ? result : this.#recordWrite(result)
+    const onWritten = (result: KeySession | boolean) => {
+      if (typeof result === 'boolean') return result
+      this.#recentWrites.addChange(key, result)
+      return true
+    }
     if (!isThenable(pendingWrite)) return onWritten(pendingWrite)
     return pendingWrite.then(onWritten, async (error: unknown) => {
       if (error === OUTDATED) return false
@@ -220,10 +221,10 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     })
   }
 
-  async #create(key: Key, next: StoredKey, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
+  async #create(key: Key, next: StoredKey, { kind, ttlMs = FOREVER }: KeyWrite): Promise<KeySession | boolean> {
     const created = await this.#keyspace.sessionsOfKeys.create(key, next, this.#toIdleTimeout(ttlMs))
     if (created === 'live') return false
-    if (created !== 'ended') return this.#recordWrite(created)
+    if (created !== 'ended') return created
     if (kind === 'save') return this.#dropLateWrite()
     throw new SojournError('SESSION_EXISTS', 'the key was deleted, and cannot be used again (keyspace.final)')
   }

@@ -11,7 +11,6 @@
  * purged records leave holes. And if a deletion only emptied the data, a concurrent write would win over a logout.
  */
 import {
-  ASK_PEERS_FOR_WRITE,
   andThen,
   type Clock,
   type Duration,
@@ -43,8 +42,6 @@ interface SessionsOfKeysOptions {
   readonly askOwner: AskKeyOwner
   /** Matches the keys that cannot be set again after they were deleted (`keyspace.final`). */
   readonly isFinal: Matcher
-  /** Matches the keys that are fetched from peers if a read misses them (`keyspace.ask`). */
-  readonly asksPeers: Matcher
   readonly locks: EntryStore
   readonly random: Random
   readonly clock: Clock
@@ -59,20 +56,11 @@ export class SessionsOfKeys {
     this.#options = options
   }
 
-  /** Returns the key's live session, if any. */
+  /** Returns the key's live session, if any. The peers are not asked, because every write has waited for them. */
   find(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(
       this.#sessions.getNow<StoredKey>(key.id, SKIP_PEERS),
       (first) => first ?? this.#findLaterSession(key),
-    )
-  }
-
-  /** Like {@link find}, but a key of `keyspace.ask` that is not here may be on its way from another region. */
-  findForRead(key: Key): MaybePromise<KeySession | undefined> {
-    if (!this.#options.asksPeers(key.name)) return this.find(key)
-    return andThen(
-      this.find(key),
-      (session) => session ?? this.#sessions.getNow<StoredKey>(key.id, ASK_PEERS_FOR_WRITE),
     )
   }
 
