@@ -54,14 +54,7 @@ const docstring = (text, indent) => {
 }
 
 /** Programs build complete objects of ports and of limits, so a member that came later stays optional. */
-const LATER_MEMBERS = [
-  'movedFrom',
-  'maxBacklogBytes',
-  'maxUnknownIdsPerSecond',
-  'maxRowCacheBytes',
-  'minBodyBytes',
-  'minSweepBytes',
-]
+const LATER_MEMBERS = ['movedFrom', 'maxBacklogBytes', 'maxRowCacheBytes', 'minBodyBytes', 'minSweepBytes']
 
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>

@@ -260,21 +260,4 @@ describe.each([
       ]
       expect((await Promise.all(calls)).map((session) => session?.data.n)).toEqual([1, 2, 3, 3])
     })
-
-  it('updates and `endOthers` of unknown ids leave the allowance of cookies', async () => {
-    const { cluster, apps, us } = await open('local', transport)
-    const old = cluster.server('eu-1')
-    await cluster.stopListening('eu-1')
-    const { region: owner, faults } = await cluster.restart(old, {
-      ...old.options,
-      limits: { maxUnknownIdsPerSecond: 2 },
-    })
-    await cluster.listen('eu-1')
-    await cluster.after(8_000)
-    const sessions = sender === 'owner' ? owner : apps[sender]
-    const writes = [...'abcdefghij'].flatMap((id) => [sessions.update(id, count), sessions.endOthers(id + id)])
-    await Promise.all(writes.map((write) => expect(write).rejects.toMatchObject({ code: 'SESSION_NOT_FOUND' })))
-    expect(await owner.get((await us.create({})).id)).toBeDefined()
-    expect(faults).toEqual([])
-  })
 })

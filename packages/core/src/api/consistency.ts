@@ -118,6 +118,14 @@ export const writeNotArrived = (tally: QuorumTally, writer: string | undefined, 
   )
 }
 
+/** Builds the QUORUM_UNMET error of a read whose id is unknown here, while a linked region does not answer. */
+export const idNotConfirmed = ({ region, members }: { region: string; members: number }, timeoutMs: number) =>
+  new SojournError(
+    'QUORUM_UNMET',
+    `the session is not in this region, and a linked region that may have it did not answer, or too many reads wait for it (limits.maxPendingQuorums). ${CHECK_LINKS}`,
+    { ...detailsOf(startTally(members, members, region)), mayHaveApplied: false, limit: timeoutMs },
+  )
+
 const LEVELS: readonly Level[] = ['local', 'majority', 'all']
 
 /** Checks only the form. `regionsNeeded` checks that enough regions exist. */
@@ -146,7 +154,7 @@ export const WRITE_POSITION_RULE = secretOption(textRule('the `written` of a ses
 
 /**
  * Stands for the write that issued an id, whose position is unknown. A read with it makes the region ask its peers about
- * the id, within limits.
+ * the id.
  */
 export const UNKNOWN_WRITE = `${'0'.repeat(32)}.1`
 

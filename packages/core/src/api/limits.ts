@@ -54,10 +54,6 @@ export const LIMITS = {
     256 * MB,
     'Bytes of the journal kept for lagging peers. Beyond it, the slowest one gets whole records',
   ),
-  maxUnknownIdsPerSecond: limit(
-    200,
-    'Questions to peers about cookies that no region knows. Beyond it, such a request is served without a session',
-  ),
   maxPendingQuorums: limit(20_000, 'Calls waiting for other regions. Beyond it: `OVERLOADED`'),
   maxPendingQuorumBytes: limit(
     8 * MB,

@@ -13,7 +13,7 @@ export interface DeadIdCall {
 /** The options of a read at the default level that expects misses, and so does not ask the peers about an unknown id. */
 export const SKIP_PEERS = /* @__PURE__ */ Object.freeze(/* @__PURE__ */ addContext({}, { skipsPeers: true }))
 
-/** The options of a read that asks the peers before a write. The level says that it must not use the allowance of cookies. */
+/** The options of a read that asks the peers before a write. The level says that a silent peer is no error. */
 export const ASK_PEERS_FOR_WRITE = Object.freeze({ after: UNKNOWN_WRITE, read: 'local' })
 
 /** True if a read has failed because too few regions have answered, or too many calls are waiting for them. */

@@ -148,7 +148,6 @@ const DIVIDED_LIMITS = {
   checkpointBytes: 256 * 1024,
   maxUncheckpointedBytes: 2 * 1024 * 1024,
   maxWriteBufferBytes: 8 * 1024 * 1024,
-  maxUnknownIdsPerSecond: 16,
 } as const satisfies Partial<Limits>
 
 /** The limits of stored data. They hold for the whole region, whichever processes run its shards. */

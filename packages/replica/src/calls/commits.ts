@@ -138,7 +138,7 @@ export class Commits {
     const reading = await this.#runtime.store.read(id.key)
     if (!this.#mustAskPeers(id, reading, options)) return this.#readHealed(id.key, reading)
     this.#askedCalls.add(options)
-    await this.unknownIds.opensWithin(id, options.timeout, 'write')
+    await this.unknownIds.lookUp(id, options.timeout)
     return this.#readHealed(id.key)
   }
 
@@ -196,7 +196,7 @@ export class Commits {
         const { timeout } = options
         committed = committed.catch(async (error: unknown) => {
           if (error !== UNKNOWN_ID.refusal) throw error
-          await this.unknownIds.opensWithin(id, timeout, 'write')
+          await this.unknownIds.lookUp(id, timeout)
           return store.transact(id.key, decideIfOpened, transactOptions)
         })
         reported = deferred()

@@ -4,98 +4,94 @@
  * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
  *
- * Anybody can send made-up ids, though. So an id that no peer knows is not asked about again for a while, and such
- * questions are limited per second. Writes have a separate allowance, so that a job that writes to many stale ids does
- * not use up that of the users' cookies.
+ * Anybody can send made-up ids, so an id that no peer knows is not asked about again for a while. The questions have no
+ * rate limit, because a user with a fresh login could be the one beyond it. Each costs less than its request, and
+ * `limits.maxPendingQuorums` bounds those that are open.
  */
 import type { Duration, ResolvedId } from '@sojourn/core/internal'
-import {
-  DEFAULT_LIMITS,
-  deferred,
-  isVisible,
-  lacksDataError,
-  matchSecret,
-  pause,
-  SojournError,
-} from '@sojourn/core/internal'
+import { deferred, isVisible, lacksDataError, matchSecret, pause } from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
 import { callTimeoutMs } from '../options.js'
+import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
 
 /** How long an id that the linked peers did not know is not asked about again, unless a link opens. */
 const UNKNOWN_FOR_MS = 60_000
-const REPORT_INTERVAL_MS = 600_000
-const FLOOD_TEXT =
-  'too many requests have cookies that no region knows (limits.maxUnknownIdsPerSecond), so a user who changes the region just after a login may be taken for a guest. Sign the cookies, which keeps made-up ones away, or raise the limit'
+/** Beyond this number of remembered questions, the oldest is forgotten. */
+const MAX_QUESTIONS = 4_096
 const UNFILLED_TEXT =
   'this region is new, and has no link from which to get the sessions, so it cannot tell if this one exists. Check the links with `sojourn status`. The first region of a new cluster waits for the second, or starts without `peers`'
 
 type IdState = 'open' | 'ended' | 'unknown'
-type IdSource = 'cookie' | 'write'
+/** `unanswered`: the id is unknown here, and a linked peer has not said if it knows it. */
+export type IdAnswer = IdState | 'unanswered'
+
+interface Question {
+  /** When the id was first asked about (monotonic). */
+  readonly askedAt: number
+  readonly answer: Promise<IdAnswer>
+  /** Set once the answer has come. */
+  outcome?: IdAnswer
+}
 
 const nameOf = ({ key, secret = '' }: ResolvedId): string => key + secret
 
 export class UnknownIds {
   readonly #runtime: Runtime
   readonly #catchUp: CatchUp
-  readonly #perSecond: number
-  /**
-   * The recent questions by id, oldest first. After its answer, a question stays only if no linked peer knew the id.
-   * The limit per second and {@link UNKNOWN_FOR_MS} bound their number.
-   */
-  readonly #questions = new Map<string, { readonly askedAt: number; readonly isFound: Promise<boolean> }>()
+  /** The recent questions by id, oldest first. One that has found its session does not stay. */
+  readonly #questions = new Map<string, Question>()
   /** `LinkWaits.linksOpened` when the questions were last looked at. */
   #linksOpened = 0
-  #reportedAt = Number.NEGATIVE_INFINITY
-  /** The questions that may be asked now (a token bucket), and when that was computed. */
-  readonly #allowances = {
-    cookie: { questions: 0, at: Number.NEGATIVE_INFINITY },
-    write: { questions: 0, at: Number.NEGATIVE_INFINITY },
-  }
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
     this.#catchUp = catchUp
-    this.#perSecond = runtime.settings.limits.maxUnknownIdsPerSecond ?? DEFAULT_LIMITS.maxUnknownIdsPerSecond
   }
 
   /**
-   * Returns true if the id opens its session, which a peer may have to supply first. A silent peer causes no error.
+   * Says if the id opens its session, which a peer may have to supply first.
+   * @param timeout that of the call. After it, the question stays open for other calls
    * @throws UNAVAILABLE if this region knows that it cannot tell
    */
-  async opensAfterAsking(id: ResolvedId, source: IdSource): Promise<boolean> {
-    if (await this.#opens(id, source)) return true
-    if ((await this.#stateOf(id)) !== 'unknown') return false
-    this.#runtime.reads.checkStored(id.key)
-    if (this.#runtime.links.syncTracker.isEmptyAndAlone)
-      throw lacksDataError(UNFILLED_TEXT, this.#runtime.settings.peers.keys())
-    return false
+  lookUp(id: ResolvedId, timeout?: Duration): Promise<IdAnswer> {
+    if (timeout === undefined) return this.#lookUp(id)
+    const { clock, settings, links } = this.#runtime
+    const deadline = pause(clock, callTimeoutMs(settings, timeout))
+    const atDeadline = deadline.over.then((): IdAnswer => (links.size > 0 ? 'unanswered' : 'unknown'))
+    return Promise.race([this.#lookUp(id), atDeadline]).finally(deadline.end)
   }
 
-  async #opens(id: ResolvedId, source: IdSource): Promise<boolean> {
+  async #lookUp(id: ResolvedId): Promise<IdAnswer> {
+    const { links, reads, settings } = this.#runtime
+    const mustAsk = (await this.#stateOf(id)) === 'unknown' && !links.syncTracker.isAlone
+    const answer = mustAsk ? await this.#askOnce(id) : 'unknown'
     const state = await this.#stateOf(id)
-    if (state !== 'unknown' || this.#runtime.links.syncTracker.isAlone) return state === 'open'
+    if (state !== 'unknown') return state
+    reads.checkStored(id.key)
+    if (links.syncTracker.isEmptyAndAlone) throw lacksDataError(UNFILLED_TEXT, settings.peers.keys())
+    return answer === 'unanswered' ? answer : state
+  }
+
+  /** Asks the peers, unless a recent question about the id is open or has been answered. */
+  #askOnce(id: ResolvedId): Promise<IdAnswer> {
     const now = this.#runtime.clock.monotonic()
     const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
-    if (earlier) return earlier.isFound
-    if (!this.#takeAllowance(source, now)) return false
-    const asking = this.#ask(id, now).catch(() => 'unanswered' as const)
-    this.#questions.set(name, { askedAt: now, isFound: asking.then((outcome) => outcome === 'open') })
-    const outcome = await asking
-    if (outcome !== 'unknown') this.#questions.delete(name)
-    // A question that has found its session does not count toward the limit.
-    if (outcome === 'open') this.#allowances[source].questions++
-    return outcome === 'open'
-  }
-
-  /** Like {@link opensAfterAsking}, but returns false after a call's `timeout`. The question stays open for other calls. */
-  opensWithin(id: ResolvedId, timeout: Duration | undefined, source: IdSource): Promise<boolean> {
-    if (timeout === undefined) return this.opensAfterAsking(id, source)
-    const { clock, settings } = this.#runtime
-    const deadline = pause(clock, callTimeoutMs(settings, timeout))
-    return Promise.race([this.opensAfterAsking(id, source), deadline.over.then(() => false)]).finally(deadline.end)
+    if (earlier && earlier.outcome !== 'unanswered') return earlier.answer
+    const askedAt = earlier?.askedAt ?? now
+    const asking = this.#ask(id, now, askedAt).catch(() => 'unanswered' as const)
+    const question: Question = {
+      askedAt,
+      answer: asking.then((outcome) => {
+        question.outcome = outcome
+        if (outcome === 'open' || outcome === 'ended') this.#questions.delete(name)
+        return outcome
+      }),
+    }
+    this.#questions.set(name, question)
+    return question.answer
   }
 
   /** Returns true if every other region has answered that the id opens nothing. */
@@ -105,8 +101,8 @@ export class UnknownIds {
     const areAllLinked = () => [...links].filter(this.#catchUp.isResponsive).length >= settings.peers.size
     return (
       areAllLinked() &&
-      !(await this.opensAfterAsking(id, 'cookie')) &&
-      this.#questions.has(nameOf(id)) &&
+      (await this.lookUp(id)) === 'unknown' &&
+      this.#questions.get(nameOf(id))?.outcome === 'unknown' &&
       areAllLinked()
     )
   }
@@ -140,31 +136,21 @@ export class UnknownIds {
     if (this.#linksOpened !== linksOpened) this.#questions.clear()
     this.#linksOpened = linksOpened
     for (const [name, { askedAt }] of this.#questions) {
-      if (now - askedAt < UNKNOWN_FOR_MS) break
+      if (now - askedAt < UNKNOWN_FOR_MS && this.#questions.size < MAX_QUESTIONS) break
       this.#questions.delete(name)
     }
     return this.#questions
   }
 
-  /** Counts a question toward the limit. Returns false at the limit, and for cookies reports that now and then. */
-  #takeAllowance(source: IdSource, now: number): boolean {
-    const { questions, at } = this.#allowances[source]
-    const allowed = Math.min(this.#perSecond, questions + ((now - at) / 1_000) * this.#perSecond)
-    this.#allowances[source] = { questions: allowed < 1 ? allowed : allowed - 1, at: now }
-    if (allowed < 1 && source === 'cookie' && now - this.#reportedAt >= REPORT_INTERVAL_MS) {
-      this.#reportedAt = now
-      this.#runtime.reportFault(new SojournError('OVERLOADED', FLOOD_TEXT, { limit: this.#perSecond }))
-    }
-    return allowed >= 1
-  }
-
   /**
    * Asks all linked peers, and stops at the first that knows the id. It also waits for a link that has just been lost,
    * for as long as it would wait for an answer.
+   * @param firstAskedAt a peer that has sent us all that it had by then need not be asked
    */
-  async #ask(id: ResolvedId, now: number): Promise<IdState | 'unanswered'> {
+  async #ask(id: ResolvedId, now: number, firstAskedAt: number): Promise<IdAnswer> {
     const { links, settings } = this.#runtime
-    const answered = new Set<string>()
+    const hasSentAll = (link: Link) => firstAskedAt < now && hasSentAllUntil(link, firstAskedAt)
+    const answered = new Set([...links].filter(hasSentAll).map(({ peer }) => peer.region))
     const known = deferred()
     await links.syncTracker.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
       const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
@@ -176,6 +162,14 @@ export class UnknownIds {
       return answered.size >= settings.peers.size || (await this.#stateOf(id)) !== 'unknown'
     })
     const state = await this.#stateOf(id)
-    return state === 'unknown' && [...links].some(({ peer }) => !answered.has(peer.region)) ? 'unanswered' : state
+    const isSilent = ({ peer: { region } }: Link) => !answered.has(region) && !links.syncTracker.isOutOfReach(region)
+    return state === 'unknown' && [...links].some(isSilent) ? 'unanswered' : state
   }
 }
+
+/**
+ * Returns true if a peer's heartbeats show that we have all commits that it had at this time. On a link that is slower
+ * than the timeout, no answer ever arrives in time, and a user with an expired cookie could otherwise never log in.
+ */
+const hasSentAllUntil = ({ heartbeat, peerHead }: Link, time: number): boolean =>
+  heartbeat.answeredSince(time) && peerHead.isCompleteAt(time + (heartbeat.rttMs ?? 0))

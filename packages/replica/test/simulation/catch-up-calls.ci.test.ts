@@ -228,6 +228,8 @@ describe('[CATCH-4] calls during the catch-up after a start', () => {
     const length = us.limits.maxPendingQuorums + 1
     const ids = [...Array.from({ length }, () => ada.id), ...Array.from({ length }, (_, n) => `unknown ${n}`)]
     const outcomes = await world.runUntilDone(Promise.all(ids.map((id) => outcomeOf(us.get(id)))))
-    expect(outcomes).toEqual(ids.map(() => undefined))
+    expect(outcomes.slice(0, length)).toEqual(Array.from({ length }, () => undefined))
+    // A read whose question about an unknown id finds no room either cannot tell that there is no session.
+    expect(new Set(outcomes.slice(length))).toEqual(new Set([undefined, 'QUORUM_UNMET']))
   })
 })

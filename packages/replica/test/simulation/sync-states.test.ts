@@ -8,12 +8,11 @@ import { calmPlan } from '#support/simulation/calm-plan.js'
 
 const LATENCY_MS = 50
 const CROWD = 300
-const UNKNOWN_IDS_PER_SECOND = 10
 
 const options = {
   subjectKey: SECRET,
   links: { maxReconnectDelay: 200 },
-  limits: { maxUnackedBytes: 2_048, targetFrameBytes: 1_024, maxUnknownIdsPerSecond: UNKNOWN_IDS_PER_SECOND },
+  limits: { maxUnackedBytes: 2_048, targetFrameBytes: 1_024 },
 }
 
 /** Starts regions on thin links. That between eu and us can be cut from the beginning. */
@@ -133,7 +132,7 @@ describe('[CATCH-11] an id that opens nothing here', () => {
       expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])
   })
 
-  it('an ended id causes no question, an unknown one only one, and those are limited per second', async () => {
+  it('an ended id causes no question, and an unknown one only one', async () => {
     const { time, eu, us, done, timed } = await linked()
     const { id } = await done(eu.create({}))
     await done(eu.end(id))
@@ -146,8 +145,14 @@ describe('[CATCH-11] an id that opens nothing here', () => {
       return count
     }
     expect([await waits([id]), await waits(['lost']), await waits(['lost'])]).toEqual([0, 1, 0])
-    await time.advance(1_000)
-    expect(await waits(Array.from({ length: 100 }, (_, n) => `made up ${n}`))).toBe(UNKNOWN_IDS_PER_SECOND)
+  })
+
+  it('a fresh login is found behind any number of unknown ids', async () => {
+    const { eu, us, done } = await linked()
+    const { id } = await done(eu.create({}))
+    const unknown = Array.from({ length: 250 }, (_, n) => `expired ${n}`)
+    const found = await done(Promise.all([...unknown, id].map(async (each) => presented(us, each))))
+    expect(found.filter(Boolean)).toMatchObject([{ id }])
   })
 
   it('a region that has no link with the region of a login finds it through a third', async () => {
@@ -157,12 +162,13 @@ describe('[CATCH-11] an id that opens nothing here', () => {
     expect(await done(presented(us, id))).toMatchObject({ id })
   })
 
-  it('a question that got no answer is asked again', async () => {
+  it('a read fails while a linked peer does not answer, and asks again later', async () => {
     const { time, network, eu, us, done, crowd } = await linked()
     network.block('eu', 'us')
     await crowd()
     const { id } = await done(eu.create({}))
-    expect(await done(presented(us, id))).toBeUndefined()
+    for (const _ of ['waits', 'fails at once'])
+      await expect(done(presented(us, id))).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
     network.unblock('eu', 'us')
     await time.advance(3_000)
     expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])
@@ -310,10 +316,7 @@ describe('questions during a catch-up', () => {
     expect([await done(us.get(changed.id)), syncState()]).toEqual([undefined, 'behind'])
   })
 
-  it.each([
-    [1, 0],
-    [40, 1],
-  ])('writes from %i restarts of a peer ago cost %i questions in all', async (restarts, questions) => {
+  it.each([1, 40])('writes from %i restarts of a peer ago cost no question', async (restarts) => {
     const { time, region, eu, us, done, timed } = await linked()
     const sessions = await done(Promise.all([eu.create({}), eu.create({})]))
     for (let count = 0; count < restarts; count++) {
@@ -324,6 +327,6 @@ describe('questions during a catch-up', () => {
     await time.advance(5_000)
     const waits = []
     for (const { id, written } of sessions) waits.push((await timed(us.get(id, { after: written! })))[1])
-    expect(waits.filter((ms) => ms > LATENCY_MS)).toHaveLength(questions)
+    expect(waits.filter((ms) => ms > LATENCY_MS)).toEqual([])
   })
 })
