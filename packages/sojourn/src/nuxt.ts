@@ -43,6 +43,8 @@ interface SocketlessResponse extends ServerResponse {
 
 const isStream = (body: unknown) => typeof body === 'object' && body !== null && ('pipe' in body || 'pipeTo' in body)
 
+const NO_BODY_STATUSES = [101, 204, 205, 304]
+
 /** Returns a body that starts once the session is saved, and fails if the save fails. */
 const delayUntilSaved = (body: unknown, saved: Promise<void>): ReadableStream => {
   const { readable, writable } = new TransformStream()
@@ -75,7 +77,7 @@ const saveInBackground = (
     isClosed = true
     const { cookies, saved } = close()
     addCookies(response, cookies, cacheControl)
-    if (saved && body !== undefined && body !== null) body = delayUntilSaved(body, saved)
+    if (saved && !NO_BODY_STATUSES.includes(response.statusCode)) body = delayUntilSaved(body ?? '', saved)
   }
   const setBody = (data: unknown) => {
     body = data

@@ -113,6 +113,11 @@ export class TrackedRequest implements SaverContext {
     return '/cookie'
   }
 
+  /** koa-session uses the second one. */
+  get expiryFields(): readonly string[] {
+    return ['cookie', '_expire']
+  }
+
   get isJson(): boolean {
     return !this.settings.isOfMiddleware
   }

@@ -16,6 +16,7 @@ import {
   type Clock,
   LONG_LIFETIME_MS,
   lifetimeMsFor,
+  positionOfComingWrite,
   type Session,
   type SessionApi,
   sessionKey,
@@ -202,6 +203,13 @@ export class BrowserCookies {
   issueBeforeSave(id: string, lifetimeMs: number | undefined, use: SessionUse): readonly string[] {
     this.forceResend()
     return this.issue(this.#withLifetime({ id, idleTimeoutMs: lifetimeMs }, lifetimeMs), use)
+  }
+
+  /** Returns the follow cookie for a change of a stored session that is not saved yet, if the client takes one. */
+  followBeforeSave(id: string, stored: CookieFields): readonly string[] {
+    if (!this.#follows || stored.written === undefined) return []
+    const { expiresAt, lastUsedAt, livesForMs } = stored
+    return [this.#followCookie({ id, expiresAt, lastUsedAt, livesForMs }, positionOfComingWrite(stored.written))]
   }
 
   /** Returns cookies for both ids of a login with an unknown outcome. The old id becomes the spare cookie. */

@@ -10,6 +10,7 @@ import {
   fieldsOf,
   isSojournError,
   isThenable,
+  isUnanswered,
   isUnreadableRecord,
   LazySession,
   type Lifetimes,
@@ -199,10 +200,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   get isFollowed(): boolean {
-    // The cookies of `closeAhead` leave before the save. Those of `send` may come from a Next.js server component, which
-    // cannot set any, and `withLock` sends none for a position.
-    const mayLosePosition =
-      this.#assignsIdsEarly || (this.#options.send && (isRead(this.request) || sectionLockOf(this) !== undefined))
+    // With `send`, a read may be a Next.js server component, which can set no cookie. `withLock` sends no position.
+    const mayLosePosition = this.#options.send && (isRead(this.request) || sectionLockOf(this) !== undefined)
     return !mayLosePosition && this.found !== undefined && this.#browserCookies.isFollowing(this.found.id)
   }
 
@@ -471,10 +470,9 @@ export class RequestSession implements SessionOwner, SaverContext {
    * ending an unknown id can leave a tombstone.
    */
   #logoutsOf(cookies: readonly { readonly id: string }[]): SessionToEnd[] {
+    const mayExist = (error: unknown) => isUnreadableRecord(error) || isUnanswered(error)
     const find = (id: string, at: number) =>
-      at === 0
-        ? { id }
-        : andThen(this.#options.sessions(), (store) => withFallback(store.get(id), isUnreadableRecord, { id }))
+      at === 0 ? { id } : andThen(this.#options.sessions(), (store) => withFallback(store.get(id), mayExist, { id }))
     // The state `away` makes the queue end a session that the request knows only by its id.
     return cookies.map(({ id }, at) => ({
       state: { name: 'away', find: () => find(id, at) },
@@ -645,18 +643,21 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Starts the save and returns its predicted cookies at once, for a response whose headers cannot wait (Nuxt). */
   closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved?: Promise<void> } {
+    const saver = this.#saver
+    const { live, base } = saver
     const saved = this.#saveAndUnlock(current)
     if (!isThenable(saved)) return { cookies: this.#responseCookies() }
     if (current === null) return { cookies: this.#responseCookies(), saved }
-    const saver = this.#saver
     const { data } = snapshotOf(current)
     const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
+    const id = saver.ids.hasReserved && (willCreate || saver.live) ? saver.ids.idFor(data) : undefined
     // The cookie changes if the save gives the session a new id, or a new idle timeout.
-    if (saver.ids.hasReserved && (willCreate || saver.live))
-      return { cookies: this.#issueBeforeSave(saver.ids.idFor(data), this.idleTimeoutMs, data), saved }
-    if (saver.live && saver.idleTimeout !== undefined)
-      return { cookies: this.#issueBeforeSave(saver.live.id, this.idleTimeoutMs, data), saved }
-    return { cookies: this.#responseCookies(), saved }
+    const issuedId = id ?? (saver.idleTimeout === undefined ? undefined : saver.live?.id)
+    const cookies = issuedId ? this.#issueBeforeSave(issuedId, this.idleTimeoutMs, data) : this.#responseCookies()
+    // A browser follows a redirect without waiting for its body, and a response with status 204 has none.
+    const follow =
+      live && !hasSameData(data, base.data) ? this.#browserCookies.followBeforeSave(id ?? live.id, live) : []
+    return { cookies: follow.length > 0 ? [...cookies, ...follow] : cookies, saved }
   }
 
   #issueBeforeSave(id: string, lifetimeMs: number | undefined, data: Data): readonly string[] {

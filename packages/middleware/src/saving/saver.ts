@@ -82,6 +82,8 @@ export interface SaverContext {
   readonly found: Session | undefined
   /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
   readonly rebuiltPointer?: string
+  /** The fields in which a session library keeps the expiry. A save that changes only those is a renewal. */
+  readonly expiryFields?: readonly string[]
   /** True if the app's session object has the JSON form of dates and bytes. */
   readonly isJson?: boolean
   /** True if the request has brought the follow cookie, and a save before the headers will update it. */
@@ -571,12 +573,13 @@ export class Saver {
     }
   }
 
-  /** Returns the options of a write to a stored session. If only the rebuilt object differs, that is a renewal. */
+  /** Returns the options of a write to a stored session. Only a change may wait for the linked regions. */
   #changeOptions(sessions: ResilientSessions, next: Snapshot) {
     const options = this.#replaceOptions(sessions)
     if (!mayHavePeers(sessions)) return options
-    const { rebuiltPointer, isFollowed } = this.#context
-    const appFieldsOf = ({ data }: Snapshot) => (rebuiltPointer ? { ...data, [rebuiltPointer.slice(1)]: null } : data)
+    const { expiryFields = [], isFollowed } = this.#context
+    const noExpiry = Object.fromEntries(expiryFields.map((name) => [name, null]))
+    const appFieldsOf = ({ data }: Snapshot) => ({ ...data, ...noExpiry })
     if (sameValue(appFieldsOf(next), appFieldsOf(this.base))) return options
     return asOwnWrite(options, isFollowed && !this.#isLate)
   }
