@@ -90,7 +90,8 @@ export class Browser {
       connection = new Connection(port, this.#timeoutMs)
       this.#connections.set(port, connection)
     }
-    const response = await connection.send(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${this.#user.cookieHeader}\r\n`)
+    const headers = `Host: localhost\r\nSec-Fetch-Site: none\r\n${this.#user.cookieHeader}`
+    const response = await connection.send(`GET ${path} HTTP/1.1\r\n${headers}\r\n`)
     if (!response.startsWith('HTTP/1.1 200 ')) throw new Error(`GET ${path}: ${response.split('\r\n', 1)[0]}`)
     for (const [, name, value] of response.matchAll(/\r\nset-cookie: ([^=]+)=([^;\r]*)/gi)) this.#keep(name!, value!)
     return JSON.parse(response.slice(response.indexOf('\r\n\r\n') + 4))

@@ -69,7 +69,7 @@ interface Adapter extends Limits {
   start(options: Options, route: Route): App | Promise<App>
 }
 
-const overHttp =
+export const overHttp =
   (server: Server): App =>
   ({ method, path, headers }) =>
     new Promise((resolve) => {
@@ -93,7 +93,7 @@ const overHttp =
       socket.push(`${method} ${path} HTTP/1.0\r\nhost: localhost\r\n${lines.join('')}\r\n`)
     })
 
-const overFetch =
+export const overFetch =
   (handler: (request: Request) => Response | Promise<Response>): App =>
   async ({ method, path, headers }) => {
     try {
@@ -107,7 +107,7 @@ const overFetch =
   }
 
 /** Sojourn's session, as the field `session` of an object. */
-const heldIn = (holder: AnyData): Handled => ({
+export const heldIn = (holder: AnyData): Handled => ({
   data: () => holder.session,
   flash: (message) => holder.session.flash('info', message),
   take: () => holder.session.flash('info'),

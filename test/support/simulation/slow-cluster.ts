@@ -6,6 +6,7 @@ import { connect } from '@sojourn/client'
 import {
   type Deferred,
   deferred,
+  isThenable,
   type Level,
   type SessionApi,
   SessionCalls,
@@ -24,8 +25,8 @@ export const WAYS = ['embedded', 'socket', 'fetch', 'balancer'] as const
 export interface ClusterPlan {
   /** One number for each region. The one-way delay of a link is the sum for its two ends. */
   readonly distancesMs: readonly number[]
-  readonly read: Level
-  readonly write: Level
+  readonly read?: Level | undefined
+  readonly write?: Level | undefined
   readonly way: (typeof WAYS)[number]
 }
 
@@ -62,6 +63,18 @@ export const openSlowCluster = async ({ distancesMs, read, write, way }: Cluster
     )
     return Object.assign(calls, { lifetimes: () => replica.lifetimes() })
   }
+  /** Unlike `embed`, it keeps all members of a region, such as its synchronous calls. */
+  const whole = (replica: Replica): Replica =>
+    new Proxy(replica, {
+      get(_, name) {
+        const member = Reflect.get(replica, name)
+        if (typeof member !== 'function') return member
+        return (...args: unknown[]) => {
+          const result = member.apply(replica, args)
+          return isThenable(result) ? withTimePassing(async () => result) : result
+        }
+      },
+    })
   const ports: number[] = []
   let requestCount = 0
   const balance = (url: string) => url.replace(/:\d+/, `:${ports[requestCount++ % ports.length]}`)
@@ -86,6 +99,7 @@ export const openSlowCluster = async ({ distancesMs, read, write, way }: Cluster
   return {
     /** The session API of each region. */
     apps,
+    replicas: regions.all.map(whole),
     now: () => regions.all[0]!.now(),
     sleep: (ms: number) => withTimePassing(() => sleep(regions.all[0]!.runtime.clock, ms, true)),
     settled: () => withTimePassing(regions.settled),
