@@ -2,12 +2,14 @@
 import { describe, expect, it } from 'vitest'
 import { hasNamespaces, NamespaceNetwork } from '#support/machines/networks.js'
 import { Platform, ScaledShop, withPostgres, withServers } from '#support/pages/scaled-shop.js'
+import { output } from '#support/processes/program.js'
 import { hasPostgres } from '#support/services/postgres.js'
 
 const REGIONS = ['eu', 'us']
+const canMakeNamespaces = await hasNamespaces()
 const canStartPostgres = await hasPostgres()
 
-describe.runIf(await hasNamespaces())(
+describe.runIf(canMakeNamespaces)(
   '[README-1] two regions are scaled out, replaced, crashed and scaled in, and no healthy machine fails a request',
   { timeout: 600_000 },
   () => {
@@ -31,3 +33,14 @@ describe.runIf(await hasNamespaces())(
     })
   },
 )
+
+it.runIf(canMakeNamespaces)('a server warns once that a caller on another machine has come without TLS', async () => {
+  const platform = await Platform.create(await NamespaceNetwork.create())
+  const { servers, envOf } = await withServers(platform)
+  const [program, ...args] = (await platform.network.addHost()).launcher
+  const url = envOf('eu').SOJOURN_URLS.split(',')[0]!.replace('wss:', 'http:')
+  const script = `await fetch('${url}'); await fetch('${url}')`
+  await output(program!, [...args, process.execPath, '--eval', script], { env: platform.env })
+  await servers[0]!.stop()
+  expect(servers[0]!.log.match(/caller on another machine without TLS/g)).toHaveLength(1)
+})

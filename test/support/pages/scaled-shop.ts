@@ -24,6 +24,7 @@ const AUTO_SCALING = 'docs/operations/auto-scaling.md'
 const SERVERS = 'docs/operations/servers.md'
 const REGIONS = ['eu', 'us']
 const CART = ['tea', 'jam']
+const RETURNING_USERS = 32
 
 /** The app of "With servers". */
 export const CLIENT_APP = applyDiff(APPS.oneMachine, snippetWith(AUTO_SCALING, 'connect('))
@@ -115,9 +116,13 @@ class ServerMachine {
     )
   }
 
+  async stop(): Promise<void> {
+    await this.#stop('SIGTERM')
+  }
+
   /** Stops the server, and deletes its data. */
   async loseDisk(): Promise<void> {
-    await this.#stop('SIGTERM')
+    await this.stop()
     await rm(join(this.#platform.folder, 'data', this.#region), { recursive: true })
   }
 }
@@ -215,11 +220,10 @@ class ScalingGroup {
 
   /** The oldest machine loses power. It has run the longest, so it has shards, if any machine has. */
   async crashOldest(): Promise<void> {
-    const { host, instance } = this.#machines[0]!
+    const { host, instance } = this.#machines.shift()!
     instance.isHarmed = true
     await host.unplug()
     await instance.kill()
-    this.#machines.shift()
     this.#publish()
   }
 
@@ -269,8 +273,15 @@ export class ScaledShop {
       }
       await Promise.all(stops)
     })
-    await this.step('a crash', () => this.#groups[0]!.crashOldest())
+    await this.step('a crash', () => this.#crashIn(this.#groups[0]!))
     await inEachRegion('scaling in', (group) => Promise.all(group.instances.slice(1).map(() => group.stopOldest())))
+  }
+
+  /** New sessions avoid the shards of a crashed machine, so the users of earlier visits return at once, too. */
+  async #crashIn(group: ScalingGroup): Promise<void> {
+    const visits = new Set(this.#traffic.confirmed.filter(({ machine }) => machine === group).map(({ visit }) => visit))
+    await group.crashOldest()
+    await Promise.all([...visits].slice(-RETURNING_USERS).map((visit) => group.balance()!.send('/', visit)))
   }
 
   /** Stops the users. Every region must then show each confirmed login, item and logout. */
