@@ -13,7 +13,7 @@ describe.runIf(canMakeNamespaces)(
   '[README-1] two regions are scaled out, replaced, crashed and scaled in, and no healthy machine fails a request',
   { timeout: 600_000 },
   () => {
-    it('[TLS-8] with servers, every confirmed login, write and logout holds, also after a lost disk', async () => {
+    it('[TLS-9] with servers, every confirmed login, write and logout holds, also after a lost disk', async () => {
       const platform = await Platform.create(await NamespaceNetwork.create())
       const setUp = await withServers(platform)
       const shop = await ScaledShop.open(platform, setUp, REGIONS)

@@ -50,7 +50,7 @@ const refusalOf = (options: ClientOptions) =>
     opened.add(openClient({ token, connection: { timeout: '1m' }, ...options, linkChanged }))
   })
 
-describe('[TLS-8] the network', () => {
+describe('[TLS-9] the network', () => {
   it.each([
     ['ws:// of another machine', (url: string) => elsewhere(url)],
     ['wss:// of another machine', (url: string) => elsewhere(url).replace('ws:', 'wss:')],
