@@ -25,6 +25,12 @@ const MAX_AGE_MS = 300_000
  */
 const EARLY_BYTES = 2 * 1024 * 1024
 const EARLY_SHARE = 0.25
+/**
+ * While the cache holds the changed rows, their size starts no checkpoint. The journal may then grow by only this share
+ * of `checkpointBytes`, because the replay of each small change reads, merges and encodes a whole record.
+ */
+const REPLAY_SHARE = 1 / 12
+const MIN_REPLAY_BYTES = 1024 * 1024
 
 /** The delay after a failed checkpoint; it doubles with each further failure. */
 const MIN_RETRY_MS = 500
@@ -111,12 +117,19 @@ export class Checkpoint {
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
-    const { journal, room, rowCache } = this.#context
+    const { journal, rowCache } = this.#context
     if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
     const isCheap = journalGrowth >= EARLY_BYTES && rowCache.changedBytes <= journalGrowth * EARLY_SHARE
-    if (isCheap || journalGrowth >= room.checkpointBytes || this.#isMuch(rowCache.surplusBytes)) this.#start()
+    if (isCheap || journalGrowth >= this.#maxGrowthBytes || this.#isMuch(rowCache.surplusBytes)) this.#start()
     else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
+  }
+
+  /** The growth of the journal that starts a checkpoint at any cost. */
+  get #maxGrowthBytes(): number {
+    const { limits, room, rowCache } = this.#context
+    if (rowCache.surplusBytes === rowCache.changedBytes) return room.checkpointBytes
+    return Math.min(room.checkpointBytes, Math.max(MIN_REPLAY_BYTES, limits.checkpointBytes * REPLAY_SHARE))
   }
 
   /**

@@ -163,6 +163,12 @@ describe('the changed rows of a directory', () => {
     expect(store().rowCacheBytes).toBeLessThanOrEqual(SESSIONS * ROW_BYTES)
   })
 
+  it('are written after little growth of the journal, so that the replay after a crash is short', async () => {
+    const { store, create } = await open({ maxRowCacheBytes: 16 * MB })
+    await create(Math.ceil((1.5 * MB) / token.length))
+    await until(() => store().checkpoints.checkpoints > 0, 'a checkpoint')
+  })
+
   it('are written early if the free space could not take them all', async () => {
     const { eu, ids, store } = await fill(128 * ROW_BYTES)
     const { rows } = store().checkpoints
