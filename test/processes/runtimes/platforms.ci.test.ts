@@ -24,6 +24,16 @@ const node = (flags: readonly string[], code: string, location: string, env: Nod
 
 it(`the README's app runs on Node.js ${process.versions.node}`, () => expectReadmeApp([process.execPath]))
 
+it.each(['sojourn', 'sojourn/express'])(
+  'importing %s fails at once on an older Node.js, and names it',
+  async (entry) => {
+    const code = `Object.defineProperty(process.versions, 'node', { value: '24.11.0' })
+    await import('${entry}').catch((error) => console.log(error.message))`
+    const printed = await output(process.execPath, ['--input-type=module', '--eval', code], { cwd: join(ROOT, 'demo') })
+    expect(printed).toBe('Sojourn needs Node.js 26 or later, and this is Node.js 24.11.0')
+  },
+)
+
 it('a named pipe accepts only callers that have the passwords from its file', async () => {
   const printed = await output(process.execPath, [join(ROOT, 'test/support/processes/named-pipe.mjs')], {
     cwd: await temporary(),
