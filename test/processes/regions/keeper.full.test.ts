@@ -389,6 +389,16 @@ if (process.platform === 'linux') {
     expect(files.filter((path) => path.endsWith('(deleted)'))).toEqual([])
   })
 
+  it('an idle app frees its caches once its keeper has the shard', async () => {
+    const { serve } = await newRegion()
+    const first = await serve()
+    const bufferBytes = async () => (await first.call<NodeJS.MemoryUsage>('memory')).arrayBuffers
+    for (let n = 0; n < 500; n++) await first.call('create', { text: `${n}`.padEnd(40_000) })
+    expect(await bufferBytes()).toBeGreaterThan(20_000_000)
+    await keeperOf([first, await serve()])
+    await until(async () => (await bufferBytes()) < 10_000_000, 'the caches to be freed')
+  })
+
   it('without room for a keeper, the apps serve, and the status says why', async () => {
     const region = await newRegion({ memory: '100000GB' })
     const apps = [await region.serve(), await region.serve()] as const

@@ -22,6 +22,7 @@ const OTHERS = {
   },
   warnings: () => warnings,
   trust: setDefaultCACertificates,
+  memory: () => process.memoryUsage(),
   address: () => region.address,
   /** Makes this process a web app, which counts towards a keeper at once. */
   serve: async () => void (await once(createServer().listen(0, '127.0.0.1'), 'listening')),

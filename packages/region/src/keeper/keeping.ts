@@ -30,6 +30,7 @@ import type { RegionEvents } from '../region-events.js'
 import { JOB_MS } from '../remembered-options.js'
 import type { KeeperStatus } from '../status.js'
 import { KeeperChild, type KeeperExit } from './child.js'
+import { collectGarbage } from './garbage.js'
 import {
   containerName,
   findProgram,
@@ -100,6 +101,7 @@ export class Keeping {
   #identity: Pick<Post, 'process' | 'container'> | undefined
   #keeper: { readonly child: KeeperChild; readonly posted: PostedKeeper } | undefined
   #hasMetrics = false
+  #hadShards = false
   /** The certificate authorities that the keeper was last given. No event tells of a change, so each check compares them. */
   #sentAuthorities: readonly string[] = []
   /** The plan's latest action, and the monotonic time since which it has had that action. */
@@ -133,6 +135,7 @@ export class Keeping {
   readonly check = (): void => {
     if (this.#openedAt === undefined || this.#task.isClosed) return
     const { posts, shards } = this.#context.membership()
+    this.#freeFormerShards()
     if (posts === undefined || (shards.roster.members.length < 2 && !this.#identity)) return
     // A process that accepts connections is no short job.
     if (!this.#identity && (isServer() || this.#now - this.#openedAt >= JOB_MS)) this.#becomeApp()
@@ -140,6 +143,17 @@ export class Keeping {
     this.#publish()
     if (this.#keeper && this.#sentAuthorities !== trustedAuthorities()) this.sendWishes()
     if (!this.#identity || this.#planned.action === 'start') this.#task.after(CHECK_MS, this.check)
+  }
+
+  /** Frees the caches once this process has handed its last shard to another. */
+  #freeFormerShards(): void {
+    const { shards, router } = this.#context.membership()
+    this.#hadShards ||= shards.all.length > 0
+    if (!this.#hadShards || shards.all.length > 0 || shards.firstUnserved >= 0) return
+    this.#hadShards = false
+    router.forgetFormerShards()
+    // A build of Node.js may have no inspector.
+    if (!this.#context.isDraining() && !runtimeObstacle()) collectGarbage().catch(() => {})
   }
 
   #becomeApp(): void {

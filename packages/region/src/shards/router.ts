@@ -157,6 +157,11 @@ export class Router {
     for (const order of this.#orderByShard) order.confirm(forwarder)
   }
 
+  /** Forgets the shards that have left this process. Otherwise, each would stay in memory until its next call. */
+  forgetFormerShards(): void {
+    for (const order of this.#orderByShard) order.forgetFormerShard()
+  }
+
   /** The defaults for a call that asks other regions. */
   get consistency(): Pick<RegionSettings, 'levels' | 'quorumTimeoutMs'> {
     return this.#settings
@@ -541,6 +546,10 @@ export class ShardOrder {
     this.expectRetries()
     this.#confirmedOwner = owner
     this.#batch = `${this.#name} ${++this.#batchCount}`
+  }
+
+  forgetFormerShard(): void {
+    if (this.#confirmedOwner instanceof OwnShard && this.#confirmedOwner.isLeaving) this.expectRetries()
   }
 
   /** Forgets the confirmed owner. The calls sent to it may need a retry, so they queue before the waiting ones. */
