@@ -118,7 +118,9 @@ describe('[PROC-30] a process that omits another option of the owner', () => {
   const limits = { maxSessionBytes: 1_000_000, maxRecordBytes: 2_000_000 }
 
   it('runs the shard with the value that the region had, until a process sets another', async () => {
-    const { enter, peers } = await withPeer()
+    const { enter, us, peers } = await withPeer()
+    // It reports that its limits differ.
+    us.on('fault', () => {})
     await (await enter({ peers, consistency: { write: 'all' }, fsync: 'always', reuse: 'end', limits })).close()
     const worker = await enter({ consistency: { timeout: '1m' } })
     expect(settingsOf(worker)).toMatchObject({ write: 'all', fsync: 'always', reuse: 'end', limits })
