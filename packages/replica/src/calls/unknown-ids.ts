@@ -21,7 +21,7 @@ const UNKNOWN_FOR_MS = 60_000
 /** Beyond this number of remembered questions, the oldest is forgotten. */
 const MAX_QUESTIONS = 4_096
 const UNFILLED_TEXT =
-  'this region is new, and has no link from which to get the sessions, so it cannot tell if this one exists. Check the links with `sojourn status`. The first region of a new cluster waits for the second, or starts without `peers`'
+  'this region is new, and has no link from which to get the sessions, so it cannot tell if this one exists. Check the links with `sojourn status`. The first region of a new cluster waits for the second, or starts with `peers: {}`'
 
 type IdState = 'open' | 'ended' | 'unknown'
 /** `unanswered`: the id is unknown here, and a linked peer has not said if it knows it. */
