@@ -262,8 +262,8 @@ const firstSessionOf = async <S>(cookie: SessionCookie, source: CookieSource, se
 const renewal = () => withContext({ write: 'local' } as const, { prolongs: true })
 
 /** Renews a cookie's session if that is due. If the store refuses, as for a token that may only read, the read counts. */
-const renewed = async <S>(session: S, { id, issuedAt = 0 }: CookieValue, sessions: FindableSessions<S>): Promise<S> => {
-  const hasDeadline = issuedAt >= DEADLINE_OFFSET
+const renewed = async <S>(session: S, { id, issuedAt }: CookieValue, sessions: FindableSessions<S>): Promise<S> => {
+  const hasDeadline = issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
   if (hasDeadline || (session instanceof LazySession && session.isRenewed())) return session
   try {
     return (await sessions.touch?.(id, renewal())) ?? session
