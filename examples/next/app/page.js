@@ -1,7 +1,9 @@
-import { Suspense } from 'react'
 import { formatPrice, linesOf, PRODUCTS, totalOf } from '../catalog.js'
 import { getSession } from '../sessions.js'
 import { add, remove } from './actions.js'
+
+// The page waits for the session. Parts in <Suspense> would be streamed, and need JavaScript to appear.
+export const instant = false
 
 // These forms load a new page, so the browser's router keeps nothing of the previous user.
 const Account = async () => {
@@ -61,9 +63,7 @@ export default function Shop() {
       <h1>Shop</h1>
       <section>
         <h2>Account</h2>
-        <Suspense>
-          <Account />
-        </Suspense>
+        <Account />
       </section>
       <section>
         <h2>Products</h2>
@@ -78,9 +78,7 @@ export default function Shop() {
       </section>
       <section id="cart">
         <h2>Cart</h2>
-        <Suspense>
-          <Cart />
-        </Suspense>
+        <Cart />
       </section>
     </main>
   )

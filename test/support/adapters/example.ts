@@ -1,7 +1,7 @@
 /** The examples for frameworks that must be installed. */
 import { describe, it, onTestFinished } from 'vitest'
 import { hasChromium, useChromium } from '../pages/chromium.js'
-import { goShopping } from '../pages/shopping.js'
+import { goShopping, goShoppingPlainly } from '../pages/shopping.js'
 import { buildProject, startProject, type Versions } from './project.js'
 import { describeRestart, withCloseReport } from './restart.js'
 
@@ -17,6 +17,7 @@ export const describeExample = async (name: 'next' | 'sveltekit', versions: Vers
       const { url, stop } = await startProject(project!)
       onTestFinished(stop)
       await goShopping(open, url)
+      await goShoppingPlainly(open, url)
     })
   })
 }
