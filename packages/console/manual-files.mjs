@@ -15,10 +15,9 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const INDEX = 'docs/README.md'
 /** The site shows every folder of docs/ but this one, whose records are for contributors. */
 const DECISIONS = 'docs/adr'
-/**
- * The files outside those folders that the site shows, with their names there. The search leaves them out, so that it
- * leads to the manual's pages. The Dockerfile must copy them.
- */
+/** The search ranks the pages of this folder and the appendices below those for users. */
+const INTERNALS = 'docs/internals'
+/** The files outside those folders that the site shows, with their names there. The Dockerfile must copy them. */
 const APPENDICES = {
   [INDEX]: 'contents.md',
   'ARCHITECTURE.md': 'architecture.md',
@@ -105,10 +104,11 @@ export const manualSources = () => [
 export const manualFiles = () => {
   const files = listFiles()
   const pages = files.filter(isPage)
-  const searchedRoutes = pages.filter((path) => !(path in APPENDICES)).map(routeOf)
+  const rankOf = (path) => (path in APPENDICES || path.startsWith(INTERNALS) ? 'background' : 'main')
+  const { main, background } = Object.groupBy(pages, rankOf)
   return {
     name: 'manual-files',
-    config: () => ({ define: { MANUAL: { routes: pages.map(routeOf), searchedRoutes } } }),
+    config: () => ({ define: { ROUTES: { main: main.map(routeOf), background: background.map(routeOf) } } }),
     generateBundle() {
       this.emitFile({ type: 'asset', fileName: '_sidebar.md', source: sidebarOf(files) })
       for (const path of files) {

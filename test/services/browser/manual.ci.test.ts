@@ -51,6 +51,40 @@ describe.runIf(hasChromium)("the manual's site", () => {
     await awaitAtTop(page, page.url().split('?id=')[1]!)
   })
 
+  it("the search understands a reader's words, covers every page, and ranks the users' pages first", async () => {
+    const page = await open(`${await servePages()}/manual/`)
+    const addresses = {
+      'logging out everywhere': '#/logins?id=log-out-everywhere',
+      'add a third region': /id=.*add-.*region/,
+      changelog: '#/changelog?id=changelog',
+      backup: '#/backup?',
+    }
+    for (const [query, address] of Object.entries(addresses)) {
+      await page.getByRole('searchbox').fill(query)
+      await page.getByRole('status').getByText('result').waitFor()
+      expect
+        .soft((await page.locator('.result').evaluateAll((all) => all[0]?.getAttribute('href'))) ?? '', query)
+        .toMatch(address)
+    }
+  })
+
+  it('a page that cannot be loaded says so, and each link to it tries again', async () => {
+    const page = await open(`${await servePages()}/manual/`, { expectedErrors: /ERR_INTERNET_DISCONNECTED/ })
+    for (const [title, link, heading] of [
+      ['Expiry', 'try again', 'Expiry'],
+      ['Quorums', 'Quorums', 'Quorum reads'],
+    ] as const) {
+      const entry = page.locator('.sidebar-nav').getByRole('link', { name: title, exact: true })
+      await entry.waitFor()
+      await page.context().setOffline(true)
+      await entry.click()
+      await page.getByRole('heading', { name: 'This page could not be loaded' }).waitFor()
+      await page.context().setOffline(false)
+      await page.getByRole('link', { name: link, exact: true }).click()
+      await page.getByRole('heading', { name: heading, level: 1 }).waitFor()
+    }
+  })
+
   it('the page "Getting started" links to the running demo', async () => {
     const page = await open(`${await servePages()}/manual/#/getting-started`)
     await page.getByRole('link', { name: 'open the demo' }).click()

@@ -1,6 +1,7 @@
 /** The search of the manual's site. */
 import { expect, it } from 'vitest'
-import { search, sectionsOf } from '../../web/manual/sections.js'
+import { indexSections } from '../../web/manual/search-index.js'
+import { sectionsOf } from '../../web/manual/sections.js'
 
 const PAGE = `# Regions
 
@@ -22,10 +23,10 @@ An address is regional. See <a href="#/tls">\`tls\`</a>, **first**, and [the RFC
 
 ## Remove a \`region\`
 
-Never add it again.
+Never add it again. Log out first.
 `
 const SECTIONS = sectionsOf('/regions', PAGE, (heading) => heading.toLowerCase().replaceAll(' ', '-'))
-const titlesFor = (query: string) => search(SECTIONS, query).sections.map(({ title }) => title)
+const titlesFor = (query: string) => indexSections(SECTIONS)(query).sections.map(({ title }) => title)
 
 it('a section has the text that a reader sees, without markup', () => {
   expect(SECTIONS.slice(1, 3)).toMatchObject([
@@ -39,14 +40,21 @@ it('a section has the text that a reader sees, without markup', () => {
 })
 
 it.each([
-  ['add a region', ['Add a region', 'Regions', 'Remove a region']],
-  ['How do I REMOVE regions?', ['Remove a region']],
-  ['add', ['Add a region', 'Regions', 'Remove a region']],
-  ['adding regions', ['Add a region', 'Regions', 'Remove a region']],
-  ['addr', ['Addresses']],
-  ['dress', []],
-  ['add zebra', []],
-  ['(*', []],
-])('the search for %s needs all words, prefers whole ones, and ranks titles first', (query, titles) => {
-  expect(titlesFor(query)).toEqual(titles)
+  ['add a region', 'Add a region'],
+  ['add a third region', 'Add a region'],
+  ['adding regions', 'Add a region'],
+  ['How do I REMOVE regions?', 'Remove a region'],
+  ['logging out', 'Remove a region'],
+  ['logouts', 'Remove a region'],
+  ['addr', 'Addresses'],
+  ['dress', undefined],
+  ['add zebra', undefined],
+  ['(*', undefined],
+])('the search for %s needs most of the words, in any form, and ranks titles first', (query, title) => {
+  expect(titlesFor(query)[0]).toBe(title)
+})
+
+it('the search marks the words that it has found, in any form', () => {
+  const { isWanted } = indexSections(SECTIONS)('adding a logout')
+  expect(['Add', 'Log out', 'a', 'region'].filter(isWanted)).toEqual(['Add', 'Log out'])
 })

@@ -1,7 +1,8 @@
 /** The search in the sidebar. Docsify's own matches parts of words, and ranks a common word above a title. */
 import { render } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { type Matches, type Section, search, sectionsOf, WORD } from './sections.js'
+import { indexSections, type Matches, type SearchIndex, WORD } from './search-index.js'
+import { type Section, sectionsOf } from './sections.js'
 
 declare const Docsify: { readonly slugify: { (heading: string): string; clear(): void } }
 
@@ -19,6 +20,17 @@ const fetchSections = async (route: string): Promise<Section[]> => {
   return sections
 }
 
+/** The routes of the users' pages, and of those that rank below them. */
+export interface Routes {
+  readonly main: readonly string[]
+  readonly background: readonly string[]
+}
+
+const fetchIndex = async ({ main, background }: Routes): Promise<SearchIndex> => {
+  const fetchAll = async (routes: readonly string[]) => (await Promise.all(routes.map(fetchSections))).flat()
+  return indexSections(...(await Promise.all([fetchAll(main), fetchAll(background)])))
+}
+
 type IsWanted = Matches['isWanted']
 
 const excerptOf = (text: string, isWanted: IsWanted): string => {
@@ -28,7 +40,7 @@ const excerptOf = (text: string, isWanted: IsWanted): string => {
 }
 
 const marked = (text: string, isWanted: IsWanted) =>
-  text.split(new RegExp(`(${WORD.source})`, 'u')).map((part) => (isWanted(part) ? <mark>{part}</mark> : part))
+  text.split(new RegExp(`(${WORD.source})`, 'iu')).map((part) => (isWanted(part) ? <mark>{part}</mark> : part))
 
 const Result = ({ section: { href, page, title, text }, isWanted }: { section: Section; isWanted: IsWanted }) => (
   <a class="result" href={href}>
@@ -43,19 +55,19 @@ const statusOf = ({ sections: { length } }: Matches): string =>
     ? `The best ${MAX_RESULTS} of ${length} results`
     : `${length || 'No'} result${length === 1 ? '' : 's'}`
 
-const Search = ({ routes }: { routes: readonly string[] }) => {
+const Search = ({ routes }: { routes: Routes }) => {
   const [query, setQuery] = useState('')
-  /** The sections of all pages, or a message that says why they are missing. */
-  const [index, setIndex] = useState<readonly Section[] | 'Searching…' | 'The pages could not be loaded'>()
+  /** The index of all pages, or a message that says why it is missing. */
+  const [index, setIndex] = useState<SearchIndex | 'Searching…' | 'The pages could not be loaded'>()
   const loadIndex = () => {
-    if (typeof index === 'object' || index === 'Searching…') return
+    if (typeof index === 'function' || index === 'Searching…') return
     setIndex('Searching…')
-    Promise.all(routes.map(fetchSections)).then(
-      (pages) => setIndex(pages.flat()),
+    fetchIndex(routes).then(
+      (fetched) => setIndex(() => fetched),
       () => setIndex('The pages could not be loaded'),
     )
   }
-  const matches = useMemo(() => (typeof index === 'object' ? search(index, query) : undefined), [index, query])
+  const matches = useMemo(() => (typeof index === 'function' ? index(query) : undefined), [index, query])
   return (
     <>
       <input
@@ -77,8 +89,8 @@ const Search = ({ routes }: { routes: readonly string[] }) => {
   )
 }
 
-/** Adds the search to the sidebar. @param routes the pages to search, the most important first */
-export const mountSearch = (routes: readonly string[]): void => {
+/** Adds the search to the sidebar. */
+export const mountSearch = (routes: Routes): void => {
   const container = document.createElement('search')
   document.querySelector('.sidebar')!.prepend(container)
   render(<Search routes={routes} />, container)

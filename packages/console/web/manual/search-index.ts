@@ -1,0 +1,52 @@
+/** Finds the sections of the manual that match a query. MiniSearch ranks them, by the stems of their words. */
+import MiniSearch from 'minisearch'
+import { stem } from 'porter2'
+import type { Section } from './sections.js'
+
+/** A verb such as "log out" is one word, so that it matches "logout", and not "log". So is an error code. */
+export const WORD = /\b(?:log(?:s|ged|ging)? (?:in|out)|back(?:s|ed|ing)? up)\b|[\p{L}\p{N}_]+/giu
+
+const STOP_WORDS = new Set('a an the to of in on for with and or is are do how i my'.split(' '))
+const FIELD_WEIGHTS = { title: 6, page: 2, text: 1 }
+/** The weight of a section that is not written for users, such as a file format. */
+const BACKGROUND_WEIGHT = 0.3
+
+const wordsOf = (text: string): string[] => text.match(WORD) ?? []
+
+/** The stemmer undoubles the last letter of "adding" and "added", as it rightly does for "logging". */
+const stemOf = (word: string): string => stem(word).replace(/^ad$/, 'add')
+
+/** Returns the form in which the index has a word, or null for a stop word. */
+const termOf = (word: string): string | null => {
+  const lower = word.toLowerCase()
+  return STOP_WORDS.has(lower) ? null : lower.split(' ').map(stemOf).join('')
+}
+
+export interface Matches {
+  /** The best first. */
+  readonly sections: readonly Section[]
+  /** True for a word of a text that the query has asked for. */
+  readonly isWanted: (word: string) => boolean
+}
+
+export type SearchIndex = (query: string) => Matches
+
+/** @param background the sections that rank below the others, unless they match much better */
+export const indexSections = (main: readonly Section[], background: readonly Section[] = []): SearchIndex => {
+  const sections = [...main, ...background]
+  const index = new MiniSearch({ fields: Object.keys(FIELD_WEIGHTS), tokenize: wordsOf, processTerm: termOf })
+  index.addAll(sections.map((section, id) => ({ ...section, id })))
+  return (query) => {
+    const termCount = new Set(wordsOf(query).flatMap((word) => termOf(word) ?? [])).size
+    const results = index.search(query, {
+      boost: FIELD_WEIGHTS,
+      boostDocument: (id) => (id < main.length ? 1 : BACKGROUND_WEIGHT),
+      // The last word may be unfinished.
+      prefix: (_term, place, terms) => place === terms.length - 1,
+      // A section needs most of the words, but not all: "Add a region" answers "add a third region".
+      filter: ({ queryTerms }) => queryTerms.length > termCount / 2,
+    })
+    const foundTerms = new Set<string | null>(results.flatMap(({ terms }) => terms))
+    return { sections: results.map(({ id }) => sections[id]!), isWanted: (word) => foundTerms.has(termOf(word)) }
+  }
+}
