@@ -244,6 +244,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
       'Live expires in 7 s',
     ])
     expect((await texts(page, '.reached'))[1]).toMatch(/^Tombstone Europe America .* because a partitioned region/)
+    const description = /disabled: this page follows one session, which is live in Asia/
+    await page.getByRole('button', { name: 'Log in in Europe', description, disabled: true }).waitFor()
     await expectAccessible(page, 'demo-expiry')
     await expectNoOverlaps(page)
 
@@ -256,18 +258,41 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await countdowns()).toEqual(Array(3).fill('Collected'))
   })
 
-  it('the demo explains a refused write, and takes a double click on a switch as one click', async () => {
+  it('the demo takes a double click on a switch as one click', async () => {
     const page = await open('Ada')
-    await press(page, 'Start over', 'Stop America')
+    await press(page, 'Start over')
     await page.getByRole('button', { name: 'Log in in Asia' }).dblclick({ delay: 20 })
     await page.getByRole('button', { name: 'Add tea in Asia' }).dblclick({ delay: 20 })
     await runUntil(page, 'fingerprint')
-    await carts(page, 'sojourn', '2 tea', 'Stopped', '2 tea')
-    await freeze(page)
-    await press(page, 'Start America', 'Log in in America', 'refused')
-    expect(await page.locator('.why').textContent()).toMatch(/America had just started.* refused the click/)
-    await press(page, 'Add honey in Asia')
-    await page.getByRole('button', { name: '#5' }).waitFor()
+    await carts(page, 'sojourn', '2 tea')
+  })
+
+  it('the demo gives independent logins their own sessions, and says so', async () => {
+    const page = await open('Ada')
+    await press(page, 'Start over', 'Cut Europe–Asia', 'Cut America–Asia')
+    await press(page, 'Log in in Asia', 'Add tea in Asia', 'Log in in Europe', 'Log out in Europe', 'Heal all')
+    await runUntil(page, 'fingerprint')
+    for (const store of ['sojourn', 'blob'] as const) await carts(page, store, '1 tea')
+    expect(await totals(page)).toEqual([4, 0, 4, 0])
+    await page.getByText('Each login has its own session').waitFor()
+  })
+
+  it.each([
+    ['merging', 'of the 7 writes'],
+    ['quorums', 'done in'],
+    ['expiry', 'expires in 8 s'],
+  ])("the shops of the demo's topic %s fit into 320 pixels", async (topic, moment) => {
+    const page = await open(moment, `?topic=${topic}`)
+    await runUntil(page, moment)
+    await page.setViewportSize({ width: 320, height: 640 })
+    await inEachFont(page, async (font) => {
+      expect(await overlapsIn(page), font).toEqual([])
+      expect(await page.evaluate('document.documentElement.scrollWidth'), font).toBe(320)
+      const overflows = await page
+        .locator('.shop')
+        .evaluateAll((all) => all.map((one) => one.scrollWidth - one.clientWidth))
+      expect(Math.max(...overflows), font).toBe(0)
+    })
   })
 
   it('the demo takes further clicks after an error in drawing', async () => {

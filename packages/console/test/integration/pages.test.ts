@@ -9,7 +9,7 @@ import { servePages } from '#support/pages/page-server.js'
 import { filesBelow } from '#support/sources.js'
 
 describe.each(['demo', 'console'])('static files of the %s', (page) => {
-  it("a page's files total less than 172 kB with Brotli, and contain no inline code", async () => {
+  it("a page's files total less than 175 kB with Brotli, and contain no inline code", async () => {
     const { text, headers } = pageAnswer(`/${page}/`) as { text: string; headers: Record<string, string> }
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'(; [a-z-]+ '(self|none)')+$/)
     expect(text).not.toMatch(/<style|<script[^>]*>[^<]|\/\//)
@@ -18,7 +18,7 @@ describe.each(['demo', 'console'])('static files of the %s', (page) => {
     let bytes = 0
     for (const name of ['', ...names])
       bytes += (await buffer((pageAnswer(`/${page}/${name}`, 'br') as { stream: AsyncIterable<Buffer> }).stream)).length
-    expect(bytes).toBeLessThan(172_000)
+    expect(bytes).toBeLessThan(175_000)
   })
 
   it.each([

@@ -119,7 +119,7 @@ describe('the simulation behind the demo page', () => {
     expect([sojourn.lost, sojourn.shownIn('ap').delivery?.number]).toEqual([1, 4])
   })
 
-  it.each([1, 2, 3])(
+  it.each([1, 3, 5])(
     'among random clicks, Sojourn loses a delivery only to a later one, with seed %i',
     async (seed) => {
       const world = await played([], seed)
@@ -139,25 +139,28 @@ describe('the simulation behind the demo page', () => {
     },
   )
 
-  it('a restarted shop refuses a second login, and shows the one that it has missed', async () => {
-    const { sojourn, writes } = await played(['us.stop', 'ap.login', 500, 'us.start', 'us.login'])
-    expect(sojourn.verdictOn(writes.at(-1)!)).toBe('refused')
-    expect([sojourn.lost, sojourn.shownIn('us').cart]).toEqual([0, []])
+  it('a shop that is catching up refuses an order in a session whose logout it has missed', async () => {
+    const missedLogout: ClickScript = ['eu.login', 500, 'eu-us.cut', 'us-ap.cut', 500, 'eu.logout', 500, 'eu-us.heal']
+    const { sojourn, writes } = await played([...missedLogout, 440, 'us.tea'])
+    expect(whyInSojourn(sojourn, writes.at(-1)!)).toMatch(/America was catching up.* refused the click/)
+    expect([sojourn.lost, sojourn.shownIn('us').cart]).toEqual([0, undefined])
+  })
+
+  it.each<[string, ClickScript]>([
+    ['an earlier login', ['eu.login', 1_000, 'eu.logout', 3_000, 'ap.login', 500, 'ap.tea']],
+    ['a later login', ['ap.login', 500, 'ap.tea', 500, 'eu.login', 1_000, 'eu.logout']],
+  ])('the logout of %s leaves an independent login alone, in both stores', async (_name, script) => {
+    const { sojourn, blob, writes } = await played([...PARTITION_ASIA, 500, ...script, 500, ...HEAL_LINKS, QUIET_MS])
+    for (const ledger of [sojourn, blob]) {
+      expect(writes.map((write) => ledger.verdictOn(write))).toEqual(Array(4).fill('kept'))
+      for (const region of REGIONS) expect(ledger.shownIn(region).cart).toMatchObject([{ product: 'tea' }])
+    }
   })
 
   it('the demo merges a full cart over the slowest links before its simulation pauses', async () => {
     const apart = LINKS.flatMap((link): Click[] => [`${link}.400`, `${link}.cut`])
     const orders = Array<Click>(MAX_CART_LINES + 5).fill('eu.tea')
-    const { sojourn } = await played([
-      ...apart,
-      'eu.login',
-      'ap.login',
-      ...orders,
-      'ap.honey',
-      QUIET_MS,
-      ...REPAIRS,
-      QUIET_MS,
-    ])
+    const { sojourn } = await played(['eu.login', 500, ...apart, ...orders, 'ap.honey', QUIET_MS, ...REPAIRS, QUIET_MS])
     expect(sojourn.shownIn('us').cart!.length).toBe(MAX_CART_LINES + 1)
     expect(sojourn.agrees).toBe(true)
   })

@@ -22,6 +22,7 @@ interface Props {
 
 const seconds = (ms: number): number => Math.ceil(ms / 1_000)
 
+const LOGIN_NOTE_ID = 'login-note'
 const SKIP_MS = 10_000
 const IDLE_SECONDS = seconds(LIFETIMES_MS.idleTimeout)
 const MAX_SECONDS = seconds(LIFETIMES_MS.maxLifetime)
@@ -78,11 +79,27 @@ const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
           <Icon name="renewal" />
           Use
         </ClickButton>
-        <ClickButton player={player} click={`${region}.${authAction}`} label={`${ACTIONS[authAction]} in ${place}`}>
+        <ClickButton
+          player={player}
+          click={`${region}.${authAction}`}
+          label={`${ACTIONS[authAction]} in ${place}`}
+          {...(authAction === 'login' && { describedBy: LOGIN_NOTE_ID })}
+        >
           {ACTIONS[authAction]}
         </ClickButton>
       </div>
     </section>
+  )
+}
+
+/** Says why "Log in" is disabled, while the session is live only in other regions. */
+const LoginNote = ({ player: { world } }: Props) => {
+  const places = REGIONS.filter((region) => world.stageIn(region).name === 'live').map((region) => PLACES[region])
+  const isDisabled = places.length > 0 && places.length < REGIONS.length
+  return (
+    <p id={LOGIN_NOTE_ID} class="muted">
+      {isDisabled && `“Log in” is disabled: this page follows one session, which is live in ${places.join(' and ')}.`}
+    </p>
   )
 }
 
@@ -127,6 +144,7 @@ const ExpiryPage = ({ player }: Props) => (
       <section class="card sojourn expiry" aria-label="Regions">
         <h2 class="visually-hidden">Regions</h2>
         <WorldMap player={player} renderRegion={(region) => <Shop player={player} region={region} />} />
+        <LoginNote player={player} />
       </section>
       <Stages player={player} />
     </Stage>

@@ -6,7 +6,7 @@ import { type Player, RANDOM_CLICKS, SLOW_MOTION } from './player.js'
 import { type Caption, pageOf, Stage } from './stage.js'
 import { BlobStore, Comparison, SojournStore } from './stores.js'
 import { TOUR } from './tour.js'
-import { overwrittenIn } from './wording.js'
+import { overwrittenIn, SEVERAL_SESSIONS } from './wording.js'
 import { Writes } from './writes.js'
 
 /** Longer scripts go through standard input, because systems limit the length of arguments. */
@@ -46,7 +46,9 @@ const AppCode = () => (
 )
 
 const hintFor = ({ sojourn, blob, writes }: ShopWorld): Caption => [
-  'Your turn. Log in, cut links, and shop or choose a delivery on both sides. Then heal the links and compare.',
+  sojourn.hasEarlierSession
+    ? SEVERAL_SESSIONS
+    : 'Your turn. Log in, cut links, and shop or choose a delivery on both sides. Then heal the links and compare.',
   `${sojourn.agrees ? 'All regions agree' : 'The regions differ for now'}. Lost writes: ${sojourn.lost} in Sojourn, ${blob.lost} in the plain store. ${overwrittenIn(sojourn, writes)}`,
 ]
 

@@ -42,13 +42,15 @@ export const overwrittenIn = (ledger: Ledger, writes: readonly ShopWrite[]): str
   return loser ? `${writeLabel(lastChoice)} came later, and overwrote ${writeLabel(loser)}.` : ''
 }
 
+export const SEVERAL_SESSIONS = 'Each login has its own session and cart. A shop shows the latest one that is live.'
+
 const REPLACED = 'Ada has since changed or repeated this choice, so nothing is lost.'
 const WAITING = 'Stored, but it has not reached every region yet.'
 
 export const whyInSojourn = (ledger: Ledger, write: ShopWrite): string => {
   const verdict = ledger.verdictOn(write)
   if (verdict === 'refused')
-    return `${PLACES[write.region]} had just started, and learned from the others of a login or logout that it had missed. So it refused the click, which does not count.`
+    return `${PLACES[write.region]} was catching up, and learned from the others of a logout that it had missed. So it refused the click, which does not count.`
   const logout = ledger.concurrentLogout(write)
   const rival = ledger.concurrentWith(write).find(({ action }) => action !== 'logout' && !isDelivery(action))
   const winner = ledger.fates.get(write)?.lostTo
@@ -60,6 +62,7 @@ export const whyInSojourn = (ledger: Ledger, write: ShopWrite): string => {
   if (logout) return `${writeLabel(logout)} won. A logout ends the session everywhere, even against newer writes.`
   if (write.action === 'logout')
     return `${rival ? `It won over ${writeLabel(rival)}. ` : ''}A logout is final: no write, however new, revives the session.`
+  if (write.action === 'login') return 'A login starts a new session, which no earlier write or logout can touch.'
   const loser = lostTo(ledger, write)
   if (loser) return `It won only by being later, and overwrote ${writeLabel(loser)}.`
   if (rival === undefined) return 'No other write competed with it.'

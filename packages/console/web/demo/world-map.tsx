@@ -59,11 +59,14 @@ export const ClickButton = <W extends DemoWorld>({
   click,
   label,
   isChosen,
+  describedBy,
   children,
 }: Props<W> & {
   readonly click: ClickOf<W>
   readonly label: string
   readonly isChosen?: boolean
+  /** The id of a text that says why the button is disabled. */
+  readonly describedBy?: string
   readonly children: ComponentChildren
 }) => {
   const lastClick = useRef(click)
@@ -79,6 +82,7 @@ export const ClickButton = <W extends DemoWorld>({
       class={`${click.split('.')[1]} ${player.world.msSince(click) < PRESSED_MS ? 'pressed' : ''}`}
       aria-label={label}
       aria-pressed={isChosen}
+      aria-describedby={describedBy}
       aria-disabled={!player.world.allows(click)}
       onClick={onClick}
     >

@@ -41,7 +41,7 @@ export class BlobStore {
   write(write: ShopWrite): void {
     const { region, session, action } = write
     const current = this.#versions[region].get(session)
-    if (action === 'login' ? current : !current?.copy) return
+    if (action !== 'login' && !current?.copy) return
     this.ledger.recordAcknowledgement(write)
     this.#receive(region, nextVersion(current, write))
   }

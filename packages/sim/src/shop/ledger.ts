@@ -8,7 +8,7 @@ import { byName, isDelivery, type Product, REGIONS, type RegionName, type ShopAc
 export interface ShopWrite {
   /** Counts from 1. It is also the `order` of the cart line that the write adds. */
   readonly number: number
-  /** Counts the user's sessions from 1. */
+  /** Counts the user's sessions from 1. Each login starts one. */
   readonly session: number
   readonly region: RegionName
   readonly action: ShopAction
@@ -45,7 +45,8 @@ export class Ledger {
   readonly #lastReads = byName(REGIONS, () => new Map<number, ReadResult>())
   /** The write whose delivery each of those reads showed. */
   readonly #deliveries = byName(REGIONS, () => new Map<number, ShopWrite | undefined>())
-  readonly #latestSession = byName(REGIONS, () => 0)
+  /** The sessions that those reads have found live. */
+  readonly #liveSessions = byName(REGIONS, () => new Set<number>())
   #lostCount = 0
 
   /** The number of acknowledged writes that are currently lost. */
@@ -53,14 +54,20 @@ export class Ledger {
     return this.#lostCount
   }
 
-  /** Returns the latest session that has reached a region, which its shop displays. */
+  /** Returns the latest session that is live in a region, which its shop displays. Without one, `session` is 0. */
   shownIn(region: RegionName): {
     readonly session: number
     readonly cart: ReadResult
     readonly delivery: ShopWrite | undefined
   } {
-    const session = this.#latestSession[region]
+    const session = Math.max(0, ...this.#liveSessions[region])
     return { session, cart: this.#lastReads[region].get(session), delivery: this.#deliveries[region].get(session) }
+  }
+
+  /** True if a region still serves a session that is older than the latest login. */
+  get hasEarlierSession(): boolean {
+    const latest = Math.max(...this.#bySession.keys())
+    return REGIONS.some((region) => Math.min(...this.#liveSessions[region]) < latest)
   }
 
   /** True if all regions have the same copy of every session. */
@@ -128,7 +135,8 @@ export class Ledger {
     const delivery = writes.find(({ number }) => number === deliveryNumber)
     this.#lastReads[region].set(session, cart)
     this.#deliveries[region].set(session, delivery)
-    this.#latestSession[region] = Math.max(this.#latestSession[region], session)
+    if (cart === undefined) this.#liveSessions[region].delete(session)
+    else this.#liveSessions[region].add(session)
     const isLoggedOut = cart === undefined && writes.some(({ action }) => action === 'logout')
     const shownWriteNumbers = new Set([deliveryNumber, ...(cart ?? []).map(({ order }) => order)])
     const loggedOutRegions = isLoggedOut ? this.#regionsWithout(session) : []

@@ -67,8 +67,8 @@ export class ShopRegion {
       else await app.add({ order: write.number, product: write.action })
       this.#ledger.recordAcknowledgement(write)
     } catch (error) {
-      // A region that has just started asks its peers first, and may learn of a login or logout that the shop missed.
-      if (!isSojournError(error, 'SESSION_EXISTS') && !isSojournError(error, 'SESSION_NOT_FOUND')) throw error
+      // A region that is catching up asks its peers first, and may learn of a logout that the shop missed.
+      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
     }
     this.#sessionBeingWritten = undefined
     await this.#read(replica, write.session)

@@ -20,6 +20,7 @@ export class ShopWorld extends DemoWorld<Click> {
   readonly #blob = new BlobStore(this.time, this.network)
   readonly #cookies = new Cookies()
   readonly #regions = byName(REGIONS, (name) => new ShopRegion(this.machines[name], this.sojourn, this.#cookies))
+  #loginCount = 0
 
   static async open(seed: number): Promise<ShopWorld> {
     const world = new ShopWorld(seed)
@@ -53,7 +54,8 @@ export class ShopWorld extends DemoWorld<Click> {
       this.#blob[action](region)
       return this.#regions[region][action]()
     }
-    const session = this.sojourn.shownIn(region).session + (action === 'login' ? 1 : 0)
+    // As in an app, each login gets a new id, even if its region knows nothing of the previous login.
+    const session = action === 'login' ? ++this.#loginCount : this.sojourn.shownIn(region).session
     const write = { number: this.writes.length + 1, session, region, action: action as ShopAction, at: this.now }
     this.#blob.write(write)
     await this.#regions[region].write(write)
