@@ -2,7 +2,7 @@
  * Two to four requests run random handlers on one session, and read and save in a random order. The oracle runs the
  * same handlers one after the other, in every order of every subset, on a plain object.
  */
-import type { AnyData, SessionApi } from '@sojourn/core'
+import { type AnyData, isSojournError, type SessionApi } from '@sojourn/core'
 import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import * as fc from 'fast-check'
 import { afterEach, expect, it } from 'vitest'
@@ -45,6 +45,7 @@ const kind = fc.constantFrom(...(Object.keys(STEPS) as Step['kind'][]))
 const handler = fc.record({
   steps: fc.array(fc.record({ kind, from: field, to: field, constant: fc.nat(2) }), { minLength: 1, maxLength: 3 }),
   editsDeclared: fc.boolean(),
+  method: fc.constantFrom('GET', 'POST'),
   /** The request reads at the earlier of these moments, and saves at the later one. */
   moments: fc.tuple(fc.nat(3), fc.nat(9)),
 })
@@ -70,65 +71,63 @@ const firstData = (fields: object): AnyData => JSON.parse(JSON.stringify({ ...fi
 
 const textOf = (value: AnyData): string => JSON.stringify(value ?? null, ['n', ...FIELDS])
 
-type Turn = (state: AnyData) => AnyData
-
-/** Returns a turn that repeats the deletions which a handler makes in this data, if there are any. */
-const deletionsOf = (given: Handler, data: AnyData): Turn[] => {
-  const after = run(given, 0, firstData(data))
-  const deleted = FIELDS.filter((key) => data[key] !== undefined && after[key] === undefined)
-  const turn: Turn = (state) => Object.fromEntries(Object.entries(state).filter(([key]) => !deleted.includes(key)))
-  return deleted.length === 0 ? [] : [turn]
-}
-
 const ordersOf = <T>(items: readonly T[]): T[][] => [
   [],
   ...items.flatMap((first, at) => ordersOf(items.toSpliced(at, 1)).map((rest) => [first, ...rest])),
 ]
 
-const requestAt = async (sessions: SessionApi, id: string): Promise<RequestSession> =>
-  new SessionMiddleware({ sessions, ...DECLARED }).open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } })
+const requestAt = async (sessions: SessionApi, id: string, { method }: Handler): Promise<RequestSession> =>
+  new SessionMiddleware({ sessions, ...DECLARED }).open({ method, headers: { cookie: `__Host-sid=${id}` } })
 
-const expectDeclaredEdits = (data: AnyData, given: readonly Handler[]): void => {
-  const names = given.flatMap(({ editsDeclared }, name) => (editsDeclared ? [name] : []))
+/** Runs a request's handler, and saves. Returns false if the save is refused. */
+const finish = async (request: RequestSession, given: Handler, name: number): Promise<boolean> => {
+  try {
+    await request.close(run(given, name, request.session))
+    return true
+  } catch (error) {
+    if (!isSojournError(error, 'SESSION_CONFLICT')) throw error
+    return false
+  }
+}
+
+const expectDeclaredEdits = (data: AnyData, given: readonly Handler[], refused: readonly number[]): void => {
+  const names = given.flatMap(({ editsDeclared }, name) => (editsDeclared && !refused.includes(name) ? [name] : []))
   expect([data.views, data.tags.toSorted()]).toEqual([names.length, names])
 }
 
-it('[ORDER-1] [ORDER-2] overlapping requests end as some order of them would, and declared fields keep every edit', async () => {
+it('[ORDER-1] [ORDER-2] [ORDER-4] overlapping requests end as some order of them would, and a refused one leaves nothing', async () => {
   const sessions = await open()
-  const counts = { all: 0, complete: 0 }
+  const counts = { all: 0, complete: 0, refused: 0 }
   const property = fc.property(start, handlers, async (fields, given) => {
     const { id } = await sessions.create(firstData(fields))
     const events = given
       .flatMap(({ moments }, name) => moments.map((moment) => ({ moment, name })))
       .sort((a, b) => a.moment - b.moment)
     const requests = new Map<number, RequestSession>()
-    const read = new Map<number, object>()
-    const deletions: Turn[] = []
+    const refused: number[] = []
     for (const { name } of events) {
       const request = requests.get(name)
-      if (request === undefined) {
-        read.set(name, (await sessions.get(id))!.data)
-        requests.set(name, await requestAt(sessions, id))
-        continue
+      const before = (await sessions.get(id))!.data
+      if (request === undefined) requests.set(name, await requestAt(sessions, id, given[name]!))
+      else if (!(await finish(request, given[name]!, name))) {
+        refused.push(name)
+        expect((await sessions.get(id))!.data).toEqual(before)
       }
-      await request.close(run(given[name]!, name, request.session))
-      deletions.push(...deletionsOf(given[name]!, read.get(name)!))
     }
     const { data } = (await sessions.get(id))!
-    const isMatch = (order: Turn[]) =>
-      textOf(order.reduce((state, turn) => turn(state), firstData(fields))) === textOf(data)
-    const turns = given.map((each) => (state: AnyData) => run(each, 0, state))
-    const matches = ordersOf(turns).filter(isMatch)
-    // A dropped save keeps its deletions, because they may be a logout.
-    const isExplained = matches.length > 0 || ordersOf([...turns, ...deletions]).some(isMatch)
-    expect(isExplained, `no order gives ${textOf(data)}`).toBe(true)
-    expectDeclaredEdits(data, given)
+    const isMatch = (order: Handler[]) =>
+      textOf(order.reduce((state, each) => run(each, 0, state), firstData(fields))) === textOf(data)
+    const matches = ordersOf(given.filter((_, name) => !refused.includes(name))).filter(isMatch)
+    expect(matches, `no order gives ${textOf(data)}`).not.toEqual([])
+    expectDeclaredEdits(data, given, refused)
     counts.all++
+    counts.refused += refused.length
     if (matches.some(({ length }) => length === given.length)) counts.complete++
   })
   await fc.assert(property, { numRuns: Math.max(400, runs(3_000)), plugins: [fc.unbiased()] })
   // Whole sessions would also pass the checks above.
   expect(counts.complete / counts.all).toBeGreaterThan(0.75)
+  expect(counts.refused).toBeGreaterThan(0)
 })
 
 it("[ORDER-3] in regions that have not heard of each other, an undeclared field ends as one request's value", async () => {
@@ -136,14 +135,16 @@ it("[ORDER-3] in regions that have not heard of each other, an undeclared field 
   const property = fc.property(start, handlers, async (fields, given) => {
     const { id } = await regions.eu.create(firstData(fields), { write: 'all' })
     await regions.cut('eu', 'us')
-    const requests = await Promise.all(given.map((_, name) => requestAt(regions.all[name % 2]!, id)))
-    for (const [name, request] of requests.entries()) await request.close(run(given[name]!, name, request.session))
+    const requests = await Promise.all(given.map((each, name) => requestAt(regions.all[name % 2]!, id, each)))
+    const refused: number[] = []
+    for (const [name, request] of requests.entries())
+      if (!(await finish(request, given[name]!, name))) refused.push(name)
     await regions.heal('eu', 'us')
     await regions.settled()
     const { data } = (await regions.eu.get(id))!
     const own = given.map((each) => run(each, 0, firstData(fields)))
     for (const key of FIELDS) expect([fields, ...own].map((state) => textOf(state[key]))).toContain(textOf(data[key]))
-    expectDeclaredEdits(data, given)
+    expectDeclaredEdits(data, given, refused)
     expect((await regions.us.get(id))?.data).toEqual(data)
   })
   await fc.assert(property, { numRuns: runs(200), plugins: [fc.unbiased()] })

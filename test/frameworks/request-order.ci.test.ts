@@ -41,9 +41,11 @@ const markSocket = (request: AnyData, _: unknown, next: () => void) => {
 }
 
 const inExpress = (middleware: AnyData, dispatch: Dispatch) =>
-  express().use(markSocket, middleware, async (request: AnyData, response: AnyData) =>
-    response.json(await dispatch(request.path, request.session, request)),
-  )
+  express()
+    .use(markSocket, middleware, async (request: AnyData, response: AnyData) =>
+      response.json(await dispatch(request.path, request.session, request)),
+    )
+    .use((error: AnyData, _: unknown, response: AnyData, _next: unknown) => response.status(error.status).json(error))
 
 const MOUNTS: Record<string, Mount> = {
   middleware: (options, dispatch) => inExpress(session({ cookie, ...options }), dispatch),
@@ -58,11 +60,11 @@ const MOUNTS: Record<string, Mount> = {
       secret: SECRET,
       cookie: { secure: false },
     })
-    await app.get('/*', async (request) => dispatch(request.url, request.session)).ready()
+    await app.all('/*', async (request) => dispatch(request.url, request.session)).ready()
     return app.routing
   },
   'koa-session': (options, dispatch) => {
-    const app = new Koa({ keys: [SECRET] })
+    const app = Object.assign(new Koa({ keys: [SECRET] }), { silent: true })
     app.use(koaSession({ store: new SojournStore(options) as never }, app))
     return app.use(async (ctx) => Object.assign(ctx, { body: await dispatch(ctx.url, ctx.session, ctx) })).callback()
   },
@@ -76,7 +78,10 @@ const MOUNTS: Record<string, Mount> = {
         deleteProperty: (_, key: string) => stored.unset(key) === undefined,
       })
       const body = JSON.stringify(await dispatch(request.url, fields))
-      response.setHeader('set-cookie', await commitSession(stored)).end(body)
+      await commitSession(stored).then(
+        (header) => response.setHeader('set-cookie', header).end(body),
+        (error) => response.writeHead(error.status).end(),
+      )
     }
   },
 }
@@ -98,6 +103,15 @@ const WAYS: Record<string, () => Promise<SessionApi>> = {
 const START = { user: { name: 'ada' }, tokens: { refresh: 'old' }, cart: ['tea'], isPaid: false, views: 1, hint: 'new' }
 const SHOWN = [...Object.keys(START), 'path', 'theme']
 
+const pageViews = new WeakSet<Handler>()
+
+/** Marks a handler as that of a GET. All others are those of a POST. */
+const asPageView = (handler: Handler): Handler => {
+  const marked: Handler = (...args) => handler(...args)
+  pageViews.add(marked)
+  return marked
+}
+
 /** Starts an app, and gives a browser a session with {@link START}. */
 const shop = async (mount: string, sessions: AnyData, options: object = {}) => {
   const handlers: Handler[] = []
@@ -106,37 +120,39 @@ const shop = async (mount: string, sessions: AnyData, options: object = {}) => {
   const { url, stop } = await serving(createServer(listener).listen(0, '127.0.0.1'))
   onTestFinished(async () => void (await stop()))
   const browser = new Browser()
-  const visit = async (handler: Handler, query = '') =>
-    ((await browser.json('GET', `${url}/${handlers.push(handler) - 1}${query}`)) as AnyData).value
+  const urlOf = (handler: Handler) => `${url}/${handlers.push(handler) - 1}`
+  const visit = async (handler: Handler) => (await browser.json('POST', urlOf(handler))).value
   await visit((data) => void Object.assign(data, structuredClone(START)))
   return {
     visit,
     data: () => visit((data) => Object.fromEntries(SHOWN.map((key) => [key, data[key]]))),
-    /** Starts a request that has read its session. The returned function runs its handler, and lets it end. */
-    async begin(handler: Handler, first?: Handler, query?: string) {
-      let resume!: () => void
-      let answer!: Promise<unknown>
-      await new Promise<void>((arrive) => {
-        answer = visit(async (...args) => {
-          await first?.(...args)
-          await new Promise<void>((resolve) => {
-            resume = resolve
-            arrive()
-          })
-          await handler(...args)
-        }, query)
-      })
+    /** Starts a request that has read its session. The returned function runs its handler, and gives its response. */
+    async begin(handler: Handler, first?: Handler, query = '') {
+      const [arrived, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const paused: Handler = async (...args) => {
+        await first?.(...args)
+        arrived.resolve()
+        await resumed.promise
+        await handler(...args)
+      }
+      const answer = browser.request(pageViews.has(handler) ? 'GET' : 'POST', urlOf(paused) + query)
+      await arrived.promise
       return async () => {
-        resume()
-        await answer
+        resumed.resolve()
+        const response = await answer
+        return { status: response.status, text: await response.text() }
       }
     },
-    /** Runs requests that have all read the session before the first of them saves. */
+    /**
+     * Runs requests that have all read the session before the first of them saves.
+     * @returns the session's data, and as `failed` the status of a request that has failed
+     */
     async overlap(...overlapping: Handler[]) {
       const ends = []
       for (const handler of overlapping) ends.push(await this.begin(handler))
-      for (const end of ends) await end()
-      return this.data()
+      const statuses = []
+      for (const end of ends) statuses.push((await end()).status)
+      return { ...(await this.data()), failed: statuses.find((status) => status !== 200) }
     },
   }
 }
@@ -147,6 +163,7 @@ const refresh: Handler = (data) => Object.assign(data.tokens, { refresh: 'new' }
 const page: Handler = (data) => Object.assign(data, { path: data.tokens && '/page' })
 const view: Handler = (data) => data.views++
 const dismiss: Handler = (data) => delete data.hint
+const logOut: Handler = (data) => delete data.user
 const readHint: Handler = (data) => data.hint
 const both =
   (...parts: Handler[]): Handler =>
@@ -179,6 +196,30 @@ it.each(SET_UPS)(
     expect(await overlap(both(view, add), both(view, pay))).toEqual({ ...START, views: 2, isPaid: true })
   },
 )
+
+it.each(SET_UPS)(
+  '[ORDER-4] with %s and %s, a POST that would undo a removal fails with 409, and writes nothing',
+  async (mount, way) => {
+    const app = await shop(mount, await WAYS[way]!(), { merge: ['/cart'] })
+    const result = await app.overlap(both(view, logOut), both(view, add, refresh))
+    expect(result).toEqual({ ...START, views: 2, user: undefined, failed: 409 })
+  },
+)
+
+it.each(SET_UPS.filter(([mount]) => mount !== "React Router's storage"))(
+  '[ORDER-4] with %s and %s, a page view that only keeps books undoes nothing, and does not fail',
+  async (mount, way) => {
+    const sessions = await WAYS[way]!()
+    const overlap = async (first: Handler) => (await shop(mount, sessions)).overlap(both(view, first), asPageView(view))
+    expect(await overlap(logOut)).toEqual({ ...START, views: 2, user: undefined })
+    expect(await overlap(add)).toEqual({ ...ADDED, views: 2 })
+  },
+)
+
+it("[ORDER-4] React Router's storage does not see the method, so a page view counts as a POST", async () => {
+  const app = await shop("React Router's storage", await open())
+  expect(await app.overlap(both(view, logOut), asPageView(view))).toMatchObject({ failed: 409 })
+})
 
 it.each(SET_UPS)(
   '[ORDER-1] with %s and %s, a request also deletes a field that it found missing',
@@ -229,13 +270,33 @@ describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session
 })
 
 it.each(['@fastify/session', 'koa-session'])(
-  '[ORDER-4] with %s and subject, no overlap drops a logout',
+  '[ORDER-4] with %s and subject, no overlap refuses a logout',
   async (mount) => {
     const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
-    const logOut: Handler = (data) => delete data.user
-    expect((await app.overlap(both(view, dismiss), both(view, readHint, logOut))).user).toBeUndefined()
+    const { user, failed } = await app.overlap(both(view, dismiss), both(view, readHint, logOut))
+    expect([user, failed]).toEqual([undefined, undefined])
   },
 )
+
+it.each(['@fastify/session', 'koa-session'])(
+  '[ORDER-4] with %s and subject, a logout holds even if another request has replaced the object that it edits',
+  async (mount) => {
+    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
+    const reloadUser: Handler = (data) => Object.assign(data, { user: { ...data.user, role: 'member' } })
+    expect((await app.overlap(reloadUser, (data) => delete data.user.name)).user?.name).toBeUndefined()
+  },
+)
+
+it('[ORDER-4] a login fails if its user is in a field of which another request has removed a part', async () => {
+  const app = await shop('middleware', await open({ secret: SECRET }), {
+    subject: (data: AnyData) => data.tokens?.user,
+  })
+  const result = await app.overlap(
+    (data) => delete data.tokens.refresh,
+    (data) => Object.assign(data.tokens, { user: 'ada' }),
+  )
+  expect(result).toEqual({ ...START, tokens: {}, failed: 409 })
+})
 
 it.each(['middleware', 'koa-session'])(
   '[ORDER-1] with %s, a new session object deletes all other fields',
@@ -251,50 +312,103 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     ['a deleted field', (data) => delete data.user, { user: undefined }],
     ['a field that was set to null', (data) => Object.assign(data, { user: null }), { user: null }],
     ['a field that was cleared', (data) => Object.assign(data, { hint: '' }), { hint: '' }],
+    ['a flag that was turned off', (data) => Object.assign(data, { hint: false }), { hint: false }],
     ['a field that was deleted inside an object', (data) => delete data.user.name, { user: {} }],
+    ['a flag inside an object', (data) => Object.assign(data.user, { name: false }), { user: { name: false } }],
     ['a replaced object', (data) => Object.assign(data, { user: { name: 'bob' } }), { user: { name: 'bob' } }],
-  ])('[ORDER-4] a save is dropped if it would bring back %s', async (_, change, fields) => {
-    const app = await shop(mount, await open())
-    expect(await app.overlap(both(view, change), both(view, pay))).toEqual({ ...START, views: 2, ...fields })
+  ])('[ORDER-4] a save is refused if it would bring back %s, with or without subject', async (_, change, fields) => {
+    for (const options of [{}, { subject: (data: AnyData) => data.cart && 'ada' }]) {
+      const app = await shop(mount, await open({ secret: SECRET }), options)
+      expect(await app.overlap(both(view, change), both(view, pay))).toEqual({
+        ...START,
+        views: 2,
+        ...fields,
+        failed: 409,
+      })
+    }
   })
 
-  it.each<[string, Handler, object]>([
-    ['deletes', (data) => delete data.user, { user: undefined }],
-    ['sets to null', (data) => Object.assign(data, { user: null }), { user: null }],
-    ['sets to false', (data) => Object.assign(data, { user: false }), { user: false }],
-  ])('[ORDER-4] a dropped save still logs out the user whom it %s', async (_, logOut, fields) => {
-    const app = await shop(mount, await open())
-    const result = await app.overlap(both(view, dismiss), both(view, readHint, pay, logOut))
-    expect(result).toEqual({ ...START, views: 2, hint: undefined, ...fields })
+  it.each<[string, Handler]>([
+    ['removes another field', both(readHint, logOut)],
+    ['removes a field inside an object', (data) => delete data.user.name],
+    [
+      'removes the same field, and fills it again',
+      both(readHint, dismiss, (data) => Object.assign(data, { hint: 'next' })),
+    ],
+    ['assigns the removed field without a read', (data) => Object.assign(data, { hint: 'next' })],
+  ])('[ORDER-4] a refused save leaves nothing, even if it %s', async (_, change) => {
+    const result = await (await shop(mount, await open())).overlap(both(view, dismiss), both(view, pay, change))
+    expect(result).toEqual({ ...START, views: 2, hint: undefined, failed: 409 })
   })
 
-  it('[ORDER-4] with subject, a dropped save with other changes clears nothing', async () => {
-    const options = { subject: (data: AnyData) => data.user?.name }
-    const app = await shop(mount, await open({ secret: SECRET }), options)
-    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
-    expect(await app.overlap(both(view, dismiss), both(view, readHint, checkOut))).toEqual({
+  it('[ORDER-4] of two removals from a cart, one is refused, so that the total stays right', async () => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data, { cart: { tea: 1, tv: 100 }, views: 101 }))
+    const remove =
+      (item: string): Handler =>
+      (data) => {
+        data.views -= data.cart[item]
+        delete data.cart[item]
+      }
+    expect(await app.overlap(remove('tea'), remove('tv'))).toEqual({
       ...START,
-      views: 2,
-      hint: undefined,
+      cart: { tv: 100 },
+      views: 100,
+      failed: 409,
     })
   })
 
-  it.each<[string, object, Handler]>([
-    ['it only clears a field', {}, () => {}],
-    ['the app has subject', { subject: (data: AnyData) => data.user?.name }, view],
-  ])('[ORDER-4] a save does not undo half of a checkout if %s', async (_, options, further) => {
-    const app = await shop(mount, await open({ secret: SECRET }), options)
-    const checkOut: Handler = (data) => Object.assign(data, { path: data.hint, cart: undefined })
-    const dismissUnlessOrdered: Handler = (data) => data.path ?? delete data.hint
-    const result = await app.overlap(checkOut, both(dismissUnlessOrdered, further))
-    expect([result.path, result.cart]).toEqual(['new', undefined])
+  it('[ORDER-4] a save wins whole if it has removed the same field as the other', async () => {
+    const result = await (await shop(mount, await open())).overlap(both(view, dismiss, add), both(view, dismiss, pay))
+    expect(result).toEqual({ ...START, views: 2, isPaid: true, hint: undefined })
   })
 
-  it('[ORDER-4] without subject, a save that clears a field still wins if it has not used what the other has removed', async () => {
+  it('[ORDER-4] a page view that changes a field of its own counts like a POST', async () => {
+    const overlap = async (first: Handler) =>
+      (await shop(mount, await open())).overlap(both(view, first), asPageView(both(view, refresh)))
+    expect(await overlap(add)).toEqual({ ...REFRESHED, views: 2 })
+    expect(await overlap(dismiss)).toEqual({ ...START, views: 2, hint: undefined, failed: 409 })
+  })
+
+  it('[ORDER-4] a logout by a link wins over a request that has changed the same field', async () => {
+    const seeUser: Handler = (data) => Object.assign(data.user, { seen: 1 })
+    const result = await (await shop(mount, await open())).overlap(both(view, seeUser), asPageView(both(view, logOut)))
+    expect(result).toEqual({ ...START, views: 2, user: undefined })
+  })
+
+  it.each<[string, Handler, Handler, string]>([
+    ['/views', both(view, dismiss), both(view, pay), "declare merge: ['/views'], or counters: ['/views']"],
+    ['/hint', both(dismiss, (data) => data.path), (data) => Object.assign(data, { path: data.hint }), 'use `lock`'],
+  ])(
+    '[ORDER-4] the refusal names the field that both requests have used, %s, and its option',
+    async (path, first, last, remedy) => {
+      const app = await shop(mount, await WAYS['a server']!())
+      const end = await app.begin(last)
+      await app.visit(first)
+      const error = JSON.parse((await end()).text)
+      expect(error).toMatchObject({ code: 'SESSION_CONFLICT', path })
+      expect(error.message).toContain(
+        `change of /hint. Both requests have used ${path}. To give them an order, ${remedy}`,
+      )
+    },
+  )
+
+  it('[ORDER-4] the refusal names no field that may be a secret', async () => {
     const app = await shop(mount, await open())
-    const checkOut: Handler = (data) => Object.assign(data, { path: data.cart.join(), cart: null })
-    const result = await app.overlap(both(add, dismiss), checkOut)
-    expect(result).toEqual({ ...START, cart: null, path: 'tea', hint: undefined })
+    const key = 'state:f3a9c1d27b'
+    await app.visit((data) => void Object.assign(data, { [key]: { uses: 0 } }))
+    const end = await app.begin((data) => data[key].uses++)
+    await app.visit((data) => data[key] && delete data[key])
+    expect(JSON.parse((await end()).text).message).toContain('change of /*. Both requests have used /*.')
+  })
+
+  it('[ORDER-4] a handler that saves by itself gets the refusal', async () => {
+    const app = await shop(mount, await open())
+    let refusal: unknown
+    const trySave: Handler = (data) => new Promise((resolve) => data.save(resolve)).then((error) => (refusal = error))
+    await app.overlap(both(view, dismiss), both(view, pay, trySave))
+    expect(refusal).toMatchObject({ code: 'SESSION_CONFLICT', status: 409 })
+    expect(await app.data()).toEqual({ ...START, views: 2, hint: undefined })
   })
 
   it('[ORDER-4] a save under a lock that cannot win whole still undoes the changes that it has not read', async () => {
@@ -315,6 +429,17 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.visit((data) => data.flash)).toEqual({ error: ['declined'] })
   })
 
+  it("[ORDER-2] a request that deletes connect-flash's field makes no other fail", async () => {
+    const app = await shop(mount, await open(), mount === 'middleware' ? { fields: ['flash'] } : {})
+    await app.visit((data) => void Object.assign(data, { flash: { info: ['saved'] } }))
+    const showAll: Handler = (data) => data.flash && delete data.flash
+    const result = await app.overlap(
+      both(view, (data) => data.flash.info.pop()),
+      both(showAll, page),
+    )
+    expect(result).toEqual({ ...START, views: 2, path: '/page' })
+  })
+
   it('two equal edits inside an object are reported, because both may have counted', async () => {
     const sessions = await open()
     const reported = new Promise((resolve) => sessions.on('conflict', resolve))
@@ -322,124 +447,11 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await reported).toMatchObject({ pointer: '/cart', option: 'merge' })
   })
 
-  it.each<[string, Handler, object]>([
-    ['a number', (data) => delete data.views, { views: undefined }],
-    ['a field inside an object', (data) => delete data.user.name, { user: {} }],
-  ])(
-    '[ORDER-4] without subject, a dropped save still deletes %s, which may be the login',
-    async (_, logOut, fields) => {
-      const dismissIfUnpaid: Handler = (data) => data.isPaid === false && delete data.hint
-      const result = await (await shop(mount, await open())).overlap(dismissIfUnpaid, both(readHint, pay, logOut))
-      expect(result).toEqual({ ...START, hint: undefined, ...fields })
-    },
-  )
-
-  const switchTo =
-    (user: object): Handler =>
-    (data) =>
-      data.user && Object.assign(data, { user })
-  const GUEST = { id: 1, isGuest: true, canPay: true, at: 1 }
-
-  it.each<[string, Handler, Handler, object]>([
-    [
-      'a dropped switch takes no field from the user that stays',
-      switchTo({ id: 2, isGuest: true }),
-      switchTo({ id: 3, canPay: true }),
-      { id: 2, isGuest: true },
-    ],
-    [
-      'a deletion takes no field from the next user',
-      switchTo({ id: 2, isGuest: true }),
-      (data) => delete data.user.isGuest,
-      { id: 2, isGuest: true },
-    ],
-    [
-      'an edit does not undo a logout by false',
-      (data) => Object.assign(data.user, { canPay: false }),
-      (data) => data.user.at++,
-      { ...GUEST, canPay: false },
-    ],
-    [
-      'a logout that assigns a new object holds',
-      (data) => data.user.at++ && delete data.user.isGuest,
-      switchTo({ id: null, isGuest: true, at: 3 }),
-      { id: null, at: 2 },
-    ],
-  ])('[ORDER-4] without subject, %s', async (_, first, last, expected) => {
-    const app = await shop(mount, await open())
-    await app.visit((data) => void Object.assign(data, { user: { ...GUEST } }))
-    expect((await app.overlap(first, last)).user).toEqual(expected)
-  })
-
-  it('[ORDER-4] without subject, two removals from a cart leave its total right', async () => {
-    const app = await shop(mount, await open())
-    await app.visit((data) => void Object.assign(data, { cart: { tea: 1, tv: 100 }, views: 101 }))
-    const remove =
-      (item: string): Handler =>
-      (data) => {
-        data.views -= data.cart[item]
-        delete data.cart[item]
-      }
-    expect(await app.overlap(remove('tea'), remove('tv'))).toEqual({ ...START, cart: { tv: 100 }, views: 100 })
-  })
-
-  it('[ORDER-4] with subject, a flag that becomes false drops no later save', async () => {
-    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
-    await app.visit((data) => void Object.assign(data.tokens, { isFresh: true }))
-    const setInTokens =
-      (fields: object): Handler =>
-      (data) =>
-        Object.assign(data.tokens, fields)
-    const { tokens } = await app.overlap(setInTokens({ isFresh: false }), setInTokens({ refresh: 'new' }))
-    expect(tokens).toEqual({ refresh: 'new', isFresh: true })
-  })
-
-  it('[ORDER-4] with subject, a flag that becomes false is not turned on by a save that leaves it alone', async () => {
-    const app = await shop(mount, await open({ secret: SECRET }), { subject: (data: AnyData) => data.user?.name })
-    const revoke: Handler = (data) => Object.assign(data, { hint: false })
-    expect(await app.overlap(both(view, revoke), both(view, pay))).toEqual({ ...START, views: 2, hint: false })
-  })
-
-  it.each<[string, Handler]>([
-    ['has emptied it, too', both(readHint, dismiss)],
-    ['has not read it', () => {}],
-  ])('[ORDER-4] a save that refills a deleted field is dropped whole, even if it %s', async (_, first) => {
-    const changeUser: Handler = (data) => Object.assign(data, { user: { name: 'bob' }, hint: 'enter your code' })
-    const result = await (await shop(mount, await open())).overlap(both(view, dismiss), both(view, first, changeUser))
-    expect(result).toEqual({ ...START, views: 2, hint: undefined })
-  })
-
-  it('[ORDER-2] with its field in merge, a message that two requests have shown does not drop a checkout', async () => {
+  it('[ORDER-2] with its field in merge, a message that two requests have shown does not make a checkout fail', async () => {
     const app = await shop(mount, await open(), { merge: ['/hint'] })
     const show = both(readHint, dismiss)
     const thank: Handler = (data) => Object.assign(data, { hint: 'thanks' })
     expect(await app.overlap(show, both(show, pay, thank))).toEqual({ ...START, isPaid: true, hint: 'thanks' })
-  })
-
-  it('[ORDER-4] without subject, a refresh does not undo a logout by an empty token', async () => {
-    const setHint =
-      (hint: string): Handler =>
-      (data) =>
-        data.hint && Object.assign(data, { hint })
-    expect((await (await shop(mount, await open())).overlap(setHint(''), setHint('next'))).hint).toBe('')
-  })
-
-  it.each<[string, Handler]>([
-    ['never uses', (data) => Object.assign(data, { path: '/' })],
-    ['assigns without a read', (data) => Object.assign(data, { tokens: { isValid: true } })],
-  ])('[ORDER-4] without subject, a page does not undo a logout by false in a field that it %s', async (_, page) => {
-    const app = await shop(mount, await open())
-    await app.visit((data) => void Object.assign(data, { tokens: { isValid: true } }))
-    const logOut: Handler = (data) => Object.assign(data.tokens, { isValid: false })
-    expect((await app.overlap(both(view, logOut), both(view, page))).tokens).toEqual({ isValid: false })
-  })
-
-  it('[ORDER-4] without subject, an emptied message drops no save that only assigns the next one', async () => {
-    const say =
-      (hint: string): Handler =>
-      (data) =>
-        data.views++ && Object.assign(data, { hint })
-    expect((await (await shop(mount, await open())).overlap(say(''), say('welcome'))).hint).toBe('welcome')
   })
 
   it('[ORDER-4] with subject, a save under a lock does not bring back a token that another has replaced', async () => {
@@ -454,19 +466,12 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...START, tokens: { refresh: 'new' }, cart: ['tea', 'tv'] })
   })
 
-  it('[ORDER-4] without subject, a checkout that lists the fields keeps its order', async () => {
-    const checkOut: Handler = (data) =>
-      Object.keys(data) && Object.assign(data, { path: data.cart.join() }) && delete data.cart
-    const result = await (await shop(mount, await open())).overlap(both(add, dismiss), checkOut)
-    expect(result).toEqual({ ...START, cart: undefined, path: 'tea', hint: undefined })
-  })
-
   it('[ORDER-4] an edit inside an object does not undo a write of the session API to that object', async () => {
     const sessions = await open()
     const app = await shop(mount, sessions)
     const end = await app.begin((data) => Object.assign(data.user, { seen: 1 }))
     await sessions.update(await app.visit((data) => data.id), { user: { name: 'demoted' } })
-    await end()
+    expect((await end()).status).toBe(409)
     expect(await app.data()).toEqual({ ...START, user: { name: 'demoted' } })
   })
 
@@ -548,12 +553,16 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
       (data) =>
         withLock(data, () => handler(data))
     const refreshing = await shop(mount, sessions)
-    expect(await refreshing.overlap(locked(both(view, refresh)), both(view, page))).toEqual({ ...REFRESHED, views: 2 })
+    expect(await refreshing.overlap(locked(both(view, refresh)), both(view, page))).toEqual({
+      ...REFRESHED,
+      views: 2,
+      failed: 409,
+    })
     const paying = await shop(mount, sessions)
     expect(await paying.overlap(add, both(pay, locked(view)))).toEqual({ ...ADDED, views: 2 })
   })
 
-  it('a login takes its place in the order, and is never dropped', async () => {
+  it('a login takes its place in the order, and is never refused', async () => {
     const options = { subject: (data: AnyData) => data.theme }
     const logIn: Handler = (data) => Object.assign(data, { theme: 'dark' })
     const overlap = async (...handlers: Handler[]) =>
@@ -564,7 +573,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(await overlap(both(view, dismiss), both(view, pay, logIn))).toEqual({ ...paid, hint: undefined })
   })
 
-  it('after a handover, a save is dropped unless it can come after the others, or has their fields', async () => {
+  it('after a handover, a save is refused unless it can come after the others, or has their fields', async () => {
     const location = await temporary()
     const first = await openProcess(location)
     const second = await openProcess(location)
@@ -574,8 +583,21 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     const ends = await Promise.all(apps.map(({ last, app }) => app.begin(last)))
     for (const [at, earlier] of [add, refresh, view, refresh].entries()) await apps[at]!.app.visit(earlier)
     await first.close()
-    for (const end of ends) await end()
+    const answers = await Promise.all(ends.map((end) => end()))
+    expect(answers.map(({ status }) => status)).toEqual([409, 409, 200, 200])
     const results = await Promise.all(apps.map(({ app }) => app.data()))
     expect(results).toEqual([ADDED, REFRESHED, { ...START, views: 2 }, { ...REFRESHED, isPaid: true }])
   })
+})
+
+it('[ORDER-4] after the response has begun, SojournStore gives the refusal to onSaveError', async () => {
+  const { promise: failure, resolve: onSaveError } = Promise.withResolvers()
+  const app = await shop('express-session', await open(), { onSaveError })
+  const stream: Handler = (_, { res }) => new Promise((resolve) => res.write('{', resolve))
+  const finish: Handler = (_, { res }) => new Promise(() => res.end('}'))
+  const end = await app.begin(both(view, pay, finish), stream)
+  await app.visit(both(view, dismiss))
+  await Promise.allSettled([end()])
+  expect(await failure).toMatchObject({ error: { code: 'SESSION_CONFLICT' } })
+  expect(await app.data()).toEqual({ ...START, views: 2, hint: undefined })
 })

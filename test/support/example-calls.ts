@@ -87,6 +87,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
     isStale: false,
     prevails: true,
     mayLogOut: false,
+    isPageView: true,
   },
   readAt: `${HANDLE}.1y`,
   dataHash: HANDLE,

@@ -61,6 +61,7 @@ export class TrackedRequest implements SaverContext {
   /** True once the response has begun to wait for the save. No id is promised after that. */
   isSettling = false
   isFollowed = false
+  method: string | undefined
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -139,6 +140,7 @@ export class TrackedRequest implements SaverContext {
   /** Makes the copy that the app will use report its uses. If that fails, its request counts as reading every field. */
   watch(copy: object): void {
     this.saver.startFrom(this.saver.base)
+    this.method = methodOf(copy, this.koaContext)
     const shown = watchCopy(copy, this.saver.uses, this.koaContext)
     if (shown) this.owner.link(shown, this)
   }
@@ -201,6 +203,7 @@ export class TrackedRequest implements SaverContext {
   ): MaybePromise<void> {
     if (this.saver.ids.needsNewId(data)) this.#reserveId(session, data, koaContext)
     this.latestSaveData = data
+    this.method = methodOf(session, koaContext) ?? this.method
     const id = this.sid
     const save = () => this.queue.write(() => write(id))
     const newId = this.#newId
@@ -247,6 +250,11 @@ export class TrackedRequest implements SaverContext {
     if (this.hasEnded) omitCookie(requestOf(session), this.sid)
   }
 }
+
+/** Returns the method of a session's request. koa-session 5 shows its context only in the app's copy of the session. */
+const methodOf = (session: { readonly _ctx?: object; readonly req?: object }, koaContext: object | undefined) =>
+  ((koaContext ?? inspecting(() => session._ctx) ?? requestOf(session)) as { readonly method?: string } | undefined)
+    ?.method
 
 /** Restricts a base to the keys that the object has. Returns the base itself if none is missing. */
 const restrictTo = (base: Snapshot, sessionObject: object): Snapshot =>

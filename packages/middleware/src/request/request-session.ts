@@ -205,6 +205,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     return !mayLosePosition && this.found !== undefined && this.#browserCookies.isFollowing(this.found.id)
   }
 
+  get method(): string | undefined {
+    return this.request.method
+  }
+
   get session(): AppSession {
     return this.#session
   }

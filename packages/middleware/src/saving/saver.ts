@@ -13,6 +13,7 @@ import {
   type Clock,
   type Data,
   deviceHandleOf,
+  fieldsOf,
   isSojournError,
   isThenable,
   LazySession,
@@ -25,6 +26,7 @@ import {
   sameInOrder,
   sameValue,
   withContext,
+  withHttpStatus,
 } from '@sojourn/core/internal'
 import { isFlashMessages } from '../request/flash.js'
 import { refreshFields } from '../snapshots/refresh.js'
@@ -80,6 +82,8 @@ export interface SaverContext {
   readonly queue: SaveQueue
   /** The session that the request came with. */
   readonly found: Session | undefined
+  /** The request's HTTP method. Undefined if its library hides it: the request then counts as a POST. */
+  readonly method: string | undefined
   /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
   readonly rebuiltPointer?: string
   /** The fields in which a session library keeps the expiry. A save that changes only those is a renewal. */
@@ -330,7 +334,8 @@ export class Saver {
     const { queue } = this.#context
     switch (write) {
       case 'change':
-        return this.#change(this.live!.id, next, this.isLocked || change === 'logout')
+        if (change !== 'logout') return this.#change(this.live!.id, next)
+        return andThen(this.#change(this.live!.id, next, /* prevails */ true), () => this.#completeLogout(next))
       case 'create':
         return this.#create(next, id)
       case 'elevate':
@@ -375,10 +380,10 @@ export class Saver {
     const changed = andThen(this.#context.sessions(), (sessions) => {
       const options = this.#addReadAt(this.#changeOptions(sessions, next))
       // connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message.
-      const flash = fieldOf(next.data, 'flash')
-      if (flash && isFlashMessages(flash)) options.merge = [...(options.merge ?? []), '/flash']
-      const hasNoSubject = this.#context.settings.subject === undefined
-      const rank = { prevails, mayLogOut: hasNoSubject || (prevails && this.loginChangeTo(next.data) === 'logout') }
+      if (hasFlashMessages(next) || hasFlashMessages(this.base)) options.merge = [...(options.merge ?? []), '/flash']
+      const { settings, method } = this.#context
+      const mayLogOut = settings.subject === undefined || (prevails && this.loginChangeTo(next.data) === 'logout')
+      const rank = { prevails, mayLogOut, isPageView: method === 'GET' || method === 'HEAD' }
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
     })
     return andThen(changed, (isWritten) => {
@@ -457,6 +462,20 @@ export class Saver {
         await this.#copy(this.base, undefined, this.userIn(this.base.data) !== undefined)
       throw error
     }
+    if (this.#lacksUserOf(next)) throw loginWithoutUser()
+  }
+
+  /** True if a save has not stored its user, because another request has taken a part of the same field away. */
+  #lacksUserOf(next: Snapshot): boolean {
+    return this.live !== undefined && this.userIn(fieldsOf(this.live)) !== this.userIn(next.data)
+  }
+
+  /** Ends the session if the write of a logout has left its user in it. */
+  #completeLogout(next: Snapshot): MaybePromise<void> {
+    if (!this.#lacksUserOf(next)) return
+    const { state } = this
+    this.state = { name: 'displaced', id: idIn(state)! }
+    return this.#context.queue.end({ state, reason: 'logout' })
   }
 
   /**
@@ -592,7 +611,18 @@ export class Saver {
   }
 }
 
+const hasFlashMessages = ({ data }: Snapshot): boolean => isFlashMessages(fieldOf(data, 'flash'))
+
 const isEmpty = (data: Data): boolean => Object.keys(data).length === 0
+
+const loginWithoutUser = (): SojournError =>
+  withHttpStatus(
+    new SojournError(
+      'SESSION_CONFLICT',
+      'save: the login was not saved, because another request has removed a part of the field that holds the user. Give the user a field of its own, or use `lock`',
+    ),
+    409,
+  )
 
 /** Only `SojournStore` can meet this error, because there, express-session or its like decides the id. */
 const loginWithoutNewId = (): SojournError =>

@@ -19,6 +19,7 @@ import {
   rejectOnThrow,
   type Session,
 } from '@sojourn/core/internal'
+import { withStatus } from '../error-status.js'
 import { assignedBetween, NO_DATA, type Snapshot, Sources } from '../snapshots/snapshot.js'
 import { asStored } from '../snapshots/stored-identities.js'
 import type { RequestUses, SaveRank } from '../snapshots/watched-fields.js'
@@ -88,6 +89,7 @@ const settleBase = (tracked: Tracked): Snapshot => {
  * Writes the differences between the base and `next`.
  * @param rebuiltPointer the JSON pointer of an object that is rebuilt for each request, and so never counts as assigned
  * @returns false if nothing was written, because the session has ended or expired, or has another id
+ * @throws SESSION_CONFLICT
  */
 export const changeTracked = (
   sessions: ResilientSessions,
@@ -110,6 +112,8 @@ export const changeTracked = (
   if (!isThenable(result)) return result
   return result.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
+    // `SojournStore` gives no status to other errors. A process of 0.11.0 passes the refusal on as SESSION_CHANGED.
+    if (isSojournError(error, 'SESSION_CONFLICT') || isSojournError(error, 'SESSION_CHANGED')) withStatus(error)
     // A later save will write the fields again, but must not repeat increments that may have been applied.
     if (isSojournError(error) && error.mayHaveApplied && tracked.base === base)
       tracked.base = { ...withCounters(base, next.data, options.counters ?? []), isInDoubt: true }

@@ -180,8 +180,8 @@ const MAX_STALE_SAVES = 8
 export const keepsSessionOpen = (request: object): boolean =>
   (request as { readonly upgrade?: boolean }).upgrade === true || '_query' in request || 'xdomain' in request
 
-/** The flags that decide whether an overlap may drop a save. */
-export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut'>
+/** The flags that decide the outcome of a save which has no order with the others. */
+export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut' | 'isPageView'>
 
 /**
  * Collects the top-level fields that a request reads and assigns, and describes them for each of its saves (ADR 143).
@@ -327,7 +327,7 @@ export class RequestUses {
   }
 
   /** Returns the uses for a save, unless that has no place in the order. */
-  forSave({ prevails, mayLogOut }: SaveRank): FieldUses | undefined {
+  forSave({ prevails, mayLogOut, isPageView }: SaveRank): FieldUses | undefined {
     this.#endShowing()
     this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
@@ -344,6 +344,7 @@ export class RequestUses {
       isStale: this.#isStale,
       prevails,
       mayLogOut,
+      isPageView,
     }
   }
 }

@@ -9,15 +9,24 @@
  *
  *   after the others    Nothing that it has read has changed. It writes all that it has changed or assigned.
  *   before them         None of them has read a field that it writes. It leaves out the fields that they have written.
- *   instead of them     No order exists, so its whole session wins, as in any other store. If that would bring back
- *                       something that they have removed, they win, and the save is dropped, except for a logout.
+ *   instead of them     No order exists, so one side must lose.
  *
- * All this concerns only the *ordered* fields ({@link orderedFields}). The others always merge.
+ * A session is always what whole requests leave, because any mixture of two is a way to cheat. So without an order, the
+ * first line that applies decides:
+ *
+ *   a login, a logout or a locked save    wins in every field but those that the others have taken away.
+ *   an incidental page view               is left out. It has changed only fields that the others have changed, too.
+ *   a save that would undo a removal      is refused, and its request fails. Any removal may be a logout.
+ *   any other save                        wins with its whole session, as in any other store.
+ *
+ * Do not add an exception for a pair in which the other request had better lose: it would guess what a field means.
+ *
+ * All this concerns only the *ordered* fields ({@link orderedFields}). The others merge, unless the save is refused.
  */
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
-import { type IsAssigned, tokenFor } from './identity.js'
+import type { IsAssigned } from './identity.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 
@@ -27,11 +36,8 @@ import { type Data, isPlainObject, sameValue } from './value.js'
 
 type IsOrdered = (key: string) => boolean
 
-/** connect-flash keeps its messages here. They must merge, like those of Sojourn's own `flash`. */
-const FLASH_FIELD = 'flash'
-
 /** True for the fields that middleware maintains for the app, such as the cookie. */
-const isBookkeeping = (key: string): boolean => key === FLASH_FIELD || MIDDLEWARE_KEYS.includes(key)
+const isBookkeeping = (key: string): boolean => MIDDLEWARE_KEYS.includes(key)
 
 const isAppField: IsOrdered = (key) => !isBookkeeping(key)
 
@@ -59,10 +65,12 @@ export interface FieldUses {
   readonly request: number
   /** True if the save's base may differ from the stored data in any field. A client then sends all of the base. */
   readonly isStale: boolean
-  /** True for a login, a logout, and a save under a lock. No overlap drops such a save, and no later save undoes it. */
+  /** True for a login, a logout, and a save under a lock. It is never refused, and no later save undoes it. */
   readonly prevails: boolean
-  /** True for a logout, and if the app has no `subject`. Anything that the save clears may then be the login. */
+  /** Only an owner of 0.11.0 reads this. It is true for a logout, and if the app has no `subject`. */
   readonly mayLogOut: boolean
+  /** True if the request's method is GET or HEAD. Undefined if the save comes from 0.11.0, or has passed through it. */
+  readonly isPageView?: boolean | undefined
 }
 
 /** A save as the owner remembers it. */
@@ -105,6 +113,16 @@ export interface SaveOutcome {
   readonly conflicts?: readonly Conflict[]
 }
 
+/** The reason why a save is refused. */
+export interface SaveRefusal {
+  /** The field in which the save would undo a change that must stay. */
+  readonly undoes: string
+  /** A field that the request has used and another has changed, so that the two have no order. */
+  readonly shared: string
+  /** The option that would give them one. A declaration helps only if both have changed that field. */
+  readonly option: 'merge' | 'lock'
+}
+
 const fieldIn = (data: object, key: string): unknown => (Object.hasOwn(data, key) ? (data as Data)[key] : undefined)
 
 /** Returns the top-level fields that differ. It decodes no field that both states share. */
@@ -118,44 +136,14 @@ export const changedFields = (before: Data, after: Data): string[] => {
   return changed
 }
 
-const isEmpty = (value: unknown): boolean => value === undefined || value === null
+/** True for the values with which apps take something away, as in `user = null` or `isLoggedIn = false`. */
+const isBlank = (value: unknown): boolean => value === undefined || value === null || value === false || value === ''
 
-/** True if `next` still has a value, or a field inside it, that has been removed between `base` and `stored`. */
-const bringsBack = (base: unknown, stored: unknown, next: unknown): boolean => {
-  if (isEmpty(base) || isEmpty(next)) return false
-  if (!isPlainObject(base) || !isPlainObject(stored) || !isPlainObject(next)) return isEmpty(stored)
-  return Object.keys(base).some((key) => bringsBack(base[key], fieldIn(stored, key), fieldIn(next, key)))
-}
-
-/** True if a field has lost its value in one of the ways in which apps log a user out, such as `isLoggedIn = false`. */
-const isCleared = (before: unknown, after: unknown): boolean => !isBlank(before) && isBlank(after)
-
-const isBlank = (value: unknown): boolean => isEmpty(value) || value === false || value === ''
-
-/** True if two objects have different ids. What one user or team lacks says nothing about another. */
-const isAnother = (base: object, object: object): boolean =>
-  ['id', '_id'].some((key) => {
-    const [was, is] = [fieldIn(base, key), fieldIn(object, key)]
-    return Boolean(was && is) && !sameValue(was, is)
-  })
-
-/** True if both sides have taken a part of the same number, at any depth. A logout would set it to zero instead. */
-const takeFromOneTotal = (base: unknown, next: unknown, stored: unknown): boolean => {
-  if (typeof base === 'number') return [next, stored].every((is) => typeof is === 'number' && is > 0 && is < base)
-  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return false
-  return Object.keys(base).some((key) => takeFromOneTotal(base[key], fieldIn(next, key), fieldIn(stored, key)))
-}
-
-/** Clears in `stored` all that has been cleared between `base` and `next`, at any depth. Returns `stored` if nothing is. */
-const withRemovals = (base: unknown, next: unknown, stored: unknown): unknown => {
-  if (isCleared(base, next)) return isBlank(stored) ? stored : next
-  if (!isPlainObject(base) || !isPlainObject(next) || !isPlainObject(stored)) return stored
-  if (isAnother(base, next) || isAnother(base, stored)) return stored
-  const fields = Object.keys(stored).map(
-    (key) => [key, withRemovals(fieldIn(base, key), fieldIn(next, key), stored[key])] as const,
-  )
-  if (fields.every(([key, value]) => value === stored[key])) return stored
-  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+/** True if `kept` has a value, at any depth, that has been removed between `base` and `changed`. */
+const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean => {
+  if (isBlank(base) || isBlank(kept)) return false
+  if (!isPlainObject(base) || !isPlainObject(changed) || !isPlainObject(kept)) return isBlank(changed)
+  return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key)))
 }
 
 const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
@@ -198,7 +186,7 @@ export class OverlappingSave {
   }
 
   /** Returns the outcome of any save. It needs the whole base. */
-  place(stored: Data): SaveOutcome {
+  place(stored: Data): SaveOutcome | SaveRefusal {
     const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
     if (!changed.some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
@@ -240,100 +228,71 @@ export class OverlappingSave {
     return this.#outcome(stored, written, save)
   }
 
-  /** Lets the whole session win, or else drops the save. Writes of the session API and of other regions stay. */
-  #insteadOfOthers(stored: Data, changed: readonly string[], unexplained: readonly string[]): SaveOutcome {
+  /** No order exists, so either the save's whole session stays, or nothing of it. */
+  #insteadOfOthers(
+    stored: Data,
+    changed: readonly string[],
+    unexplained: readonly string[],
+  ): SaveOutcome | SaveRefusal {
     const { base, next, uses } = this.#request
-    const { saves, hasOtherWrites, isComplete } = this.#since
     const writes = this.#writes
-    const undone = changed.filter((key) => !isComplete || writes.includes(key) || !unexplained.includes(key))
-    const isReplaced = (key: string) =>
-      isPlainObject(base[key]) &&
-      !this.#replaces(key) &&
-      (saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)) ||
-        (!uses.prevails && unexplained.includes(key) && !isSameStoredObject(base[key], stored[key])))
-    const isAssigned = (key: string) => writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
-    const undoesClearing = (key: string) =>
-      withRemovals(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) !== fieldIn(next, key)
-    // An app empties a message once it is shown, and assigns the next one without a look.
-    const isNextMessage = (key: string) => fieldIn(stored, key) === '' && writes.includes(key) && !this.#hasRead(key)
-    const mustStay = (key: string) =>
-      bringsBack(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
-      (!writes.includes(key) && isCleared(fieldIn(base, key), fieldIn(stored, key))) ||
-      (uses.mayLogOut && !uses.prevails && !isNextMessage(key) && undoesClearing(key)) ||
-      isReplaced(key) ||
-      // The session API may have written the field, too. Only an assignment may undo that, not an edit inside it.
-      (hasOtherWrites && !uses.prevails && !isAssigned(key)) ||
-      saves.some(({ save, isOwn }) => !isOwn && save.prevails && save.writes.includes(key)) ||
-      // An order may exist, which only the forgotten saves could show. A field that was merely read must not return.
-      (!isComplete && !uses.prevails && !writes.includes(key))
+    // Writes of the session API and of other regions stay, unless the save writes the same field.
+    const undone = changed.filter(
+      (key) => !this.#since.isComplete || writes.includes(key) || !unexplained.includes(key),
+    )
+    const obstacles = undone.filter((key) => this.#mustStay(key, stored))
     const lose = (keys: readonly string[], kind: Conflict['kind']) =>
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
-    const isBlocked = undone.some(mustStay)
-    const canRestore = (key: string) => undone.includes(key) && !mustStay(key)
-    if (isBlocked && !uses.prevails && !this.#mayWinInPart(stored, changed, canRestore)) {
-      const kept = this.#onlyClears ? writes : []
-      const lost = this.#edited.filter((key) => !kept.includes(key))
-      return this.#withLogout(stored, this.#outcome(stored, kept, this.#remembered(kept, kept), lose(lost, 'dropped')))
+    if (!uses.prevails) {
+      // A page view that changes only the same fields as the others is keeping books, as with `lastSeen`. But if it
+      // removes something that they have kept, it may be a logout by a link.
+      const isIncidental = uses.isPageView && this.#edited.every((key) => changed.includes(key))
+      const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
+      if (isIncidental && (obstacles.length > 0 || !this.#edited.some(removes)))
+        return this.#outcome(stored, [], this.#remembered([], []), lose(this.#edited, 'dropped'))
+      if (obstacles.length > 0) return this.#refusal(changed, obstacles)
     }
-    // The save wins whole, except for what must stay.
-    const isGone = (key: string) => isReplaced(key) || (!isEmpty(fieldIn(base, key)) && isEmpty(fieldIn(stored, key)))
-    const own = isBlocked ? writes.filter((key) => !isGone(key)) : writes
-    const written = union(own, undone.filter(canRestore))
+    // Only a save that prevails can have obstacles here.
+    const own = writes.filter((key) => !this.#isTakenAway(key, stored))
+    const restored = undone.filter((key) => !obstacles.includes(key))
+    const written = union(own, restored)
     const overwritten = changed.filter((key) => written.includes(key))
     const dropped = this.#edited.filter((key) => !written.includes(key))
     const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
-    return this.#withLogout(stored, this.#outcome(stored, written, this.#remembered(undefined, written), conflicts))
+    return this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
   }
 
-  /** True if the save does nothing but clear fields. It then keeps its effect even if it is dropped. */
-  get #onlyClears(): boolean {
+  /** True if the request's value of a field would bring back something that has been removed or replaced since. */
+  #isTakenAway(key: string, stored: Data): boolean {
     const { base, next } = this.#request
     return (
-      this.#edited.every((key) => isCleared(fieldIn(base, key), fieldIn(next, key))) &&
-      this.#writes.every((key) => isBlank(fieldIn(next, key)))
+      keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
+      (!this.#replaces(key) && this.#since.saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)))
     )
   }
 
-  /**
-   * To drop a save that may be a logout would keep only its removals, so a checkout would lose both its cart and its
-   * order. It wins instead, if all that must stay are removals of fields which it is not known to have used.
-   */
-  #mayWinInPart(stored: Data, changed: readonly string[], canRestore: (key: string) => boolean): boolean {
+  /** True if a save that wins whole may not put its own value in place of this changed field's. */
+  #mustStay(key: string, stored: Data): boolean {
     const { base, next, uses } = this.#request
-    // A save that has won whole may have removed a field only by undoing the request that had set it.
-    const isUnusedRemoval = (key: string) =>
-      !this.#reads?.includes(key) &&
-      !this.#writes.includes(key) &&
-      isEmpty(fieldIn(stored, key)) &&
-      !this.#since.saves.some(({ save }) => save.reads === undefined && save.writes.includes(key))
-    const remainderOf = (key: string) => withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(base, key))
-    const removes = this.#edited.some((key) => remainderOf(key) !== fieldIn(base, key))
-    const changesMore = this.#edited.some((key) => !sameValue(remainderOf(key), fieldIn(next, key)))
-    const wouldBeTorn = uses.mayLogOut && removes && changesMore
-    return wouldBeTorn && changed.every((key) => canRestore(key) || isUnusedRemoval(key))
+    const { saves, hasOtherWrites, isComplete } = this.#since
+    // An equal value undoes nothing. So a save that is repeated, because its answer was lost, is not refused.
+    if (sameValue(fieldIn(next, key), fieldIn(stored, key))) return false
+    // If the owner does not know who has changed a field, or how, only an assignment may undo that.
+    const isAssigned = this.#writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
+    return (
+      this.#isTakenAway(key, stored) ||
+      saves.some(({ save, isOwn }) => !isOwn && save.prevails && save.writes.includes(key)) ||
+      ((hasOtherWrites || !isComplete) && !uses.prevails && !isAssigned)
+    )
   }
 
-  /** If the save may be a logout, adds all that it clears in the fields that its outcome leaves out. */
-  #withLogout(stored: Data, outcome: SaveOutcome): SaveOutcome {
-    const { base, next, uses } = this.#request
-    const { save } = outcome
-    const cleared = new Map<string, unknown>()
-    // A save that loses the lowering of a total has removed a cart's item, which must stay with that total.
-    const lowersTotal = this.#edited.some((key) =>
-      takeFromOneTotal(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key)),
-    )
-    for (const key of uses.mayLogOut ? this.#edited : []) {
-      if (lowersTotal && !isBlank(fieldIn(next, key))) continue
-      const value = withRemovals(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
-      if (!save.writes.includes(key) && value !== fieldIn(stored, key)) cleared.set(key, value)
-    }
-    const keys = [...cleared.keys()]
-    return {
-      ...outcome,
-      base: withFields(outcome.base, new Map(keys.map((key) => [key, fieldIn(stored, key)]))),
-      next: withFields(outcome.next, cleared),
-      save: this.#remembered(save.reads && union(save.reads, keys), union(save.writes, keys)),
-    }
+  /** Explains a refusal. The best remedy is to declare a field that both sides change by the way, such as `lastSeen`. */
+  #refusal(changed: readonly string[], obstacles: readonly string[]): SaveRefusal {
+    const undoes = obstacles[0]!
+    const read = changed.filter((key) => this.#hasRead(key))
+    const contested = read.find((key) => this.#edited.includes(key) && !obstacles.includes(key))
+    if (contested !== undefined) return { undoes, shared: contested, option: 'merge' }
+    return { undoes, shared: read.includes(undoes) ? undoes : read[0]!, option: 'lock' }
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
@@ -376,7 +335,3 @@ export class OverlappingSave {
     }
   }
 }
-
-/** True if both values are states of one stored object. An object that is stored as one value has no identity. */
-const isSameStoredObject = (base: object, stored: unknown): boolean =>
-  isPlainObject(stored) && tokenFor(base) !== undefined && tokenFor(base) === tokenFor(stored)
