@@ -165,7 +165,7 @@ describe('the changed rows of a directory', () => {
 
   it('are written after little growth of the journal, so that the replay after a crash is short', async () => {
     const { store, create } = await open({ maxRowCacheBytes: 16 * MB })
-    await create(Math.ceil((1.5 * MB) / token.length))
+    await create(Math.ceil((2.5 * MB) / token.length))
     await until(() => store().checkpoints.checkpoints > 0, 'a checkpoint')
   })
 
