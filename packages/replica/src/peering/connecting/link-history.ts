@@ -1,7 +1,6 @@
 /** Per-peer statistics that outlive single links: failures and traffic since the replica was opened. */
 import type { ErrorCode } from '@sojourn/core/internal'
 import type { LinkFailure, LinkReason } from '@sojourn/wire'
-import type { Link } from '../link.js'
 import { isRemoval } from './refusals.js'
 
 /** A change of the connection to a region. `code` gives the reason if it was refused, lost, or not established. */
@@ -24,8 +23,12 @@ export interface LinkChange {
  */
 const ACCEPTED_LINK_MS = 2_000
 
+interface TimedLink {
+  readonly heartbeat: { readonly rttMs: number | undefined; readonly ageMs: number }
+}
+
 /** The link must have a round trip, too: a peer keeps it open in silence while it checks our address. */
-export const hasBeenAccepted = (link: Link | undefined): boolean =>
+export const hasBeenAccepted = (link: TimedLink | undefined): boolean =>
   link?.heartbeat.rttMs !== undefined && link.heartbeat.ageMs >= ACCEPTED_LINK_MS
 
 interface PeerHistory {

@@ -30,7 +30,7 @@ const BALANCER_ROUNDS = 3
 const ANSWER_LIFETIME_MS = 15_000
 /** The pauses of the patrol. Only a cluster that has just been founded begins with the short one. */
 const MIN_PATROL_MS = 2_000
-const MAX_PATROL_MS = 30_000
+const PATROL_MS = 30_000
 const REPORT_INTERVAL_MS = 600_000
 /** A cluster that is older than this never gives way. It has too many users, so an operator must decide. */
 const MAX_YOUNG_AGE_MS = 3_600_000
@@ -153,18 +153,29 @@ export class OtherClusters {
 
   /** Starts the patrol. Call it when a link has opened. */
   onLinked(): void {
-    const { syncTracker } = this.#links
-    if (!this.#context.settings.ports.transport.addressesOf) return
-    if (syncTracker.isEmpty) this.#task.after(MIN_PATROL_MS, () => this.#patrol(MIN_PATROL_MS))
-    else if (this.#task.timer === undefined) this.#task.after(MAX_PATROL_MS, () => this.#patrol(MAX_PATROL_MS))
+    const { ports, shard } = this.#context.settings
+    if (!ports.transport.addressesOf) return
+    if (this.#links.syncTracker.isEmpty) this.#patrolAfter(MIN_PATROL_MS)
+    else if (this.#task.timer === undefined) this.#patrolAfter((shard + 1) * PATROL_MS)
   }
 
-  /** Probes one machine of each linked peer. The addresses of a name take turns. */
-  #patrol(lastPauseMs: number): void {
-    const turn = this.#context.settings.shard + this.#patrolCount++
-    for (const { peer } of this.#links) void this.#visit(peer.region, turn)
-    const pauseMs = Math.min(2 * lastPauseMs, MAX_PATROL_MS)
-    this.#task.after(pauseMs, () => this.#patrol(pauseMs))
+  /**
+   * Probes one machine of each linked peer, again and again. The addresses of a name take turns. So do the shards,
+   * because one report is enough. Only in a young cluster does each shard have to find out for itself.
+   */
+  #patrolAfter(pauseMs: number): void {
+    const { shard, shards } = this.#context.settings
+    this.#task.after(pauseMs, () => {
+      const turn = shard + this.#patrolCount++
+      for (const { peer } of this.#links) void this.#visit(peer.region, turn)
+      this.#patrolAfter(this.#isYoung ? Math.min(2 * pauseMs, PATROL_MS) : shards * PATROL_MS)
+    })
+  }
+
+  /** True if this run is about to found a cluster, or has just done so. */
+  get #isYoung(): boolean {
+    const { firstSync, isEmpty } = this.#links.syncTracker
+    return firstSync ? firstSync.isFounding && this.#now - firstSync.at < MAX_YOUNG_AGE_MS : isEmpty
   }
 
   async #visit(region: string, turn: number): Promise<void> {
@@ -197,9 +208,8 @@ export class OtherClusters {
 
   /** Gives way if a store at a peer's address belongs to an older cluster, and ours has just been founded. */
   #compareAges({ region, hello, clusterAgeMs = 0 }: AuthenticatedPeer): void {
-    const { firstSync } = this.#links.syncTracker
-    if (!firstSync?.isFounding || !this.isForeign(region, hello)) return
-    if (this.#now - firstSync.at > Math.min(clusterAgeMs, MAX_YOUNG_AGE_MS)) return
+    const ownAgeMs = this.#links.syncTracker.clusterAgeMs
+    if (!this.#isYoung || clusterAgeMs <= ownAgeMs || !this.isForeign(region, hello)) return
     this.#report(region)
     this.#older = { feeds: [hello.feed, ...hello.linked], answeredAt: this.#now }
     for (const link of [...this.#links]) link.close(youngerClusterError())
