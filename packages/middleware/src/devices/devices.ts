@@ -19,7 +19,7 @@ import { BaseSession, type SessionOwner } from '../request/app-session.js'
 import { openOnce } from '../store/opening.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { defaultTexts, type LogoutOutcome, OUTCOMES, renderDevicesPage, renderVisitorPage, STYLE } from './page.js'
-import { formatRows, hasRowForEach, parseRows, type Row, rowsOf, tagOf } from './rows.js'
+import { type DeviceRow, formatRows, hasRowForEach, parseRows, rowsOf, tagOf } from './rows.js'
 
 export interface DevicesRequest extends IncomingRequest {
   readonly url?: string | undefined
@@ -64,7 +64,7 @@ const redirectToPage = (query = ''): DevicesAnswer => ({
 })
 
 /** Returns the query of the page after a logout. If the device had a row, the outcome takes its place. */
-const queryAfter = (outcome: LogoutOutcome, rows: readonly Row[], target: string): string => {
+const queryAfter = (outcome: LogoutOutcome, rows: readonly DeviceRow[], target: string): string => {
   const row = outcome === 'ended' || outcome === 'pending' ? rows.indexOf(tagOf(target)) : -1
   return row < 0 ? `outcome=${outcome}` : `outcome=${outcome}&row=${row}&rows=${formatRows(rows.with(row, outcome))}`
 }
@@ -143,7 +143,7 @@ interface LogoutRequest {
   /** A handle, or `others`. */
   readonly target: string
   /** The rows of the page on which the user has clicked. */
-  readonly rows: readonly Row[] | undefined
+  readonly rows: readonly DeviceRow[] | undefined
 }
 
 /** The result of a `POST`: the message for a browser, and the answer in JSON. */

@@ -1,7 +1,7 @@
 /** Renders the HTML page that lists a user's devices, each with a logout button. It works without JavaScript. */
 import type { SubjectSession } from '@sojourn/core'
 import { deviceName } from '@sojourn/core/internal'
-import { formatRows, hasRowForEach, type Row, rowsOf, tagOf } from './rows.js'
+import { type DeviceRow, formatRows, hasRowForEach, rowsOf, tagOf } from './rows.js'
 
 /** All texts on the page. Apps can override them to translate it. */
 export const TEXTS = {
@@ -51,7 +51,7 @@ export interface DeviceList {
   /** The result of the logout that has led to this page. */
   readonly outcome: LogoutOutcome | undefined
   /** The rows that the logout of a single device has left, and the index of the one with its outcome. */
-  readonly rows: readonly Row[] | undefined
+  readonly rows: readonly DeviceRow[] | undefined
   readonly outcomeRow: number
 }
 
@@ -103,7 +103,7 @@ const renderButton = (query: string, text: string, label = text): string =>
 const renderDevice = (
   session: SubjectSession,
   { current, now }: DeviceList,
-  rows: readonly Row[],
+  rows: readonly DeviceRow[],
   settings: PageSettings,
 ): string => {
   const { handle, device, lastUsedAt, region } = session
@@ -154,7 +154,7 @@ export const renderVisitorPage = (settings: PageSettings): string =>
   renderPage(renderMessage(settings.texts.notLoggedIn), settings)
 
 /** Renders a device, or the outcome of its logout. The row of a device that has gone in another way stays empty. */
-const renderRows = (rows: readonly Row[], list: DeviceList, settings: PageSettings): string[] =>
+const renderRows = (rows: readonly DeviceRow[], list: DeviceList, settings: PageSettings): string[] =>
   rows.map((row, index) => {
     const session = list.sessions.find(({ handle }) => tagOf(handle) === row)
     if (session) return renderDevice(session, list, rows, settings)

@@ -8,24 +8,24 @@
 import type { SubjectSession } from '@sojourn/core'
 
 /** The tag of a device, or the outcome of its logout. */
-export type Row = string
+export type DeviceRow = string
 
 const SEPARATOR = '.'
 /** Enough to tell one user's devices apart, and short enough for a hundred of them in an address. */
 const TAG_CHARS = 8
 
-export const tagOf = (handle: string): Row => handle.slice(-TAG_CHARS)
+export const tagOf = (handle: string): DeviceRow => handle.slice(-TAG_CHARS)
 
-export const formatRows = (rows: readonly Row[]): string => rows.join(SEPARATOR)
+export const formatRows = (rows: readonly DeviceRow[]): string => rows.join(SEPARATOR)
 
 /** Reads rows from an address. Returns undefined if it has none, as after a post from an app's own form. */
-export const parseRows = (text: string | null, maxRows: number): Row[] | undefined =>
+export const parseRows = (text: string | null, maxRows: number): DeviceRow[] | undefined =>
   text && /^[\w.]+$/.test(text) ? text.split(SEPARATOR, maxRows) : undefined
 
 /** Returns the rows of a new page. This device comes first, so its button has the same place in every list. */
-export const rowsOf = (sessions: readonly SubjectSession[], current: string): Row[] => [
+export const rowsOf = (sessions: readonly SubjectSession[], current: string): DeviceRow[] => [
   ...new Set([current, ...sessions.map(({ handle }) => handle)].map(tagOf)),
 ]
 
-export const hasRowForEach = (rows: readonly Row[], sessions: readonly SubjectSession[]): boolean =>
+export const hasRowForEach = (rows: readonly DeviceRow[], sessions: readonly SubjectSession[]): boolean =>
   sessions.every(({ handle }) => rows.includes(tagOf(handle)))
