@@ -88,6 +88,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
     prevails: true,
     mayLogOut: false,
     isPageView: true,
+    precedesLogin: true,
   },
   readAt: `${HANDLE}.1y`,
   dataHash: HANDLE,

@@ -19,6 +19,7 @@ import type {
 } from './options.generated.js'
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
+import type { ReplacedIdCall } from './replaced-id.js'
 import type { AnyData, Session, SessionApi } from './session.js'
 import type { LockCalls } from './session-lock.js'
 
@@ -199,4 +200,5 @@ export const SessionCalls = ForwardingCalls as unknown as new <D extends object 
   LockCalls &
   RecentEndsCall &
   DeadIdCall &
+  ReplacedIdCall &
   MergeLogCall

@@ -32,6 +32,7 @@ const OPTIONS: { readonly [name in CallName]?: object } = {
   endSubject: { except: [HANDLE], sid: 's' },
   endAll: { timeout: 5 },
   turn: { step: 'take', ticket: HANDLE, place: 7, pollMs: 5 },
+  replacedBy: { set: 'a login', unlessSet: true },
   recentEnds: { since: ['ab.1'] },
 }
 

@@ -102,6 +102,11 @@ export class RequestTracker implements Tracker {
     if (this.settings.auth || this.settings.sync) this.#foundByRequest.set(request, found)
   }
 
+  /** Remembers the session that `regenerate` ends, so that a login can say which id it has replaced. */
+  rememberRegenerated(request: object, ended: Session): void {
+    if (this.#foundByRequest.get(request) === undefined) this.#foundByRequest.set(request, ended)
+  }
+
   foundSessionOf(session: object): Session | undefined {
     return this.#foundByRequest.get(requestOf(session)!)
   }

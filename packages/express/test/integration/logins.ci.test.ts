@@ -277,7 +277,7 @@ describe('the option `subject` of SojournStore', () => {
     await browser.json('GET', `${url}/login`)
     slow.go()
     await overtaken
-    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1 })
+    expect(await browser.json('GET', url)).toMatchObject({ user: 'ada', views: 1, ...fields })
   })
 
   it('the cookie of a login reaches the browser, although the handler throws after its response', async () => {

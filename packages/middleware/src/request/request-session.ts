@@ -40,7 +40,7 @@ import { Saver, type SaverContext } from '../saving/saver.js'
 import { ENDED, type RequestSessionState } from '../saving/session-state.js'
 import { refusingLosses } from '../snapshots/plain.js'
 import { hasSameData, Sources, snapshotOf } from '../snapshots/snapshot.js'
-import { keepsSessionOpen, type RequestUses } from '../snapshots/watched-fields.js'
+import { keepsSessionOpen, type RequestUses, SessionWatcher } from '../snapshots/watched-fields.js'
 import { getSession, type OpenSessions, withFallback } from '../store/store-calls.js'
 import {
   type AppSession,
@@ -134,6 +134,8 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#browserCookies = new BrowserCookies(settings, options, found)
     const initial = state.name === 'displaced' ? state.last : found
     this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
+    // A second login may continue the session of the first, and then needs to know which fields it has read.
+    if (!initial && this.unknownId) SessionWatcher.of(this.#session)?.reportTo(this.#saver.uses)
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     if (found) this.touch()
@@ -203,6 +205,10 @@ export class RequestSession implements SessionOwner, SaverContext {
     // With `send`, a read may be a Next.js server component, which can set no cookie. `withLock` sends no position.
     const mayLosePosition = this.#options.send && (isRead(this.request) || sectionLockOf(this) !== undefined)
     return !mayLosePosition && this.found !== undefined && this.#browserCookies.isFollowing(this.found.id)
+  }
+
+  get unknownId(): string | undefined {
+    return this.found ? undefined : this.#options.values[0]?.id || undefined
   }
 
   get method(): string | undefined {

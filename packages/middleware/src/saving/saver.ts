@@ -5,12 +5,14 @@
  * 1. `logins.ts` tells whether the data has a new user, picks the write, and chooses the id.
  * 2. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it. If the id
  *    cannot change, but is new anyway, `#bind` logs in under it.
+ * 3. `#logIn` tells the requests that still have the previous id, which go on in `#precedeLogin` or `#continueLogin`.
  */
 import {
   addContext,
   andThen,
   asOwnWrite,
   type Clock,
+  changedFields,
   type Data,
   deviceHandleOf,
   fieldsOf,
@@ -20,6 +22,7 @@ import {
   type Lifetimes,
   type MaybePromise,
   needsLongerLife,
+  orderedFields,
   type Random,
   type Session,
   SojournError,
@@ -28,10 +31,11 @@ import {
   withContext,
   withHttpStatus,
 } from '@sojourn/core/internal'
+import { withStatus } from '../error-status.js'
 import { isFlashMessages } from '../request/flash.js'
 import { refreshFields } from '../snapshots/refresh.js'
 import { fieldOf, NO_DATA, type Snapshot } from '../snapshots/snapshot.js'
-import { type Fields, inspecting, RequestUses, SessionWatcher } from '../snapshots/watched-fields.js'
+import { type Fields, inspecting, RequestUses, type SaveRank, SessionWatcher } from '../snapshots/watched-fields.js'
 import {
   getSession,
   mayHavePeers,
@@ -41,6 +45,15 @@ import {
   retryIfResponseLost,
   touchSession,
 } from '../store/store-calls.js'
+import {
+  afterSecondLogin,
+  beforeLogin,
+  fieldsUsedBy,
+  isIncidental,
+  isSameLogin,
+  overtakenError,
+  type Save,
+} from './beside-login.js'
 import { type DropReason, reportDrop } from './drops.js'
 import {
   chooseWrite,
@@ -54,11 +67,19 @@ import {
   refuseMissedLogin,
   userIn,
 } from './logins.js'
+import { claimId, type Replacement, releaseId, replacementOf } from './replacements.js'
 import type { SaveQueue } from './save-queue.js'
 import { ENDED, idIn, type RequestSessionState } from './session-state.js'
 import { isSmall } from './small-data.js'
 import { ownSuccessor, successorOf } from './successor.js'
-import { changeTracked, createTracked, type Tracked, writeTracked } from './tracked-writes.js'
+import {
+  changeSuccessor,
+  changeTracked,
+  createTracked,
+  settleBase,
+  type Tracked,
+  writeTracked,
+} from './tracked-writes.js'
 
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
@@ -82,6 +103,8 @@ export interface SaverContext {
   readonly queue: SaveQueue
   /** The session that the request came with. */
   readonly found: Session | undefined
+  /** The id in the request's cookie, if that has opened no session. */
+  readonly unknownId: string | undefined
   /** The request's HTTP method. Undefined if its library hides it: the request then counts as a POST. */
   readonly method: string | undefined
   /** The JSON pointer of an object that is rebuilt for each request, and so never counts as assigned. */
@@ -98,6 +121,8 @@ export interface SaverContext {
   readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
+  /** Gives the request this id in place of the one that its save was told. Returns false if the app has seen that one. */
+  takeId?(id: string): boolean
   /** Called with SESSION_EXISTS if the id of a new session is or was in use. It may throw a more helpful error. */
   onIdInUse?(error: SojournError): void
 }
@@ -337,16 +362,18 @@ export class Saver {
         if (change !== 'logout') return this.#change(this.live!.id, next)
         return andThen(this.#change(this.live!.id, next, /* prevails */ true), () => this.#completeLogout(next))
       case 'create':
-        return this.#create(next, id)
+        if (change === 'none') return this.#create(next, id)
+        return queue.asOneWrite(() => this.#logIn(next, id, change, () => this.#create(next, id)))
       case 'elevate':
-        return queue.asOneWrite(() => this.#elevate(this.live!, next))
+        return queue.asOneWrite(() => this.#logIn(next, id, change, () => this.#elevate(this.live!, next)))
       case 'bind':
         return queue.asOneWrite(() => this.#bind(this.live!, next))
       case 'copy':
-        return queue.asOneWrite(() => this.#copy(next, id, change === 'step-up'))
+        return queue.asOneWrite(() => this.#logIn(next, id, change, () => this.#copy(next, id, change === 'step-up')))
       case 'log out':
         return queue.asOneWrite(() => this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate)))
       case 'drop':
+        if (this.state.name === 'displaced' && change === 'none') return this.#precedeLogin(this.state.id, next)
         return this.#drop(next, this.state.name === 'away' ? 'away' : 'ended')
       case 'drop late':
         // Detach from the anonymous session, so that no later write can put the user into it.
@@ -376,19 +403,124 @@ export class Saver {
     return this.withLifetime(() => this.#writeChanges(id, next, prevails))
   }
 
-  #writeChanges(id: string, next: Snapshot, prevails: boolean): MaybePromise<void> {
+  /** @param isRepeat true if the save has already met a login, which has then failed */
+  #writeChanges(id: string, next: Snapshot, prevails: boolean, isRepeat = false): MaybePromise<void> {
     const changed = andThen(this.#context.sessions(), (sessions) => {
-      const options = this.#addReadAt(this.#changeOptions(sessions, next))
-      // connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message.
-      if (hasFlashMessages(next) || hasFlashMessages(this.base)) options.merge = [...(options.merge ?? []), '/flash']
-      const { settings, method } = this.#context
-      const mayLogOut = settings.subject === undefined || (prevails && this.loginChangeTo(next.data) === 'logout')
-      const rank = { prevails, mayLogOut, isPageView: method === 'GET' || method === 'HEAD' }
+      const options = this.#addReadAt(this.#saveOptions(sessions, next))
+      const rank = this.#rankOf(next, prevails)
       return changeTracked(sessions, this.#tracked, id, next, options, rank, this.#context.rebuiltPointer)
     })
     return andThen(changed, (isWritten) => {
-      if (!isWritten) this.#onEnded(id, next)
+      if (isWritten) return
+      if (isRepeat || this.loginChangeTo(next.data) !== 'none') return this.#onEnded(id, next)
+      return this.#precedeLogin(id, next, () => this.#writeChanges(id, next, prevails, /* isRepeat */ true))
     })
+  }
+
+  #saveOptions(sessions: ResilientSessions, next: Snapshot) {
+    return Object.assign(this.#changeOptions(sessions, next), { merge: this.#mergedIn(next) })
+  }
+
+  /** connect-flash shows all messages by assigning an empty object, which must not swallow a concurrent message. */
+  #mergedIn(next: Snapshot): readonly string[] | undefined {
+    const { merge } = this.#context.settings
+    if (hasFlashMessages(next) || hasFlashMessages(this.base)) return [...merge, '/flash']
+    return merge.length > 0 ? merge : undefined
+  }
+
+  #rankOf(next: Snapshot, prevails: boolean): SaveRank {
+    const { settings, method } = this.#context
+    const mayLogOut = settings.subject === undefined || (prevails && this.loginChangeTo(next.data) === 'logout')
+    return { prevails, mayLogOut, isPageView: method === 'GET' || method === 'HEAD' }
+  }
+
+  #describeSave(next: Snapshot): Save {
+    const base = settleBase(this.#tracked).data
+    const declared = [...(this.#mergedIn(next) ?? []), ...this.#context.settings.counters]
+    return { base, next: next.data, uses: this.uses.forSave(this.#rankOf(next, false)), declared }
+  }
+
+  /**
+   * Saves a request whose id takes no more saves. If a login has replaced that id, the changes go before the login. The
+   * request stays without a session, so that its browser gets neither the new id nor any data.
+   * @param orElse called if no login has replaced the id, as when one has failed
+   * @throws SESSION_CONFLICT
+   */
+  async #precedeLogin(id: string, next: Snapshot, orElse = (): MaybePromise<void> => this.#onEnded(id, next)) {
+    const { settings, rebuiltPointer } = this.#context
+    if (settings.subject === undefined) return this.#onEnded(id, next)
+    const sessions = await this.#context.sessions()
+    const login = await replacementOf(sessions, id, settings.clock)
+    if (login === undefined) return orElse()
+    if (login === 'stalled') throw overtakenError()
+    this.state = { name: 'displaced', id }
+    const stored = login.id === undefined ? undefined : await getSession(sessions, login.id)
+    const save = this.#describeSave(next)
+    const hasChanges = changedFields(save.base, save.next).some(orderedFields([]))
+    if (stored === undefined || save.uses === undefined || !hasChanges) return this.#drop(next, 'ended')
+    try {
+      const { next: data, uses } = beforeLogin(save, login, stored.data, settings)
+      const options = addContext(Object.assign(this.#saveOptions(sessions, next), { idleTimeout: undefined }), { uses })
+      const write = { base: this.base, next: { ...next, data }, options, rebuiltPointer }
+      await changeSuccessor(sessions, stored, write)
+      this.#tracked.base = next
+    } catch (error) {
+      const isLeftOut = isSojournError(error, 'SESSION_CONFLICT') && isIncidental(save, stored.data)
+      if (!isLeftOut && !isSojournError(error, 'SESSION_NOT_FOUND')) throw withStatus(error)
+      this.#drop(next, 'ended')
+    }
+  }
+
+  /** Makes the writes of a login, and lets the requests that still have its previous id know of it. */
+  async #logIn(next: Snapshot, id: string | undefined, change: LoginChange, write: () => Promise<void>): Promise<void> {
+    const { settings, found, unknownId } = this.#context
+    const { state, live } = this
+    const previousId = idIn(state) ?? (state.name === 'guest' ? (found?.id ?? unknownId) : undefined)
+    if (previousId === undefined) return write()
+    const sessions = await this.#context.sessions()
+    // After `regenerate`, or for another user, the new session does not continue the previous one.
+    if (change === 'switch' || (state.name === 'guest' && found)) {
+      await write()
+      return releaseId(sessions, previousId, {})
+    }
+    if (!(live && (await claimId(sessions, previousId, settings.random)))) {
+      const first = change === 'login' ? await replacementOf(sessions, previousId, settings.clock) : undefined
+      if (typeof first !== 'object' || !(await this.#continueLogin(first, next, id))) await write()
+      return
+    }
+    const { reads, writes } = fieldsUsedBy(this.#describeSave(next))
+    try {
+      await write()
+    } finally {
+      const now = this.live
+      const isLoggedIn = now && now.id !== previousId && this.loginChangeTo(next.data) === 'none'
+      const login = isLoggedIn ? { id: now.id, written: now.written, reads, writes } : undefined
+      await releaseId(sessions, previousId, login && { ...login, isStepUp: change === 'step-up' })
+    }
+  }
+
+  /**
+   * Continues the session of a login that has just replaced this request's id, as after a double click. A step-up's is
+   * never continued, because that would give a thief of the previous id the second factor.
+   * @returns false if this is not the same login
+   */
+  async #continueLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<boolean> {
+    const sessions = await this.#context.sessions()
+    const stored = first.id === undefined || first.isStepUp ? undefined : await getSession(sessions, first.id)
+    if (stored === undefined || !isSameLogin(next.data, stored.data, this.#context.settings)) return false
+    const data = afterSecondLogin(this.#describeSave(next), stored.data)
+    // The request has not seen the session, so its later saves can only add to it.
+    this.uses.detach()
+    // The browser may keep the answer to either login, so both get the same id. Only an id that the app has seen must last.
+    if (id === undefined || this.#context.takeId?.(stored.id)) {
+      const options = { ...this.#changeOptions(sessions, next), base: stored.data }
+      await writeTracked(this.#tracked, next, () => sessions.replace(stored.id, data, options))
+      if (id !== undefined) this.ids.release(id)
+      return true
+    }
+    await this.#create(next, id, { data, written: next }, stored)
+    await this.#context.queue.end({ state: { name: 'live', stored }, reason: 'rotated' })
+    return true
   }
 
   /**

@@ -76,7 +76,7 @@ export const createTracked = async (
 }
 
 /** Brings the base and the uses up to date with the request's previous write. Most requests have none. */
-const settleBase = (tracked: Tracked): Snapshot => {
+export const settleBase = (tracked: Tracked): Snapshot => {
   const { write, data } = tracked.base
   if (write === undefined) return tracked.base
   tracked.base = asStored(tracked.base)
@@ -102,8 +102,7 @@ export const changeTracked = (
 ): MaybePromise<boolean> => {
   const base = settleBase(tracked)
   addContext(options, { uses: tracked.uses.forSave(rank) })
-  const byReference = assignedBetween(base, next)
-  const isAssigned = rebuiltPointer === undefined ? byReference : ignoringPointer(byReference, rebuiltPointer)
+  const isAssigned = assignedExcept(base, next, rebuiltPointer)
   // Not a spread, whose result would get a new V8 hidden class on each write.
   const request = { options: Object.assign({}, options, { base: base.data }), isAssigned }
   const write = () =>
@@ -119,6 +118,30 @@ export const changeTracked = (
       tracked.base = { ...withCounters(base, next.data, options.counters ?? []), isInDoubt: true }
     throw error
   })
+}
+
+interface SuccessorWrite {
+  readonly base: Snapshot
+  readonly next: Snapshot
+  readonly options: ReplaceOptions
+  readonly rebuiltPointer: string | undefined
+}
+
+/** Writes a request's changes to the session that a login has made of the one that it has read. */
+export const changeSuccessor = (
+  sessions: ResilientSessions,
+  successor: Session,
+  { base: read, next, options, rebuiltPointer }: SuccessorWrite,
+): MaybePromise<Session> => {
+  // In a copy, the identities of the objects and arrays that were read mean nothing.
+  const base = asStored({ ...read, write: { base: NO_DATA, result: successor } })
+  const request = { options: { ...options, base: base.data }, isAssigned: assignedExcept(base, next, rebuiltPointer) }
+  return replaceSession(sessions, successor.id, next.data, request)
+}
+
+const assignedExcept = (base: Snapshot, next: Snapshot, rebuiltPointer: string | undefined): IsAssigned => {
+  const byReference = assignedBetween(base, next)
+  return rebuiltPointer === undefined ? byReference : ignoringPointer(byReference, rebuiltPointer)
 }
 
 /**

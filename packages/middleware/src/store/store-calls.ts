@@ -23,6 +23,7 @@ import {
   pointerSet,
   type ReadOptions,
   type RecentEndsCall,
+  type ReplacedIdCall,
   type ReplaceOptions,
   rejection,
   type Session,
@@ -35,7 +36,8 @@ import {
 } from '@sojourn/core/internal'
 
 /** A region or a client. An app's wrapper may lack the synchronous calls, locks and `recentEnds`, so they are optional. */
-export type ResilientSessions = SessionApi & Partial<SyncSessionCalls & LockCalls & RecentEndsCall & DeadIdCall>
+export type ResilientSessions = SessionApi &
+  Partial<SyncSessionCalls & LockCalls & RecentEndsCall & DeadIdCall & ReplacedIdCall>
 
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<ResilientSessions>

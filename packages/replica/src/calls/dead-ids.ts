@@ -4,12 +4,9 @@
  * An id that opens nothing is not always dead. A login may have replaced it a moment ago, and the browser may have the
  * new cookie by now. Or its session may live in a region that cannot be reached. In doubt, the answer is no.
  */
-import { isVisible, type ResolvedId } from '@sojourn/core/internal'
+import { isVisible, LOGIN_OVERLAP_MS, type ResolvedId } from '@sojourn/core/internal'
 import type { Runtime } from '../runtime.js'
 import type { UnknownIds } from './unknown-ids.js'
-
-/** A browser that still sends an id this long after its end has received no new one. */
-const LOGIN_OVERLAP_MS = 60_000
 
 export const isDeadId = async (
   { store, subjects, clock }: Runtime,

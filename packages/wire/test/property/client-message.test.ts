@@ -112,6 +112,7 @@ const fromClient = fc.oneof(
   message('elevate', { number, id: text, subject, options: options({ ...login, maxLifetimeMs: maybe(number) }) }),
   message('recentEnds', { number, options: fc.record({ since: fc.array(position, { maxLength: 3 }) }) }),
   message('isDead', { number, id: text }),
+  message('replacedBy', { number, id: text, options: fc.record({ set: text, unlessSet: fc.constant(true) }) }),
   message('mergeLog', { number, handle: hex }),
   message('isLive', { number, handle: hex }),
   message('updateHandle', { number, handle: hex, patch: bytes, options: patches }),

@@ -71,6 +71,11 @@ export interface FieldUses {
   readonly mayLogOut: boolean
   /** True if the request's method is GET or HEAD. Undefined if the save comes from 0.11.0, or has passed through it. */
   readonly isPageView?: boolean | undefined
+  /**
+   * True if the request has read the session before a login, after which `readAt` lies. It cannot win over any write,
+   * because the user may not be the one who has sent it.
+   */
+  readonly precedesLogin?: boolean | undefined
 }
 
 /** A save as the owner remembers it. */
@@ -115,8 +120,8 @@ export interface SaveOutcome {
 
 /** The reason why a save is refused. */
 export interface SaveRefusal {
-  /** The field in which the save would undo a change that must stay. */
-  readonly undoes: string
+  /** The field in which the save would undo a change that must stay. Undefined if it cannot precede a login. */
+  readonly undoes: string | undefined
   /** A field that the request has used and another has changed, so that the two have no order. */
   readonly shared: string
   /** The option that would give them one. A declaration helps only if both have changed that field. */
@@ -188,10 +193,16 @@ export class OverlappingSave {
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome | SaveRefusal {
     const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
+    if (this.#request.uses.precedesLogin) return this.#beforeLogin(stored, changed)
     if (!changed.some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
-    const unexplained = changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
+    const unexplained = this.#unexplainedIn(changed)
     return this.#beforeOthers(stored, unexplained) ?? this.#insteadOfOthers(stored, changed, unexplained)
+  }
+
+  /** Returns the changed fields that no remembered save has written. */
+  #unexplainedIn(changed: readonly string[]): string[] {
+    return changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
   }
 
   #isUsed(key: string): boolean {
@@ -226,6 +237,15 @@ export class OverlappingSave {
     const save =
       own.length > 0 ? this.#remembered(undefined, writes) : this.#remembered(this.#reads, writes, readSequence)
     return this.#outcome(stored, written, save)
+  }
+
+  /** Puts the save before all that the user has done since the login. Earlier changes must not concern it at all. */
+  #beforeLogin(stored: Data, changed: readonly string[]): SaveOutcome | SaveRefusal {
+    const unexplained = this.#unexplainedIn(changed)
+    const outdated = unexplained.find((key) => this.#isUsed(key))
+    const outcome = outdated === undefined ? this.#beforeOthers(stored, unexplained) : undefined
+    const shared = outdated ?? this.#writes[0] ?? changed[0] ?? ''
+    return outcome ?? { undoes: undefined, shared, option: 'lock' }
   }
 
   /** No order exists, so either the save's whole session stays, or nothing of it. */

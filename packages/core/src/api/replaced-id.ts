@@ -1,0 +1,20 @@
+/**
+ * The call by which a login tells the requests beside it that it replaces their id (ADR 90). They may run in any process,
+ * so they meet at the owner of that id's shard. It keeps a text for each such id, in memory and for a short time.
+ */
+import type { ReplacedByOptions } from './options.generated.js'
+
+/** A request that still has an id this long after a login has replaced it does not overlap that login. */
+export const LOGIN_OVERLAP_MS = 60_000
+
+/** The longest text, in UTF-16 code units. */
+export const MAX_REPLACEMENT_CHARS = 4_096
+
+/** For middleware, not for applications. */
+export interface ReplacedIdCall {
+  /**
+   * @internal Returns the text that a login has left for this id, or '' for none. While there is one, the saves of
+   * requests under that id fail with SESSION_NOT_FOUND.
+   */
+  replacedBy(id: string, options?: ReplacedByOptions): Promise<string>
+}
