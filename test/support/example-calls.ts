@@ -93,6 +93,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   readAt: `${HANDLE}.1y`,
   dataHash: HANDLE,
   isNewId: true,
+  lacksSubject: true,
   mergedEntries: '1'.repeat(36),
   mergeLogHash: HANDLE,
   waitedMs: 250,

@@ -543,6 +543,7 @@ export class Saver {
     const { idleTimeout, atomic } = this.#replaceOptions(sessions)
     const options = { idleTimeout, atomic, ...login, id }
     if (id !== undefined) addContext(options, { isNewId: true })
+    if (this.#context.settings.subject === undefined) addContext(options, { lacksSubject: true })
     // If the user stays the same, the new session inherits the handle that identifies the device. Both sessions then
     // count as one toward the user's limit, and a logout of the old one can find the new one.
     if (login && predecessor?.subject === login.subject)
