@@ -50,7 +50,11 @@ const shop = async (url: string, session: Session): Promise<string> => {
   return JSON.stringify({ user, items })
 }
 
-const route: Route = async (url, session) => ({ headers: {}, body: await shop(url, session) })
+/** With the query `beacon`, the response has no body. */
+const route: Route = async (url, session) => {
+  const body = await shop(url, session)
+  return { headers: {}, ...(!url.endsWith('?beacon') && { body }) }
+}
 
 const clockOf = (sessions: Replica) => ({ ...systemClock, now: () => sessions.now() })
 

@@ -72,3 +72,14 @@ it.each([
   await browser.json('GET', `${eu}/login`)
   expect(await browser.json('GET', eu)).toBe(1)
 })
+
+it('[CATCH-11] a login that a stalled link holds up gets status 503 in the other region, and keeps its cookie', async () => {
+  const { regions, eu, us } = await openShops(withStore)
+  const browser = new Browser()
+  await browser.json('GET', `${eu}/view`)
+  const { status, headers } = await browser.request('GET', `${us}/view`)
+  expect([status, headers.getSetCookie()]).toEqual([503, []])
+  regions.flow('eu', 'us')
+  await regions.settled()
+  expect(await browser.json('GET', us)).toBe(1)
+})

@@ -67,14 +67,14 @@ const openShops = async (way: WayIn, { isBrowser, keep }: Client, levels?: Param
       ...(isBrowser && { 'sec-fetch-site': 'same-origin', origin: 'http://localhost' }),
     }
     const { status, cookies, body } = await app({ method: 'POST', path, headers })
-    expect(status, `${path}: ${body}`).toBe(200)
+    expect(status, `${path}: ${body}`).toBe(body ? 200 : 204)
     held = keep(
       held,
       cookies.map((line) => line.split(';', 1)[0]!),
     )
-    return JSON.parse(body)
+    return body && JSON.parse(body)
   }
-  return { ...cluster, eu, us, send }
+  return { ...cluster, eu, us, send, cookieNames: () => held.map(nameOf) }
 }
 
 it('[QUO-8] every entry point, adapter and protocol is among the ways in', () => {
@@ -114,6 +114,20 @@ describe.each(Object.entries(WAYS_IN))('%s', (_, way) => {
 it.each(['Express', 'SojournStore'])('[QUO-8] with %s, a new session does not wait', async (name) => {
   const { eu, send, roundTripsOf } = await openShops(WAYS_IN[name]!, CLIENTS['a client that keeps one cookie'])
   expect(await roundTripsOf(() => send(eu, '/ada'))).toBe(0)
+})
+
+it.each(['Express', 'store.follow'])("[QUO-8] with %s, the session's cookie comes first", async (name) => {
+  const { eu, send, cookieNames } = await openShops(WAYS_IN[name]!, CLIENTS['a browser'])
+  await send(eu, '/add')
+  expect(cookieNames()).toEqual([expect.stringContaining('sid'), expect.stringContaining('follow')])
+})
+
+it("[QUO-8] in Nitro without a socket, a response without a body names the browser's write in advance", async () => {
+  const { eu, us, send, settled } = await openShops(WAYS_IN['Nitro without a socket']!, CLIENTS['a browser'])
+  await send(eu, '/add')
+  await settled()
+  await send(eu, '/add?beacon')
+  expect(await send(us, '/')).toEqual({ items: 2 })
 })
 
 describe('[QUO-8] parallel saves of one key wait together', () => {
