@@ -20,8 +20,8 @@ const withStore = (sessions: Replica) =>
     saveUninitialized: false,
   })
 
-const openShops = async (middlewareFor: (sessions: Replica) => RequestHandler) => {
-  const regions = await openRegions(['eu', 'us'])
+const openShops = async (middlewareFor: (sessions: Replica) => RequestHandler, timeout = 1_000) => {
+  const regions = await openRegions(['eu', 'us'], { consistency: { timeout } })
   onTestFinished(() => regions.close())
   const start = async (sessions: Replica) => {
     const app = express().use(middlewareFor(sessions))
@@ -74,7 +74,7 @@ it.each([
 })
 
 it('[CATCH-11] a login that a stalled link holds up gets status 503 in the other region, and keeps its cookie', async () => {
-  const { regions, eu, us } = await openShops(withStore)
+  const { regions, eu, us } = await openShops(withStore, /* timeout */ 100)
   const browser = new Browser()
   await browser.json('GET', `${eu}/view`)
   const { status, headers } = await browser.request('GET', `${us}/view`)
