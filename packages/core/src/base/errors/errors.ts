@@ -59,7 +59,7 @@ const ERRORS = {
   LINK_REGION_TAKEN: [500, 'Two stores run, or have run, as the same region. Stop the clone, or give it its own `secret` and `peers`.'],
   LINK_CLUSTER: [500, 'Several stores answer as one region, or two clusters share the secret. The machines of a region need a server or a database.'],
   LINK_SKEW: [500, 'The clocks differ by more than maxClockSkew. Fix NTP.'],
-  LINK_TLS: [500, "The TLS handshake failed: a certificate is untrusted, expired, missing, or for another host, or only one side has `fromSecret`."],
+  LINK_TLS: [500, "The TLS handshake failed: a certificate is untrusted, expired, missing, or for another host, or only one side uses a key from the secret or the token."],
   LINK_CERTIFICATE: [500, "The peer's certificate is not for its region (`bindRegion`). Issue one with that name."],
   LINK_TIMEOUT: [500, "The peer was silent for links.timeout. Check the network and the peer's load."],
   LINK_DUPLICATE: [500, 'Both regions dialed, and kept the other connection.'],
