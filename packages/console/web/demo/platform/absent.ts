@@ -169,3 +169,6 @@ export {
   Idle as Erasure,
   Idle as Reclaimer,
 }
+
+/** Only the saves of middleware can be refused, and the shops call the store directly. */
+export const refusedSaveError = absent
