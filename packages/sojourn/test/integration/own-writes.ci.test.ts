@@ -74,7 +74,7 @@ const openShops = async (way: WayIn, { isBrowser, keep }: Client, levels?: Param
     )
     return body && JSON.parse(body)
   }
-  return { ...cluster, eu, us, send, cookieNames: () => held.map(nameOf) }
+  return { ...cluster, eu, us, send, cookies: () => held }
 }
 
 it('[QUO-8] every entry point, adapter and protocol is among the ways in', () => {
@@ -117,20 +117,21 @@ it.each(['Express', 'SojournStore'])('[QUO-8] with %s, a new session does not wa
 })
 
 it.each(['Express', 'store.follow'])("[QUO-8] with %s, the session's cookie comes first", async (name) => {
-  const { eu, send, cookieNames } = await openShops(WAYS_IN[name]!, CLIENTS['a browser'])
+  const { eu, send, cookies } = await openShops(WAYS_IN[name]!, CLIENTS['a browser'])
   await send(eu, '/add')
-  expect(cookieNames()).toEqual([expect.stringContaining('sid'), expect.stringContaining('follow')])
+  expect(cookies().map(nameOf)).toEqual([expect.stringContaining('sid'), expect.stringContaining('follow')])
 })
 
 it("[QUO-8] in Nitro without a socket, a response without a body names the browser's write in advance", async () => {
-  const { eu, us, send, settled, cookieNames } = await openShops(
+  const { eu, us, send, settled, cookies } = await openShops(
     WAYS_IN['Nitro without a socket']!,
     CLIENTS['a browser'],
   )
   await send(eu, '/add')
   await settled()
   await send(eu, '/add?beacon')
-  expect(cookieNames()).toContainEqual(expect.stringContaining('follow'))
+  // No real position has a sequence of ten digits.
+  expect(cookies()).toContainEqual(expect.stringMatching(/^follow\..*\.\w{10}$/))
   expect(await send(us, '/')).toEqual({ items: 2 })
 })
 
