@@ -45,23 +45,19 @@ export const openClient = (options: ClientOptions): Client => clientOf(resolveOp
 const clientOf = (settings: ClientSettings): Client => new Client(settings.timeoutMs, new SocketTransport(settings))
 
 /**
- * @internal Creates a client that connects to another process of its region. Its near cache never shows a state older
- * than one that any process has answered.
- * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
+ * @internal Creates a client that connects to another process of its region.
+ * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait' })
  */
-export const openProcessClient = (
-  options: ClientOptions,
-  ofRegion: Pick<ClientSettings, 'openGenerations' | 'cacheShare' | 'idlePingMs'> = {},
-): Client => {
+export const openProcessClient = (options: ClientOptions, idlePingMs?: number): Client => {
   const settings = resolveOptions(options)
   return clientOf({
     ...settings,
-    ...ofRegion,
+    idlePingMs,
     isBetweenProcesses: true,
     timeoutText: "the shard's process did not answer in time. Check its load, or raise `processes.timeout`",
     // A process has an address of its own, and the router decides whether to wait for it.
     outageAfterMs: 0,
-    protocolOffer: withRegionCapabilities(settings.protocolOffer, ofRegion.openGenerations !== undefined),
+    protocolOffer: withRegionCapabilities(settings.protocolOffer),
   })
 }
 

@@ -1,17 +1,15 @@
 /**
  * The near cache keeps sessions in the client, so that repeated reads need no request. An entry is invalid once the
- * server reports a change. Between processes on one machine, it is instead checked at each read against the session's
- * *generation*, a number in a shared file that changes with the session (ADR 26).
+ * server reports a change.
  */
 import { Cache, type CacheLimits, type Clock, type SessionKey, sessionKey } from '@sojourn/core/internal'
-import type { PushedRevision } from '@sojourn/wire'
 import type { Channel } from './channel.js'
 import type { SessionSnapshot } from './session-snapshot.js'
 
 interface CachedSession {
   readonly id: string
   readonly key: SessionKey
-  snapshot: SessionSnapshot
+  readonly snapshot: SessionSnapshot
   /** The connection on which its changes are reported. */
   readonly channel: Channel
   /** True if the entry may answer reads that name no consistency level, because the server's default is local. */
@@ -23,10 +21,6 @@ interface CachedSession {
 /** A power of 16, because the first digits of a key select the slot. */
 const CHANGE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
-
-/** True if the owner has changed the session since it was cached, or a new owner has invalidated its generations. */
-const hasNewGeneration = ({ key, snapshot, channel }: CachedSession): boolean =>
-  snapshot.generation !== undefined && channel.generationOf(key) !== snapshot.generation
 
 export interface CacheStatus {
   readonly entries: number
@@ -66,8 +60,7 @@ export class NearCache {
    */
   get(id: string, isDefaultRead: boolean, latestTime: (channel: Channel) => number): SessionSnapshot | undefined {
     const entry = this.#entriesById.get(id)
-    const isInvalid =
-      entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil || hasNewGeneration(entry)
+    const isInvalid = entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil
     if (isInvalid || (isDefaultRead && !entry.servesDefaultReads)) {
       this.#misses++
       return undefined
@@ -89,17 +82,6 @@ export class NearCache {
     const entry: CachedSession = { id, key, snapshot, channel, servesDefaultReads, next: this.#byKey.get(key) }
     this.#byKey.set(key, entry)
     this.#entriesById.set(id, entry, snapshot.size)
-  }
-
-  /** Applies a change that the server has pushed, to those entries that have the state just before that change. */
-  revise(pushed: PushedRevision, channel: Channel): void {
-    for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
-      const { snapshot } = entry
-      // Storing one entry can evict the next.
-      if (entry.channel !== channel || snapshot.written !== pushed.from || !this.#entriesById.has(entry.id)) continue
-      entry.snapshot = snapshot.withRevision(pushed.revision, snapshot.opensUntil)
-      this.#entriesById.set(entry.id, entry, entry.snapshot.size)
-    }
   }
 
   /** Returns the key for an id, without hashing it if the id is cached. */

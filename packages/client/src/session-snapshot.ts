@@ -65,9 +65,9 @@ export class SessionSnapshot {
 
   /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
-    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, size } = revision
+    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, size } = revision
     const { subject, device, auth, sid, firstHandle } = this.metadata ?? {}
-    const who = { lastUsedAt, written, subject, device, auth, sid, firstHandle, opensUntil, idleTimeoutMs, now, mark }
+    const who = { lastUsedAt, written, subject, device, auth, sid, firstHandle, opensUntil, idleTimeoutMs, now }
     const { createdAt } = this
     const revised = new SessionSnapshot({ data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who }, size)
     revised.#decoded = new View(applyRevision(this.#view.fields, revision))
@@ -80,11 +80,6 @@ export class SessionSnapshot {
     const { size, createdAt, expiresAt } = this
     headersByData.set(data, { data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who: this.metadata, size })
     return data
-  }
-
-  /** If set, a cache entry is valid while the owner's generation file has this number for the session. */
-  get generation(): number | undefined {
-    return this.metadata?.mark
   }
 
   /** If a login or rotation has replaced the id: the time until which the old id still works. */

@@ -53,7 +53,6 @@ export type {
 } from './base/ports/ports.js'
 export type {
   Member,
-  OpenedStorage,
   Roster,
   SharedEngine,
   SharedStorage,

@@ -3,6 +3,12 @@
  * the other side, so the next release can delete this file.
  */
 export const FOR_PREVIOUS_RELEASE = {
+  /**
+   * The ending of a file in which an owner of 0.11.0 tells other processes that their cached sessions are current. If
+   * it dies, that file is emptied before it is removed, because they may still have it open.
+   */
+  cacheFile: 'marks',
+
   /** On a link, 0.10.0 uses only the messages whose names it hears in the handshake. */
   linkCapabilities: 'digest options events format split subjectKey lanes keys vouch delays skipped'.split(' '),
 

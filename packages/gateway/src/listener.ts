@@ -44,18 +44,18 @@ export interface ClientListener {
  * @throws INVALID_OPTION if listening on the address fails
  */
 export const listenForClients = async (options: ListenForClientsOptions): Promise<ClientListener> => {
-  const { listen, createServer, allowedOrigins = [], grants, listenForSockets = listenForWebSockets } = options
+  const { listen, createServer, allowedOrigins = [], listenForSockets = listenForWebSockets } = options
   const host = createHost(options)
-  const { clock, limits, connections } = host
+  const { clock, limits, connections, isForProcesses } = host
   const invalidation = invalidateCaches(host)
   const sockets = await listenForSockets(
     {
       host: listen.host ?? '127.0.0.1',
       port: listen.port,
       protocol: CLIENT_PROTOCOL,
-      notice: grants ? CLIENTS_NOTICE : CLIENTS_NOTICE + CALLS_NOTICE,
+      notice: isForProcesses ? CLIENTS_NOTICE : CLIENTS_NOTICE + CALLS_NOTICE,
       // The processes of a region only use WebSockets, so their listener has no HTTP endpoint.
-      requests: grants ? undefined : callRequests(host),
+      requests: isForProcesses ? undefined : callRequests(host),
       name: 'clients',
       option: 'clients.port',
       maxFrameBytes: limits.maxFrameBytes,
@@ -74,22 +74,19 @@ export const listenForClients = async (options: ListenForClientsOptions): Promis
 }
 
 /** Invalidates cache entries on each commit. It starts with the first client, so a lone process does not pay for it. */
-const invalidateCaches = ({ replica, watches, generations }: ConnectionHost) => {
-  const invalidate = (keys: readonly SessionKey[]) => {
-    generations?.changed(keys)
-    watches.changed(keys)
-  }
+const invalidateCaches = ({ replica, watches }: ConnectionHost) => {
+  const invalidate = (keys: readonly SessionKey[]) => watches.changed(keys)
   let hasStarted = false
   return {
     start() {
       if (hasStarted) return
       hasStarted = true
-      replica.on('committed', invalidate)
-      replica.on('refused', invalidate)
+      replica.on?.('committed', invalidate)
+      replica.on?.('refused', invalidate)
     },
     stop() {
-      replica.off('committed', invalidate)
-      replica.off('refused', invalidate)
+      replica.off?.('committed', invalidate)
+      replica.off?.('refused', invalidate)
     },
   }
 }

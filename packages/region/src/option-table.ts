@@ -21,7 +21,6 @@ import { MAX_SHARDS } from '@sojourn/wire'
 import { isValidAdvertise } from './own-address.js'
 import type { ProcessSockets } from './process-sockets.js'
 
-const MB = 1024 * 1024
 
 /**
  * The two defaults of `processes.timeout`. The longer one applies while a shard's owner is busy or being replaced, and
@@ -109,9 +108,6 @@ export const REGION_OPTIONS = {
         ),
         4_096,
       ),
-      maxGrants: budgeted(limit(10_000, 'On a directory: sessions of other processes that this one caches'), 1),
-      maxGrantBytes: budgeted(limit(16 * MB, 'Bytes of the data of those cache entries'), 1),
-      maxGrantsInAll: limit(200_000, 'Has no effect, and can be removed'),
     },
     'How the processes of the region reach each other',
   ),

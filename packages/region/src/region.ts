@@ -205,7 +205,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     return servesAny && Object.keys(this.peers).length === 0 ? undefined : failures.lastingError
   }
 
-  /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
+  /** Every call starts here. A session in memory is returned synchronously, because a promise costs more than the read. */
   #observe(call: Call): unknown {
     const { meter } = this.probes
     if (hasTracer())
@@ -291,7 +291,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     const certificateExpiresAt = this.settings.links.certificates?.files.expiresAt
     const replicas = shards.flatMap(({ replica }) => replica ?? [])
     const ownReplicas = shards.flatMap(({ process, replica }) => (process === member.id && replica) || [])
-    const memory = memoryStatus(this.settings.memory, ownReplicas, this.membership.processes.nearCacheBytes)
+    const memory = memoryStatus(this.settings.memory, ownReplicas)
     const keeper = this.keeping?.status
     return {
       region,

@@ -67,12 +67,11 @@ export const recordTotals = (replicas: readonly ReplicaStatus[]) => {
   }
 }
 
-/** Adds up what a process holds. @param cached the bytes of the sessions that it caches for the shards of others */
-export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[], cached: number): MemoryStatus => {
+/** Adds up what a process holds. */
+export const memoryStatus = (budgetBytes: number, replicas: readonly ReplicaStatus[]): MemoryStatus => {
   const sum = sumOver(replicas)
   const parts = {
     cache: sum(({ cache, store }) => cacheWeight(cache) + (store.rowCacheBytes ?? 0)),
-    copies: cached,
     index: sum(({ store }) => store.indexBytes),
     uncheckpointed: sum(({ store }) => store.uncheckpointed.bytes),
     recent: sum(({ recentBytes }) => recentBytes),

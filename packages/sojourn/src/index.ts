@@ -32,7 +32,6 @@ export {
   type Listener,
   type Member,
   type MergePatch,
-  type OpenedStorage,
   PROFILES,
   type Profile,
   type Random,

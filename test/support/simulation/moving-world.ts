@@ -51,7 +51,7 @@ export class MovingWorld extends Deployment {
     }
     const notes = storage.notes!
     return {
-      ...{ shards: storage.shards, leaseMs: storage.leaseMs, marks: storage.marks },
+      ...{ shards: storage.shards, leaseMs: storage.leaseMs },
       renew: (leaseMs) => storage.renew(leaseMs),
       close: () => storage.close(),
       freeBytes: async () => this.freeBytes,

@@ -7,7 +7,6 @@ import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { ReplicaProcess } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
-import { GenerationDisk } from '../../../packages/sim/src/processes/generation-disk.js'
 
 const WIRE = { latencyMs: 0.1, jitterMs: 0.2, bytesPerMs: 100_000, loss: 0, duplication: 0 }
 const PORT = 7_300
@@ -32,9 +31,6 @@ export class VirtualProcesses {
   readonly #options: Partial<RegionOptions>
   /** Processes that fail to open shards. */
   readonly failing = new Set<string>()
-  readonly generations = new GenerationDisk()
-  /** Processes of a version without generations, by their names. */
-  readonly earlier = new Set<string>()
   readonly #names: string[] = []
   #isOver = false
   readonly #passing: Promise<void>
@@ -97,7 +93,6 @@ export class VirtualProcesses {
         return {
           shards: this.#owners.length,
           leaseMs: undefined,
-          marks: this.earlier.has(process.machine) ? undefined : this.generations.filesFor(process),
           renew: async () => ({
             members: [...this.#members.values()].flatMap(({ member }) => (isLive(member.id) ? member : [])),
             owners: this.#owners.map((id) => (isLive(id) ? this.#members.get(id!)!.member : undefined)),
@@ -116,7 +111,7 @@ export class VirtualProcesses {
               this.#owners[shard] = undefined
             }
             const rows = this.failing.has(process.machine) ? { ...storage.rows, get: refuse } : storage.rows
-            return { journal: storage.journal, rows, place: storage.place, formerOwner, close }
+            return { journal: storage.journal, rows, place: storage.place, close }
           },
           close: async () => void this.#members.delete(member.id),
         }

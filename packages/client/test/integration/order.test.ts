@@ -1,6 +1,5 @@
 /** A client keeps the order of calls across reconnects and shard moves. */
 import { openProcessClient } from '@sojourn/client'
-import { Generations } from '@sojourn/gateway'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened } from '#support/regions/serve.js'
 import { until } from '#support/until.js'
@@ -47,7 +46,7 @@ describe('the order of calls for one session', () => {
 
 it("[NET-16] a read does not overtake a write when another process of the region takes the owner's address", async () => {
   const gate = new Gate()
-  const owner = await opened.serve({ around: gate.around, grants: { generations: new Generations('owner', () => {}) } })
+  const owner = await opened.serve({ around: gate.around, isForProcesses: true })
   const { id } = await owner.replica.create({ n: 0 })
   const client = opened.add(openProcessClient({ url: owner.url, whenUnavailable: 'wait', timeout: '30s' }))
   gate.shut()

@@ -2,7 +2,7 @@
  * Builds a `SharedEngine`, the port through which `openRegion` uses a database, from a `Database` implementation. It
  * creates or validates the stored region, renews leases, and opens shards.
  */
-import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
+import type { Storage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
 import { refuseOption, SojournError, toHex } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'
@@ -166,7 +166,7 @@ class DatabaseRegion implements SharedStorage {
     return { members: renewal.members.toSorted((a, b) => (a.id < b.id ? -1 : 1)), owners, leaseMs: renewal.leaseMs }
   }
 
-  async open(shard: number): Promise<OpenedStorage | undefined> {
+  async open(shard: number): Promise<Storage | undefined> {
     const previous = this.#openedShards.get(shard)
     if (previous?.isOpen) return undefined
     const opening = await this.#database.leases.open(shard, toHex(this.#options.random.bytes(16)))

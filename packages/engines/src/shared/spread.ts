@@ -4,7 +4,7 @@ import {
   type Clock,
   isSojournError,
   type Member,
-  type OpenedStorage,
+  type Storage,
   pause,
   type Roster,
   refuseOption,
@@ -102,7 +102,7 @@ class SpreadStorage implements SharedStorage {
     }
   }
 
-  async open(shard: number): Promise<OpenedStorage | undefined> {
+  async open(shard: number): Promise<Storage | undefined> {
     return this.#servers[shard % this.#servers.length]!.connectedStorage.open(shard)
   }
 

@@ -8,7 +8,7 @@
  */
 import {
   allSettled,
-  type OpenedStorage,
+  type Storage,
   SerialQueue,
   type SharedStorage,
   SojournError,
@@ -45,7 +45,7 @@ export interface Copy {
   readonly source: OwnShard
   readonly copier: ShardCopy
   /** The storages of the shard's child shards, by their shard numbers. */
-  readonly childShards: ReadonlyMap<number, OpenedStorage>
+  readonly childShards: ReadonlyMap<number, Storage>
   /** True if the last step left no record to copy. */
   hasCaughtUp: boolean
 }
@@ -212,12 +212,12 @@ export class Copies {
 }
 
 /** Closes the storages of shards. It ignores errors, because a lease that cannot be released expires. */
-export const closeAll = (childShards: Iterable<OpenedStorage>): Promise<unknown> =>
+export const closeAll = (childShards: Iterable<Storage>): Promise<unknown> =>
   allSettled([...childShards].map((shardStorage) => shardStorage.close()))
 
 /** Takes the leases of all given shards, or none: it returns undefined if another process has one of them. */
 const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
-  const childShards = new Map<number, OpenedStorage>()
+  const childShards = new Map<number, Storage>()
   try {
     for (const number of numbers) {
       const shardStorage = await storage.open(number)
@@ -234,7 +234,7 @@ const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
  * Deletes a shard's sessions, and compacts its files.
  * @param throwIfCancelled throws to cancel the work
  */
-export const eraseShard = async (storage: OpenedStorage, throwIfCancelled: () => void): Promise<void> => {
+export const eraseShard = async (storage: Storage, throwIfCancelled: () => void): Promise<void> => {
   await wipe(storage, throwIfCancelled)
   await storage.rows.compact?.()
   // Closing a storage cuts its compaction short, so the erasure may be incomplete.

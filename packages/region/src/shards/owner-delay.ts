@@ -3,9 +3,6 @@
  *
  * The caller cannot measure that, because its own event loop may be busy, too. But a busy loop here delays a timer just
  * as it delays an incoming call. So while calls arrive, a timer runs at a fixed rate, and its lateness is the sample.
- *
- * In a database, every read asks the owner. Processes there share no generation file, so a write would have to wait
- * until each had dropped its cache entry, which takes as long as the slowest handler of the fleet.
  */
 import { type Clock, Task } from '@sojourn/core/internal'
 

@@ -6,9 +6,8 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import { blameClockOf, type Connection, type ConnectionHandler, type Member } from '@sojourn/core/internal'
-import { type ClientListener, type Generations, listenForClients, type TokenBook } from '@sojourn/gateway'
+import { type ClientListener, listenForClients, type TokenBook } from '@sojourn/gateway'
 import { tryParseJson } from '@sojourn/net'
-import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
 import type { Contacts } from './contacts.js'
@@ -28,10 +27,8 @@ const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
 
 /** How long a process that has left the roster may take to answer open calls. */
 const ANSWER_GRACE_MS = 500
-/**
- * How many pings are sent in `GRANT_MS`. Cache entries expire that long after a ping, so one late ping does no harm.
- */
-const PINGS_PER_GRANT = 4
+/** With a directory: the time between pings. It is short, because only a ping shows that an owner is blocked. */
+const DIRECTORY_HEARTBEAT_MS = 125
 
 /** With a database: how long another process may be silent, or take to connect, in periods of `processes.lease`. */
 const SILENCE_LEASES = 3
@@ -86,12 +83,9 @@ export class Processes {
   readonly #token: ProcessToken
   /** The clients by process id. A client that is bound to a shard has the key `ID SHARD`. */
   readonly #clients = new Map<string, Client>()
-  /** Each client's share of the near cache's budget. All clients read this one object, so a change applies at once. */
-  readonly #cacheShare = { maxEntries: 0, maxBytes: 0 }
   /** When each process first called us while it left our pings unanswered, on the clock for blame. */
   readonly #calledUsAt = new Map<string, number>()
   #listener: ClientListener | undefined
-  #generations: Generations | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
@@ -102,10 +96,9 @@ export class Processes {
    * Serves this process's shards to the others, and returns its address.
    * @throws INVALID_OPTION
    */
-  async listen(servedShards: ServedShards, generations: Generations): Promise<string> {
+  async listen(servedShards: ServedShards): Promise<string> {
     const { sockets, host, processes, limits, clock, random, answer, acceptRelayed, failed } = this.#options
     if (sockets === undefined) return ''
-    this.#generations = generations
     // The name of a token is the shard to which its connection is bound, or empty.
     const tokens: TokenBook = {
       check: (presented) => {
@@ -117,7 +110,7 @@ export class Processes {
     this.#listener = await listenForClients({
       replica: servedShards,
       sessionsFor: ({ name }) => (name === '' ? servedShards : servedShards.shard(Number(name))),
-      grants: { generations },
+      isForProcesses: true,
       tokens,
       listen: { host, port: processes.port },
       limits: { ...SCAN_LIMITS, maxTokenPercent: 100 },
@@ -194,8 +187,7 @@ export class Processes {
     const existing = this.#clients.get(clientKey)
     if (existing) return existing
     const { sockets, timeoutMs, maxWaitMs, leaseMs, clock, random, changed } = this.#options
-    const files = this.#generations?.files
-    const heartbeatMs = this.contacts ? this.#silenceMs / SILENCE_LEASES : GRANT_MS / PINGS_PER_GRANT
+    const heartbeatMs = this.contacts ? this.#silenceMs / SILENCE_LEASES : DIRECTORY_HEARTBEAT_MS
     const options: ClientOptions = {
       url: address,
       token: shard === undefined ? this.#token.own : `${this.#token.own} ${shard}`,
@@ -203,7 +195,6 @@ export class Processes {
       timeout: Math.max(maxWaitMs, timeoutMs + (this.contacts ? (MAX_LEASE_FACTOR - 1) * leaseMs : 0)),
       // The client must not queue calls for a lost connection: another process may have taken the shard over.
       whenUnavailable: 'fail',
-      nearCache: files !== undefined && { maxStale: GRANT_MS },
       connection: {
         heartbeat: heartbeatMs,
         maxReconnectDelay: MAX_REDIAL_MS,
@@ -216,29 +207,9 @@ export class Processes {
       },
       ports: { clock, random, dial: sockets!.dial },
     }
-    const client = openProcessClient(options, {
-      openGenerations: files && (() => files.open(id)),
-      cacheShare: this.#cacheShare,
-      idlePingMs: this.contacts && IDLE_HEARTBEATS * heartbeatMs,
-    })
+    const client = openProcessClient(options, this.contacts && IDLE_HEARTBEATS * heartbeatMs)
     this.#clients.set(clientKey, client)
-    this.#divideCaches()
     return client
-  }
-
-  /**
-   * Divides this process's budget for the near cache evenly between the other processes. Clients that are bound to a
-   * shard get no share, because they cache nothing.
-   */
-  #divideCaches(): void {
-    const { maxGrants, maxGrantBytes } = this.#options.processes
-    const count = Math.max(1, [...this.#clients.keys()].filter((key) => !key.includes(' ')).length)
-    Object.assign(this.#cacheShare, { maxEntries: Math.ceil(maxGrants / count), maxBytes: maxGrantBytes / count })
-  }
-
-  /** The estimated memory of this process's near cache. */
-  get nearCacheBytes(): number {
-    return [...this.#clients.values()].reduce((sum, client) => sum + client.status().memory!.heldBytes, 0)
   }
 
   /**
@@ -279,7 +250,6 @@ export class Processes {
         // A closing process still answers the calls that it has received.
         if (client.status().inFlight > 0) clock.after(ANSWER_GRACE_MS, close)
         else close()
-        this.#divideCaches()
       }
   }
 
@@ -289,7 +259,6 @@ export class Processes {
   async close(): Promise<void> {
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
-    this.#generations?.close()
   }
 }
 

@@ -1,8 +1,7 @@
 /**
  * Sends each call to the *owner* of its shard, which is the process that runs it (ADR 25).
  *
- * Most calls take a short cut in {@link Router.route}. A call to a shard of this process is performed at once, and a
- * read may be answered from this process's near cache.
+ * A call to a shard of this process takes a short cut in {@link Router.route}, and is performed at once.
  *
  * For all others, one request to the owner would not be enough: a shard changes its owner whenever a process starts,
  * stops or crashes, and the app must not notice. So they go through the loop in `#retry`:
@@ -114,13 +113,8 @@ export class Router {
     // `turn`, which waits for a session's lock, bypasses the order. Otherwise, it would block the lock holder's write.
     if (call.name === 'count' || call.name === 'turn') return this.routeUnordered(shard, call)
     const owner = this.#ownerOf(shard)
-    if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
+    if (!(owner instanceof OwnShard) || !this.#orderByShard[shard]!.canSendNow(owner, call))
       return this.#startRetries(toOrderedCall(shard, call))
-    if (!(owner instanceof OwnShard)) {
-      // `kept` returns the session from the near cache, if that has a valid entry.
-      const cachedSession = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
-      return cachedSession ?? this.#startRetries(toOrderedCall(shard, call))
-    }
     const result = owner.perform(call)
     // A lease can expire during an asynchronous call, which must then be retried at the next owner.
     const mayLoseLease = isThenable(result) && this.#shards.hasExpiringLeases

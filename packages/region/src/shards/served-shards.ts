@@ -5,7 +5,6 @@
  */
 import { type Call, type Lifetimes, type SessionApi, SessionCalls, type SessionKey } from '@sojourn/core/internal'
 import type { ServedSessions } from '@sojourn/gateway'
-import type { Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { shardMovedError } from './own-shard.js'
@@ -17,8 +16,6 @@ import type { Shards } from './shards.js'
 const MAX_REFUSED_BATCHES = 16_384
 /** After this time, a read that waits for its shard to open returns to its caller, who knows how long it may wait. */
 const OPENING_WAIT_MS = 1_000
-
-type KeysListener = (keys: readonly SessionKey[]) => void
 
 export class ServedShards extends SessionCalls implements ServedSessions {
   readonly region: string
@@ -32,7 +29,6 @@ export class ServedShards extends SessionCalls implements ServedSessions {
    * shard can take calls again after a pause, and those would otherwise overtake the refused one.
    */
   readonly #refusedBatches = new Set<string | undefined>()
-  readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined, onCalled: () => void) {
     super((call) => {
@@ -113,21 +109,5 @@ export class ServedShards extends SessionCalls implements ServedSessions {
   /** Ends the waits for other regions of a caller that has disconnected, in every shard. */
   abandon(caller: object): void {
     for (const { replica } of this.#shards()?.all ?? []) replica.abandon(caller)
-  }
-
-  on(name: 'committed' | 'refused', listener: KeysListener): void {
-    this.#listeners[name].add(listener)
-  }
-
-  off(name: 'committed' | 'refused', listener: KeysListener): void {
-    this.#listeners[name].delete(listener)
-  }
-
-  /** Passes the changes of a shard on to the listeners. */
-  watch(replica: Replica): void {
-    for (const name of ['committed', 'refused'] as const)
-      replica.on(name, (keys) => {
-        for (const listener of this.#listeners[name]) listener(keys)
-      })
   }
 }

@@ -10,12 +10,12 @@
  * From `opening` to `leaving`, this process has the shard's lease, or is asking for it. The event `listed` comes from
  * each read of the *roster*, the storage's list of processes and shard owners. Times are monotonic.
  */
-import type { OpenedStorage } from '@sojourn/core/internal'
+import type { Storage } from '@sojourn/core/internal'
 import type { MoveHost } from '@sojourn/replica'
 
 /** A shard in a move's new location. This process has filled it, holds its lease, and has built its index. */
 export interface ReservedShard {
-  readonly storage: OpenedStorage
+  readonly storage: Storage
   readonly index: MoveHost['index']
   /** True if the shard that it replaces had only just started. Otherwise its calls need not wait for a link. */
   readonly isStarting: boolean

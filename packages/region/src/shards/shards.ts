@@ -17,7 +17,7 @@ import {
   deferred,
   isSojournError,
   type Member,
-  type OpenedStorage,
+  type Storage,
   type Roster,
   type SessionKey,
   type SharedStorage,
@@ -30,7 +30,7 @@ import { shardOf } from '@sojourn/wire'
 import { LeaseLength } from './lease-length.js'
 import { NO_CANDIDATE_TEXT } from './non-owners.js'
 import { OpenFailures } from './open-failures.js'
-import { type Grants, OwnShard, type ShardStates } from './own-shard.js'
+import { OwnShard, type ShardStates } from './own-shard.js'
 import type { WantedShards } from './ranking.js'
 import {
   countFailure,
@@ -74,7 +74,6 @@ export interface ShardsOptions {
   readonly storage: SharedStorage
   readonly member: Member
   readonly clock: Clock
-  readonly grants: Grants
   /** True if a shard that opens now will catch up with other regions. */
   readonly hasPeers: () => boolean
   readonly rolesIn: (roster: Roster) => Roles
@@ -85,7 +84,7 @@ export interface ShardsOptions {
   /** @param isHandover true if this process has seen the shard run before */
   readonly openReplica: (
     shard: number,
-    storage: OpenedStorage,
+    storage: Storage,
     reserved: ReservedShard | undefined,
     isHandover: boolean,
   ) => Promise<Replica>
@@ -120,7 +119,7 @@ export class Shards implements ShardStates {
   /** The id of the process that should take each free shard. */
   #assigned: ReadonlyMap<number, string> = new Map()
   /** The storage of each shard that runs here. Closing it releases the lease. */
-  readonly #storages = new WeakMap<OwnShard, OpenedStorage>()
+  readonly #storages = new WeakMap<OwnShard, Storage>()
   readonly #handoverBackoff = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
@@ -431,13 +430,11 @@ export class Shards implements ShardStates {
 
   /** Opens a free shard, unless another process is faster. */
   async #acquire(shard: number, reserved?: ReservedShard): Promise<void> {
-    // If this process is the only one in the roster, no other can have cached sessions from the previous owner.
-    const isAlone = this.roster.members.length <= 1
     const isHandover = this.#previousOwners.has(shard)
     this.#apply(shard, { name: 'take' })
     try {
       const shardStorage = reserved?.storage ?? (await this.storage.open(shard, { hasPeers: this.#options.hasPeers() }))
-      if (shardStorage) await this.#open(shard, shardStorage, { isAlone, isHandover }, reserved)
+      if (shardStorage) await this.#open(shard, shardStorage, isHandover, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {
       this.failures.onFailed(shard, error)
@@ -451,14 +448,11 @@ export class Shards implements ShardStates {
   /** Opens the shard's replica, and releases the lease if that fails. */
   async #open(
     shard: number,
-    shardStorage: OpenedStorage,
-    { isAlone, isHandover }: { readonly isAlone: boolean; readonly isHandover: boolean },
+    shardStorage: Storage,
+    isHandover: boolean,
     reserved?: ReservedShard,
   ): Promise<void> {
-    const { openReplica, onOpened, clock, grants } = this.#options
-    // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate them.
-    const hasNoCacheEntries =
-      reserved || shardStorage.isReleased || grants.generations.endFormer(shardStorage.formerOwner, shard)
+    const { openReplica, onOpened, clock } = this.#options
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
     const close = shardStorage.close.bind(shardStorage)
     let closing: Promise<void> | undefined
@@ -466,8 +460,7 @@ export class Shards implements ShardStates {
     let replica: Replica | undefined
     try {
       replica = await openReplica(shard, shardStorage, reserved, isHandover)
-      const own = new OwnShard(shard, replica, this, grants)
-      grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCacheEntries)
+      const own = new OwnShard(shard, replica, this)
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
       this.failures.onOpened(shard)

@@ -1,5 +1,5 @@
 /**
- * Gives read access to the committed states of sessions, so that clients and other processes can cache them.
+ * Gives read access to the committed states of sessions, so that a server can answer with their differences.
  * These reads do not extend a session's idle deadline.
  */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
@@ -16,11 +16,6 @@ export class HeldStates {
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
     this.catchUp = catchUp
-  }
-
-  /** Resolves when the pending write of a session has reached the journal or failed. Undefined if none is pending. */
-  written(key: SessionKey): Promise<void> | undefined {
-    return this.#runtime.store.whenJournaled(key)
   }
 
   /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */

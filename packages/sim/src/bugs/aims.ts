@@ -6,7 +6,6 @@
 import { waysBetween } from '../machine/network.js'
 import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
 import { AIMED_AT_LEASES, aimedAtLeases } from '../processes/aims.js'
-import { AIMED_AT_GENERATIONS, aimedAtGenerations } from '../processes/generation-swarm.js'
 import type { FaultStep, OperationKind, OperationStep, Plan, Step } from '../world/plan.js'
 
 /** Builds a call on the one session of these plans. Its time also serves as its step number. */
@@ -172,14 +171,12 @@ export const AIMED_BUGS: readonly string[] = [
   ...Object.keys(STEPS_BY_BUG),
   ...Object.keys(SCAN_STEPS_BY_BUG),
   ...AIMED_AT_LEASES,
-  ...AIMED_AT_GENERATIONS,
   ...AIMED_AT_MOVES,
 ]
 
 /** Replaces the steps of a plan with those that expose a bug. Returns the plan unchanged for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
   if (AIMED_AT_LEASES.includes(bug)) return aimedAtLeases(bug, plan)
-  if (AIMED_AT_GENERATIONS.includes(bug)) return aimedAtGenerations(bug, plan)
   if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
   const targetedSteps = (STEPS_BY_BUG[bug] ?? SCAN_STEPS_BY_BUG[bug])?.(plan, plan.regions.at(-1)!)
   if (targetedSteps === undefined) return plan

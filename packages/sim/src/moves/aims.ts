@@ -81,7 +81,7 @@ export const aimedAtMoves = (bug: string, { seed, options }: Plan): Plan => {
   const regions = Object.keys(starts)
   const perRegion = <T>(make: (region: string) => T) => Object.fromEntries(regions.map((name) => [name, make(name)]))
   const wire = { latencyMs: 2, jitterMs: 1, bytesPerMs: 10_000, loss: 0, duplication: 0 }
-  const processes = PROCESSES.map(() => ({ clock: 0, drift: 0, hasMarks: true }))
+  const processes = PROCESSES.map(() => ({ clock: 0, drift: 0 }))
   return {
     ...{ seed, regions, steps, faults: [], endsAt: 10_000, wires: { 'ap>eu': wire, 'eu>ap': wire } },
     options: perRegion(() => options.ap!),

@@ -20,7 +20,7 @@ export class CloneProcess extends RegionProcess {
     // The clone has no sinks, so its options differ from those of the processes that a copied database still lists.
     for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expectedFaultCodes.add(code)
     const engineOf = (number: number) => ({
-      ...site.locations[number]!.engineFor(this.running!, false, () => () => {}),
+      ...site.locations[number]!.engineFor(this.running!, () => () => {}),
       splitLocation,
     })
     this.opener = ({ listen, peers, events, processes, ports, ...options }) =>

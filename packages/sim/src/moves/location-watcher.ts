@@ -5,7 +5,7 @@
  *
  * It also records in which store each replica ran and wrote, for checkers/moves.ts.
  */
-import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
+import type { Storage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
 import type { SimulatedProcess } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'
@@ -49,7 +49,7 @@ interface StoreConnection {
 export class LocationWatcher {
   readonly replicaOpenings: LocationUse[] = []
   /** The last accepted journal entry of each opened shard. */
-  readonly lastAppends = new Map<OpenedStorage, LocationUse>()
+  readonly lastAppends = new Map<Storage, LocationUse>()
   readonly #site: Site
   readonly #world: World
   readonly #random: Prng
@@ -140,9 +140,9 @@ export class LocationWatcher {
   }
 
   #watchStorage(storage: SharedStorage, connection: StoreConnection): SharedStorage {
-    const { shards, leaseMs, marks } = storage
+    const { shards, leaseMs } = storage
     const watchedStorage: SharedStorage = {
-      ...{ shards, leaseMs, marks, notes: this.#watchMetadata(storage.notes!, connection) },
+      ...{ shards, leaseMs, notes: this.#watchMetadata(storage.notes!, connection) },
       renew: () => storage.renew(),
       close: () => storage.close(),
       open: async (shard) => {
@@ -174,8 +174,8 @@ export class LocationWatcher {
     }
   }
 
-  #watchShard(shardStorage: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
-    const { journal, rows, place, isReleased, formerOwner } = shardStorage
+  #watchShard(shardStorage: Storage, shard: number, connection: StoreConnection): Storage {
+    const { journal, rows, place } = shardStorage
     const append = (after: number, bytes: Uint8Array) => {
       const from = this.#world.time.now
       const recordAppend = () => void this.lastAppends.set(shardStorage, this.#describeUse(connection, shard, from))
@@ -184,7 +184,7 @@ export class LocationWatcher {
     const write: typeof rows.write = (writes, sync) =>
       this.#reportPhaseAround(this.#phaseOfRows(connection, writes, sync), connection, () => rows.write(writes, sync))
     return {
-      ...{ place, formerOwner, ...(isReleased && { isReleased }) },
+      place,
       journal: Object.create(journal, { append: { value: append } }),
       rows: { ...rows, write },
       close: () => shardStorage.close(),

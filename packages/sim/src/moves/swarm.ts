@@ -70,7 +70,7 @@ const drawSite = (random: Prng, placements: readonly LocationPlan[], clock: numb
   const drawStorage = () => random.pick(['directory', 'database'] as const)
   const [storage, ...later] = Array.from({ length: placements.at(-1)!.location + 1 }, drawStorage)
   const isOneMachine = clock === 0 || [storage, ...later].includes('directory')
-  const drawProcess = () => ({ clock: clock + (isOneMachine ? 0 : random.between(-50, 50)), drift: 0, hasMarks: true })
+  const drawProcess = () => ({ clock: clock + (isOneMachine ? 0 : random.between(-50, 50)), drift: 0 })
   return {
     storage: storage!,
     later,

@@ -201,7 +201,7 @@ export class Deployment {
         const engine =
           place instanceof SimulatedDatabase
             ? databaseEngine({ ...common, database: place, timeoutMs: 6_000 })
-            : directoryEngine({ ...common, directory: place, hasGenerations: true })
+            : directoryEngine({ ...common, directory: place })
         return this.aroundStorage(await engine.connect(location, options), host, location)
       },
       regionAt: async (location) => (this.places.has(location) ? 'a region' : undefined),

@@ -2,11 +2,10 @@
  * A shared storage engine on a simulated directory, which the processes of one machine use together. Each shard has its
  * own simulated disk, and a lock on that disk takes the place of a database's lease.
  */
-import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
+import type { Member, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
 import type { Endpoint } from '../machine/network.js'
-import { GenerationDisk } from './generation-disk.js'
 import { createMetadataApi } from './tables.js'
 
 /** The address of a process that opens the storage only briefly, and accepts no connections. */
@@ -23,10 +22,7 @@ export class Directory {
   readonly metadata = new Map<string, string>()
   /** The member that last opened each shard, until it closes the shard. */
   readonly owners: (Member | undefined)[]
-  /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
-  readonly openedBy = new Map<number, string>()
-  /** The generation files, by which processes validate their cache entries. */
-  readonly generations = new GenerationDisk()
+
 
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
@@ -46,8 +42,6 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
-  /** True if the process supports generations. Default: false. */
-  readonly hasGenerations?: boolean
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly onShardOpened: (shard: number) => () => void
 }
@@ -81,12 +75,6 @@ class DirectoryStorage implements SharedStorage {
     return hasNotes ? createMetadataApi(async (statement) => statement(directory.metadata)) : undefined
   }
 
-  /** The generation files, which the storage port calls `marks`. */
-  get marks(): SharedStorage['marks'] {
-    const { directory, host, hasGenerations } = this.#options
-    return hasGenerations ? directory.generations.filesFor(host) : undefined
-  }
-
   get shards(): number {
     return this.#options.directory.disks.length
   }
@@ -99,23 +87,15 @@ class DirectoryStorage implements SharedStorage {
     }
   }
 
-  async open(shard: number): Promise<OpenedStorage | undefined> {
+  async open(shard: number): Promise<Storage | undefined> {
     const { directory, host, onShardOpened } = this.#options
     try {
       const storage = await directory.disks[shard]!.engine(host).open(`${this.#location}/${shard}`)
       directory.owners[shard] = this.#member
-      const formerOwner = directory.openedBy.get(shard)
-      directory.openedBy.set(shard, this.#member.id)
       const onClose = () => {
-        if (directory.owners[shard] !== this.#member) return
-        directory.owners[shard] = undefined
-        directory.openedBy.delete(shard)
+        if (directory.owners[shard] === this.#member) directory.owners[shard] = undefined
       }
-      return {
-        ...observeStorage(storage, onShardOpened(shard), onClose),
-        isReleased: formerOwner === undefined,
-        formerOwner,
-      }
+      return observeStorage(storage, onShardOpened(shard), onClose)
     } catch (error) {
       if (isSojournError(error, 'STORE_LOCKED')) return undefined
       throw error

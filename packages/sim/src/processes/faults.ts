@@ -11,7 +11,7 @@ import type { FaultWindow } from '../world/history.js'
 import type { World } from '../world/world.js'
 import { EVENTS } from './admin-calls.js'
 import type { Location } from './location.js'
-import type { GenerationFaultKind, ProcessFaultKind, ProcessFaultStep } from './plan.js'
+import type { ProcessFaultKind, ProcessFaultStep } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import type { Site } from './site.js'
 
@@ -60,7 +60,6 @@ export class ProcessFaults {
   #apply(step: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
     const { fault, ms, reset } = step
     const location = site.locations[step.location ?? 0]!
-    if (isGenerationFault(fault)) return this.#applyGenerationFault(fault, ms, location, process)
     const otherProcesses = site.processes.filter((otherProcess) => otherProcess !== process)
     switch (fault) {
       case 'process-kill':
@@ -178,30 +177,6 @@ export class ProcessFaults {
     }
   }
 
-  #applyGenerationFault(
-    fault: GenerationFaultKind,
-    ms: number,
-    { directories }: Location,
-    process: RegionProcess,
-  ): boolean {
-    const generations = [...directories.values()].at(-1)?.generations
-    if (generations === undefined) return false
-    if (fault === 'marks-delete') generations.deleteAll()
-    else if (fault !== 'marks-crash') generations.state = fault === 'marks-full' ? 'full' : 'broken'
-    else
-      generations.beforeWrite = (writer) => {
-        if (writer !== process.running) return
-        generations.beforeWrite = undefined
-        process.kill()
-        this.#repairs.scheduleRestart(process, ms)
-      }
-    this.#repairs.scheduleRepair(ms, () => {
-      generations.state = 'sound'
-      generations.beforeWrite = undefined
-    })
-    return true
-  }
-
   /** Repairs everything and stops further faults. */
   healAll(): void {
     this.#repairs.repairAll()
@@ -214,8 +189,5 @@ export class ProcessFaults {
     this.#world.time.schedule(10_000, startAll)
   }
 }
-
-/** Returns true for faults of the generation files. Stored plans call generations `marks`. */
-const isGenerationFault = (fault: ProcessFaultKind): fault is GenerationFaultKind => fault.startsWith('marks-')
 
 const namesOf = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

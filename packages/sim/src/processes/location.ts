@@ -62,7 +62,6 @@ export class Location {
    */
   engineFor(
     host: SimulatedProcess,
-    hasGenerations: boolean,
     onShardOpened: (storeName: string, shard: number) => () => void,
   ): SharedEngine {
     const { database } = this
@@ -71,7 +70,7 @@ export class Location {
       const commonOptions = { host, hasNotes, onShardOpened: (shard: number) => onShardOpened(storeName, shard) }
       return database
         ? databaseEngine({ ...commonOptions, database, timeoutMs: leaseMs * TIMEOUT_LEASES })
-        : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards), hasGenerations })
+        : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards) })
     }
     return {
       connect: async (storeName, options) => engineOfStore(storeName, options.shards).connect(storeName, options),

@@ -24,9 +24,6 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
   // The role of a process decides these.
   'processes.runsShards': [],
   'processes.standby': [],
-  'processes.maxGrants': [1],
-  // It has no effect.
-  'processes.maxGrantsInAll': [],
   // Each call names its own consistency levels, and the plan has already drawn `fsync` for each region.
   'consistency.read': [],
   'consistency.write': [],

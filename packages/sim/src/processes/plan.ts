@@ -18,11 +18,6 @@ export const PROCESS_FAULTS = [
   'storage-reset', // all connections to the database break
   'storage-failover',
 ] as const
-/**
- * Faults of the generation files, by which processes validate their cache entries. Stored plans call these
- * generations `marks`. `marks-crash` kills a process between a commit and the update of its generation.
- */
-export type GenerationFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
 /** Faults that occur only on a bad day. The last two restart the process first. */
@@ -38,7 +33,6 @@ export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
   | BadDayKind
-  | GenerationFaultKind
   | AdminCallKind
   | 'process-drain' // a process drains, serves for the step's duration, and is then killed (`reset`) or closed
   | 'region-backup'
@@ -104,8 +98,6 @@ export interface SitePlan {
     readonly clock: number
     readonly drift: number
     readonly role?: Role
-    /** True if the process supports generations. Default: false, as with a database. */
-    readonly hasMarks?: boolean
   }[]
   /** The average duration of a statement, milliseconds. */
   readonly statementMs: number

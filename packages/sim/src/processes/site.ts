@@ -68,11 +68,10 @@ export class Site {
   }
 
   /** Returns the storage engine of a location, for one of the region's processes. */
-  engineFor(host: SimulatedProcess, { incarnation, role, number }: RegionProcess, location = 0): SharedEngine {
-    const { hasMarks = false } = this.#world.plan.processes!.sites[this.name]!.processes[number]!
+  engineFor(host: SimulatedProcess, { incarnation, role }: RegionProcess, location = 0): SharedEngine {
     const onShardOpened = (storeName: string, shard: number) =>
       this.#recordOpening({ storeName, shard, incarnation, role })
-    return this.locations[location]!.engineFor(host, hasMarks, onShardOpened)
+    return this.locations[location]!.engineFor(host, onShardOpened)
   }
 
   newSink(): EventSink {

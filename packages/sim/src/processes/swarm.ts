@@ -7,7 +7,6 @@ import { withArrays } from '../arrays/swarm.js'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
-import { withGenerations } from './generation-swarm.js'
 import { withOptions } from './option-swarm.js'
 import {
   PROCESS_FAULTS,
@@ -59,7 +58,7 @@ export const processPlanOf = (seed: number): Plan => {
     ...faults,
   ]
   const plan = { ...basePlan, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
-  return withGenerations(withArrays(withOptions(plan, processes)))
+  return withArrays(withOptions(plan, processes))
 }
 
 /** Compresses a plan in time. Handovers take only seconds, so long runs find no more bugs than short ones. */

@@ -2,9 +2,7 @@
  * The port for storage that several processes of a region share, such as a directory or a database. Besides the data of
  * each shard, it tracks the live processes and decides by leases which process runs which shard.
  *
- * `marks` holds *generations*. Each is a counter that a shard's owner changes whenever a session changes, so
- * that other processes can tell that their cache entry is stale. `notes` holds the region's *metadata*: small named
- * texts that all its processes share.
+ * `notes` holds the region's *metadata*: small named texts that all its processes share.
  */
 import type { Clock, Random, Storage, StorageOpenOptions } from './ports.js'
 
@@ -24,35 +22,6 @@ export interface Roster {
   readonly owners: readonly (Member | undefined)[]
   /** How long this process's leases last, counted from the request. Default: {@link SharedStorage.leaseMs}. */
   readonly leaseMs?: number | undefined
-}
-
-/** A shard that this process has opened. */
-export interface OpenedStorage extends Storage {
-  /** For storage without leases: true if the previous owner closed the shard cleanly. Default: false. */
-  readonly isReleased?: boolean
-  /** For storage with `marks`: the id of the process that has lost the shard. */
-  readonly formerOwner?: string | undefined
-}
-
-/** An array of 32-bit generations in a file. All processes see a write as soon as it returns. No method throws. */
-export interface GenerationFile {
-  /** Returns undefined if `index` is past the end of the file, or if the file cannot be read. */
-  read(index: number): number | undefined
-  /** Writes a range of the array to the same indexes in the file. Returns false if that fails. */
-  write(generations: Uint32Array, index: number, count: number): boolean
-  /** Returns false if that fails. */
-  truncate(count: number): boolean
-  close(): void
-}
-
-/** The generation files: one for each process on the machine, named by its member id (ADR 26). */
-export interface GenerationFiles {
-  /** Returns undefined if the file cannot be written. */
-  create(member: string, generations: Uint32Array): GenerationFile | undefined
-  /** Returns undefined if the file does not exist. */
-  open(member: string): GenerationFile | undefined
-  /** Returns false if the file could not be removed. Processes that have it open can still use it. */
-  remove(member: string): boolean
 }
 
 /** A small key-value store for the whole region, which every process sees. @throws STORE_FAILED */
@@ -90,16 +59,11 @@ export interface SharedStorage {
    * @returns undefined if another process holds the lease, or might: a database failover can lose recent leases
    * @throws STORE_FAILED, STORE_CORRUPT, STORE_FORMAT
    */
-  open(shard: number, options?: StorageOpenOptions): Promise<OpenedStorage | undefined>
+  open(shard: number, options?: StorageOpenOptions): Promise<Storage | undefined>
   /** Set once a renewal has found that the storage no longer exists. Whatever a process still holds of it is stale. */
   readonly goneError?: Error | undefined
   /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
   readonly notes?: RegionMetadata | undefined
-  /**
-   * The generation files, for storage without leases. Without them, a write waits until other processes have
-   * dropped their cache entries.
-   */
-  readonly marks?: GenerationFiles | undefined
   /** True if the database deletes the data of other programs when it is full. */
   readonly canEvict?: boolean | undefined
   /** Returns the free space, if the storage can measure it. */

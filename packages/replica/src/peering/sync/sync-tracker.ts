@@ -210,7 +210,7 @@ export class SyncTracker {
     this.#context.settings.onPhaseChange?.()
   }
 
-  /** After a gap that is longer than ordinary lag, other processes and clients must clear their caches. */
+  /** After a gap that is longer than ordinary lag, clients must clear their caches. */
   #invalidateCaches(): void {
     this.#context.settings.invalidateCaches?.()
   }
