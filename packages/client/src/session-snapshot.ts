@@ -111,7 +111,7 @@ export class SessionSnapshot {
   }
 
   get fields(): Data {
-    return this.#linked(this.#view.fields)
+    return this.#view.fields
   }
 
   get data(): Data {

@@ -8,6 +8,7 @@
 import { types } from 'node:util'
 import type { Random, Session } from '@sojourn/core'
 import {
+  canNameFields,
   type Data,
   type FieldUses,
   isUsedFieldName,
@@ -335,7 +336,7 @@ export class RequestUses {
     this.#request ??= this.#random.bytes(4).reduce((number, byte) => (number << 8) | byte) >>> 2
     const reads = this.#reads ? [...this.#reads] : NONE
     const assigns = this.#ownWrites === NONE ? this.#sentAssigns : [...this.#sentAssigns, ...this.#ownWrites]
-    const namesAll = this.isWatched && fits(reads) && fits(assigns)
+    const namesAll = this.isWatched && canNameFields(reads) && canNameFields(assigns)
     return {
       readAt: this.#read?.written,
       reads: namesAll ? reads : undefined,
@@ -348,5 +349,3 @@ export class RequestUses {
     }
   }
 }
-
-const fits = (names: readonly string[]): boolean => names.length <= MAX_USED_FIELDS && names.every(isUsedFieldName)

@@ -76,6 +76,13 @@ export interface FieldUses {
    * because the user may not be the one who has sent it.
    */
   readonly precedesLogin?: boolean | undefined
+  /**
+   * Set if the save has come without the earlier values of its ordered fields: those of them that it changes. Unless an
+   * overlapping write has used them, the owner still has these values.
+   */
+  readonly byValue?: readonly string[] | undefined
+  /** With `byValue`: the fields whose object the request has replaced, and not just edited. */
+  readonly replaced?: readonly string[] | undefined
 }
 
 /** A save as the owner remembers it. */
@@ -150,6 +157,10 @@ const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean =
   if (!isPlainObject(base) || !isPlainObject(changed) || !isPlainObject(kept)) return isBlank(changed)
   return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key)))
 }
+
+/** True if a request has put another value in place of a field's object. */
+export const replacesObject = (key: string, was: unknown, value: unknown, isAssigned: IsAssigned): boolean =>
+  isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
 
 const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
 
@@ -329,11 +340,10 @@ export class OverlappingSave {
 
   /** True if the request has put another value in place of the field's object. */
   #replaces(key: string): boolean {
-    const { base, next, isAssigned } = this.#request
+    const { base, next, uses, isAssigned } = this.#request
     if (!this.#edited.includes(key)) return false
-    const was = fieldIn(base, key)
-    const value = fieldIn(next, key)
-    return isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
+    if (uses.replaced) return uses.replaced.includes(key)
+    return replacesObject(key, fieldIn(base, key), fieldIn(next, key), isAssigned)
   }
 
   #remembered(reads: OrderedSave['reads'], writes: readonly string[], follows?: number): OrderedSave {

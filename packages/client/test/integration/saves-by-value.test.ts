@@ -1,0 +1,55 @@
+/** A request's save carries only the new values of its ordered fields, and the owner has the earlier ones. */
+import { type Data, type Session, withContext } from '@sojourn/core/internal'
+import { afterEach, describe, expect, it } from 'vitest'
+import { Opened, type ServeOptions } from '#support/regions/serve.js'
+
+const opened = new Opened()
+afterEach(() => opened.close())
+
+const DRAFT = 'x'.repeat(20_000)
+
+const openSession = async (data: Data, options?: ServeOptions) => {
+  const { url, listener, replica } = await opened.serve(options)
+  const client = await opened.connect({ url })
+  const session = await client.create<Data>(data)
+  /** Saves as a request does that has read all fields of `read`. Returns what the server has received for that. */
+  const save = async ({ id, data: base, written: readAt }: Session<Data>, next: Data, counters?: string[]) => {
+    const uses = { readAt, assigns: [], request: 1, isStale: false, prevails: false, mayLogOut: false }
+    const before = listener.status().totals
+    const saved = await client.replace(id, next, withContext({ base, counters }, { uses }))
+    const { requests, bytesIn } = listener.status().totals
+    return { saved, requests: requests - before.requests, bytes: bytesIn - before.bytesIn }
+  }
+  return { replica, session, save }
+}
+
+describe("a request's save", () => {
+  it('does not send the earlier value of a field that it replaces or deletes', async () => {
+    const { session, save } = await openSession({ draft: { text: DRAFT }, notes: [DRAFT], theme: 'dark' })
+    const { saved, requests, bytes } = await save(session, { draft: { text: 'short' }, theme: 'dark', lang: 'de' })
+    expect(JSON.stringify(saved.data)).toBe('{"draft":{"text":"short"},"theme":"dark","lang":"de"}')
+    expect(requests).toBe(1)
+    expect(bytes).toBeLessThan(1_000)
+  })
+
+  it('keeps an order of fields that the request has changed', async () => {
+    const { session, save } = await openSession({ a: 1, b: 2, c: 3 })
+    expect(Object.keys((await save(session, { b: 2, c: 4, a: 1 })).saved.data)).toEqual(['b', 'c', 'a'])
+  })
+
+  it('is sent again with all that it has read if another write has overlapped it', async () => {
+    const { replica, session, save } = await openSession({ draft: DRAFT, theme: 'dark', views: 1 })
+    await replica.increment(session.id, '/views')
+    const { saved, requests } = await save(session, { draft: DRAFT, theme: 'light', views: 2 }, ['/views'])
+    expect(saved.data).toEqual({ draft: DRAFT, theme: 'light', views: 3 })
+    expect(requests).toBe(2)
+  })
+
+  it('sends edits from the second time on if only the server declares a field', async () => {
+    const { session, save } = await openSession({ likes: { tea: 1 } }, { region: { session: { merge: ['/likes'] } } })
+    const first = await save(session, { likes: { tea: 1, cake: 1 } })
+    const second = await save(first.saved, { likes: { cake: 1 } })
+    expect(second.saved.data).toEqual({ likes: { cake: 1 } })
+    expect([first.requests, second.requests]).toEqual([2, 1])
+  })
+})
