@@ -21,7 +21,6 @@ import { MAX_SHARDS } from '@sojourn/wire'
 import { isValidAdvertise } from './own-address.js'
 import type { ProcessSockets } from './process-sockets.js'
 
-
 /**
  * The two defaults of `processes.timeout`. The longer one applies while a shard's owner is busy or being replaced, and
  * the shorter one when no answer is expected (`shards/timeout-policy.ts`).

@@ -93,24 +93,6 @@ const operate = async (checkout: string, adminUrl: string, client: AppOfRelease)
   expect(await client.call('get', id)).toBeUndefined()
 }
 
-/** A server of 0.10.0 fails a list if it closes a shard meanwhile, so this tries again. */
-const handlesAt = (client: AppOfRelease): Promise<string[]> =>
-  until(
-    () =>
-      client.call<string[]>('handles').catch((error) => {
-        if (!error.message.includes('Database is not open')) throw error
-        return undefined
-      }),
-    `a list at ${client.name}`,
-  )
-
-/** A new region of 0.10.0 begins in store format 4, and merges lists once it has heard from all its peers. */
-const mergesLists = (app: AppOfRelease): Promise<unknown> =>
-  until(async () => {
-    const { shards } = await app.call<RegionStatus>('status')
-    return shards.every(({ process }) => process) && !JSON.stringify(shards).includes('"format":{"current":4')
-  }, `${app.name} to merge lists`)
-
 const sharesShards = (app: AppOfRelease): Promise<unknown> =>
   until(async () => {
     const { shards } = await app.call<RegionStatus>('status')
@@ -149,7 +131,6 @@ describe.skipIf(!(await hasPreviousRelease()) || !(await hasPostgres()))('[UPGRA
     const readers = [socket, us[0]!, ap[1]!]
 
     for (const group of [firsts, seconds, clients]) await Promise.all(group.map((each) => each.start(previous)))
-    for (const app of [...us, ...ap]) await mergesLists(app)
     const traffic = new UpgradeTraffic([...us, ...ap, ...clients])
     await traffic.check(readers, 'the start')
 
@@ -176,7 +157,7 @@ describe.skipIf(!(await hasPreviousRelease()) || !(await hasPostgres()))('[UPGRA
       await restart(seconds, to)
       await operate(from, eu[0].adminUrl, socket)
       const { handle } = await socket.call<Session>('create', {})
-      for (const client of clients) expect(await handlesAt(client)).toContain(handle)
+      for (const client of clients) expect(await client.call<string[]>('handles')).toContain(handle)
       expect(await sojournOf(from, 'status', '--location', usData)).toMatch(/→ eu\b/)
       await restart(clients, to)
     }
@@ -189,7 +170,6 @@ describe.skipIf(!(await hasPreviousRelease()) || !(await hasPostgres()))('[UPGRA
     const eu = appIn('eu', 'eu', links, { location: await temporary() })
     const us = appIn('us', 'us', links, { location: await temporary() })
     await Promise.all([eu.start(ROOT), us.start(previous)])
-    await mergesLists(us)
     const { id } = await us.call<Session>('create', { list: ['first'] }, { write: 'all', timeout: '1m' })
     await eu.call('isolate')
     for (const app of [eu, us]) await app.call('append', id, app.name)

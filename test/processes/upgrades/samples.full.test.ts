@@ -16,15 +16,7 @@ import { ROOT } from '#support/sources.js'
  * The samples that this release breaks on purpose: a part of the failing test's title, and the upgrade step in
  * CHANGELOG.md. Each of these must fail, so the list cannot hide a sample that works.
  */
-const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {
-  // These keep only a response's first cookie, which is the follow cookie if the session's needs no renewal.
-  'docs/reference/conflicts.md, Read your writes': 'its position is in a second cookie',
-  'three embedded regions link over TLS': 'its position is in a second cookie',
-  // This one sends a user to the other region in the first moment of a partition.
-  "cart with Sojourn's middleware [MATRIX-2] gives the results of its table":
-    'that user gets 503 for about five seconds',
-  'sets a Secure cookie in production': 'In production, give an absolute `location`',
-}
+const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {}
 
 /** The previous release's tests of its samples. Those that need Docker or a cluster of databases are left out. */
 const TESTS = [

@@ -38,8 +38,8 @@ export const APPS = {
   oneMachine: firstApp,
   twoRegions: twoRegionsApp,
   regional: regionalApp,
-  /** For a private network. It also runs on 0.10.0, which signs cookies only on request. */
-  plain: regionalApp.replace('wss://', 'ws://').replace('session({ sessions,', '$& signed: true,'),
+  /** For a private network. */
+  plain: regionalApp.replace('wss://', 'ws://'),
 }
 
 /** A handler that never returns. It uses no processor time, unlike an endless loop. */

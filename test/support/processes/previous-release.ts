@@ -6,8 +6,8 @@ import { inject } from 'vitest'
 import { ROOT } from '../sources.js'
 import { has, output } from './program.js'
 
-/** The commit of 0.10.0. */
-export const PREVIOUS_RELEASE = '06d5855f'
+/** The commit of 0.11.0. */
+export const PREVIOUS_RELEASE = '8796878e'
 
 export const BUILDING_MS = 900_000
 

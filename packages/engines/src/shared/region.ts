@@ -2,7 +2,7 @@
  * Builds a `SharedEngine`, the port through which `openRegion` uses a database, from a `Database` implementation. It
  * creates or validates the stored region, renews leases, and opens shards.
  */
-import type { Storage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
+import type { Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
 import { refuseOption, SojournError, toHex } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'

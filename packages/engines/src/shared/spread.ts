@@ -4,12 +4,12 @@ import {
   type Clock,
   isSojournError,
   type Member,
-  type Storage,
   pause,
   type Roster,
   refuseOption,
   type SharedStorage,
   SojournError,
+  type Storage,
 } from '@sojourn/core/internal'
 
 /** After the first answer to a renewal, the other servers get this share of the lease, so that one cannot stop all. */

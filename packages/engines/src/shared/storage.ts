@@ -2,7 +2,7 @@
  * Implements the storage ports of one shard, its journal and its rows, on top of a `Database`. Appends and row reads of
  * all shards in a process are batched into common requests.
  */
-import type { Journal, JournalEntry, Storage, Rows, RowWrite, SharedStorageOptions } from '@sojourn/core/internal'
+import type { Journal, JournalEntry, Rows, RowWrite, SharedStorageOptions, Storage } from '@sojourn/core/internal'
 import { SerialQueue, SojournError, toHex } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'

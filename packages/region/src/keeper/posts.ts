@@ -1,7 +1,7 @@
 /**
  * Tells the apps of a directory about each other's keepers (ADR 144). Each app that shares the directory writes a
  * *post*, a small file beside its socket. Unlike a handshake, a file can be read while its author is blocked. Posts count
- * only while the roster lists their authors, and processes of 0.10.0 ignore them.
+ * only while the roster lists their authors.
  */
 import { join } from 'node:path'
 import { type Clock, type Member, tryOrUndefined } from '@sojourn/core/internal'

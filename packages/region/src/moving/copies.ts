@@ -8,10 +8,10 @@
  */
 import {
   allSettled,
-  type Storage,
   SerialQueue,
   type SharedStorage,
   SojournError,
+  type Storage,
   Task,
   yieldToLoop,
 } from '@sojourn/core/internal'

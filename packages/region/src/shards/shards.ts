@@ -17,11 +17,11 @@ import {
   deferred,
   isSojournError,
   type Member,
-  type Storage,
   type Roster,
   type SessionKey,
   type SharedStorage,
   SojournError,
+  type Storage,
   Task,
   type Timer,
 } from '@sojourn/core/internal'
@@ -446,12 +446,7 @@ export class Shards implements ShardStates {
   }
 
   /** Opens the shard's replica, and releases the lease if that fails. */
-  async #open(
-    shard: number,
-    shardStorage: Storage,
-    isHandover: boolean,
-    reserved?: ReservedShard,
-  ): Promise<void> {
+  async #open(shard: number, shardStorage: Storage, isHandover: boolean, reserved?: ReservedShard): Promise<void> {
     const { openReplica, onOpened, clock } = this.#options
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
     const close = shardStorage.close.bind(shardStorage)

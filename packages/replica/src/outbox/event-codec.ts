@@ -2,7 +2,7 @@
  * Encodes and decodes outbox events. A journal entry has them in its `annotation`, next to its commits.
  * An event is its kind, key and id, then a tag and a value for each field that is set, and then 0 (see formats.md).
  *
- * `origin` has no tag, because version 0.10.0 reads the same journals and refuses an unknown one. It does accept a
+ * `origin` has no tag, because earlier releases of this store format refuse an unknown one. They do accept a
  * repeated tag, and keeps the last value. So `origin` is a first `data` field, followed by the real, possibly empty one.
  */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'

@@ -336,8 +336,8 @@ export class Subjects {
   }
 
   /**
-   * Keeps a peer's cutoff until this region's longest session has expired. A peer that has no long sessions itself, such
-   * as one of 0.10.0, keeps it for only 30 days. A region that is partitioned for longer would then miss the logout.
+   * Keeps a peer's cutoff until this region's longest session has expired. A peer that has no long sessions itself
+   * keeps it for only 30 days. A region that is partitioned for longer would then miss the logout.
    */
   async #prolongCutoff(scope: SubjectHash): Promise<void> {
     const { store, settings } = this.#context

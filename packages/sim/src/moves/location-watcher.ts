@@ -5,7 +5,7 @@
  *
  * It also records in which store each replica ran and wrote, for checkers/moves.ts.
  */
-import type { Storage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
+import type { RowWrite, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
 import type { SimulatedProcess } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'

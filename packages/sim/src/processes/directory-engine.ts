@@ -23,7 +23,6 @@ export class Directory {
   /** The member that last opened each shard, until it closes the shard. */
   readonly owners: (Member | undefined)[]
 
-
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
     this.disks = disks

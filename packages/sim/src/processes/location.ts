@@ -60,10 +60,7 @@ export class Location {
    * Returns the storage engine for one process.
    * @param onShardOpened called when a shard is opened; returns a callback for each write that the storage accepts
    */
-  engineFor(
-    host: SimulatedProcess,
-    onShardOpened: (storeName: string, shard: number) => () => void,
-  ): SharedEngine {
+  engineFor(host: SimulatedProcess, onShardOpened: (storeName: string, shard: number) => () => void): SharedEngine {
     const { database } = this
     const { hasNotes, leaseMs } = this.#world.plan.processes!
     const engineOfStore = (storeName: string, shards?: number): SharedEngine => {

@@ -96,7 +96,6 @@ const MESSAGES: { readonly [T in Message['type']]: fc.Arbitrary<Message> } = {
   }),
   received: message('received', { epoch: number, through: number }),
   options: message('options', { hashes: few(fc.record({ option: region, hash })) }),
-  format: message('format', { current: number, allowed: number }),
   split: message('split', { shards: number, isReady: fc.boolean() }),
   delivered: message('delivered', {
     feed: id,

@@ -12,17 +12,17 @@ const SENDER = 'sender unused waitedMs'
 const RELEASED_FIELDS: { readonly [call in CallName]?: string } = {
   create:
     'write timeout id idleTimeout maxLifetime atomic subject device auth auth.time auth.acr auth.amr auth.sid loggedInAt writeId merge batch firstHandle reopens keptForMs renewsExpired isNewId',
-  get: 'read timeout after batch sender unused',
+  get: 'read timeout after batch sender unused skipsPeers isRefresh',
   update: `write timeout touch idleTimeout atomic writeId merge batch ${SENDER}`,
-  replace: `write timeout touch idleTimeout atomic base counters assigned within unlessAfter writeId merge lists batch readSet readAt dataHash mergedEntries mergeLogHash ${SENDER}`,
+  replace: `write timeout touch idleTimeout atomic base counters assigned within unlessAfter writeId merge lists batch readSet readAt dataHash mergedEntries mergeLogHash ${SENDER} uses awaitsLinks`,
   increment: `write timeout touch idleTimeout writeId batch atomic merge ${SENDER}`,
-  touch: `write timeout touch idleTimeout writeId batch readAt ${SENDER}`,
-  end: `${END} hasSuccessor`,
+  touch: `write timeout touch idleTimeout writeId batch readAt ${SENDER} prolongs`,
+  end: `${END} hasSuccessor isVisitor`,
   elevate:
     'write timeout subject device auth auth.time auth.acr auth.amr auth.sid idleTimeout maxLifetime writeId batch rebind nextId readAt',
-  rotate: 'write timeout grace writeId batch nextId',
+  rotate: 'write timeout grace writeId batch nextId isRefresh',
   updateHandle: `write timeout read touch idleTimeout atomic merge writeId batch ${SENDER}`,
-  endHandle: END,
+  endHandle: `${END} subject`,
   endOthers: END,
   endSubject: 'write timeout reason except sid ifKnown shard batch',
   endAll: END,
