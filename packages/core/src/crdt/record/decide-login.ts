@@ -154,4 +154,3 @@ export const createSuccessorSession = (
   const linked = withFirstHandle(withProviderLink(next, login?.identity.providerLink), login?.identity.firstHandle)
   return { next: linked, item: undefined, event: { name: 'created' } }
 }
-export { replacementOf } from './replaced-ids.js'
