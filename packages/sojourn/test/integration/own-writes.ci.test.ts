@@ -123,10 +123,7 @@ it.each(['Express', 'store.follow'])("[QUO-8] with %s, the session's cookie come
 })
 
 it("[QUO-8] in Nitro without a socket, a response without a body names the browser's write in advance", async () => {
-  const { eu, us, send, settled, cookies } = await openShops(
-    WAYS_IN['Nitro without a socket']!,
-    CLIENTS['a browser'],
-  )
+  const { eu, us, send, settled, cookies } = await openShops(WAYS_IN['Nitro without a socket']!, CLIENTS['a browser'])
   await send(eu, '/add')
   await settled()
   await send(eu, '/add?beacon')
