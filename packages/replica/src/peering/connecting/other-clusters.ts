@@ -159,6 +159,12 @@ export class OtherClusters {
     else if (this.#task.timer === undefined) this.#patrolAfter((shard + 1) * PATROL_MS)
   }
 
+  /** A store that has lost its link may be gone, so it stops a successor only if it answers the next survey. */
+  onLinkLost({ peer }: Link): void {
+    const others = this.#answers.get(peer.region)?.filter(({ run }) => !isSameStore(run, peer))
+    if (others) this.#answers.set(peer.region, others)
+  }
+
   /**
    * Probes one machine of each linked peer, again and again. The addresses of a name take turns. So do the shards,
    * because one report is enough. Only in a young cluster does each shard have to find out for itself.
