@@ -1,11 +1,7 @@
-/** Stores an app's settings in the region's storage, so that a command can run the shards like the app does. */
+/** An app's settings in the region's storage, so that a command can run the shards like the app does. */
 import type { Limits, SharedStorage } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
-import type { RegionSettings } from './options.js'
-import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
-
-type Metadata = SharedStorage['notes']
 
 /** Each field is one metadata entry. A stored region may have only `session`. */
 export interface AppMetadata {
@@ -22,22 +18,7 @@ export interface AppMetadata {
   }
 }
 
-export const writeAppMetadata = async (metadata: Metadata, settings: RegionSettings): Promise<void> => {
-  const { shared, remembered, eventData } = settings
-  const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
-  const stored = await readAppMetadata(metadata)
-  const { subjectKey = stored.app?.subjectKey } = fingerprintsOf(shared, false)
-  const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
-  const app = { peers: Object.keys(remembered.peers), subjectKey, eventData, limits }
-  const { maxLifetimeMs, hasDefaultLifetime } = settings.lifetimes.current
-  const session = { ...nonDefaultOptions(shared.session), ...(!hasDefaultLifetime && { maxLifetime: maxLifetimeMs }) }
-  for (const [name, entry] of Object.entries({ session, app })) {
-    const text = JSON.stringify(entry)
-    if (text !== JSON.stringify(stored[name as keyof AppMetadata])) await metadata?.write(name, text)
-  }
-}
-
-export const readAppMetadata = async (metadata: Metadata): Promise<AppMetadata> => {
+export const readAppMetadata = async (metadata: SharedStorage['notes']): Promise<AppMetadata> => {
   const read = async (name: keyof AppMetadata) => tryParseJson((await metadata?.read(name)) ?? '')
   return { session: await read('session'), app: await read('app') } as AppMetadata
 }

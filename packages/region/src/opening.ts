@@ -1,16 +1,32 @@
 /** Opens a region, and adds the duties of an app's process: to store its settings, and to answer operators. */
-import { SojournError } from '@sojourn/core/internal'
+import { type SharedStorage, SojournError } from '@sojourn/core/internal'
 // Not loaded on demand, because a deploy may have removed its file by the time an operator asks.
 import { AppProcess } from './admin/app-process.js'
 import { WholeRegion } from './admin/whole-region.js'
-import { writeAppMetadata } from './app-metadata.js'
+import { type AppMetadata, readAppMetadata } from './app-metadata.js'
 import { EmptyStart, isEmptyStartExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
-import { resolveRegion } from './options.js'
+import { type RegionSettings, resolveRegion } from './options.js'
 import { type Probes, timedEngine } from './probes.js'
 import { RecordedUsers } from './recorded-users.js'
 import { Region } from './region.js'
+import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
+
+const writeAppMetadata = async (metadata: SharedStorage['notes'], settings: RegionSettings): Promise<void> => {
+  const { shared, remembered, eventData } = settings
+  const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
+  const stored = await readAppMetadata(metadata)
+  const { subjectKey = stored.app?.subjectKey } = fingerprintsOf(shared, false)
+  const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
+  const app = { peers: Object.keys(remembered.peers), subjectKey, eventData, limits }
+  const { maxLifetimeMs, hasDefaultLifetime } = settings.lifetimes.current
+  const session = { ...nonDefaultOptions(shared.session), ...(!hasDefaultLifetime && { maxLifetime: maxLifetimeMs }) }
+  for (const [name, entry] of Object.entries({ session, app })) {
+    const text = JSON.stringify(entry)
+    if (text !== JSON.stringify(stored[name as keyof AppMetadata])) await metadata?.write(name, text)
+  }
+}
 
 /**
  * @internal Like `openRegion`, for a program that hosts the region for others.
