@@ -195,7 +195,7 @@ describe('the limits on pending writes', () => {
     )
     expect(codes.filter((code) => code === 'QUORUM_UNMET')).toHaveLength(3)
     expect(codes.filter((code) => code === 'OVERLOADED')).toHaveLength(7)
-    expect(await lonely.count()).toBe(3)
+    expect(lonely.status().sessions).toBe(3)
   })
 
   it('reads and refused calls do not count against the limits on pending writes', async () => {

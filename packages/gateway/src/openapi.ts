@@ -91,6 +91,7 @@ const batchSchemas = (calls: readonly CallDeclaration[]) => ({
       atomic: texts('The JSON pointers of objects that are written as a whole'),
       hasLists: flag("For Sojourn's own client"),
       waits: flag("For Sojourn's own client"),
+      subjectUse: flag("For Sojourn's own client"),
       version: integer('The latest version of the client protocol that the server speaks'),
       isImpaired: flag('True while the server is unready, or cannot meet its default levels'),
     },

@@ -42,7 +42,7 @@ const FACE = [
   // The ports, and the real implementations of two of them.
   ...['Clock', 'Random', 'Timer', 'systemClock', 'systemRandom'],
   ...['Journal', 'JournalEntry', 'Row', 'RowWrite', 'Rows', 'Storage', 'StorageEngine'],
-  ...['Member', 'Storage', 'Roster', 'SharedEngine', 'SharedStorage', 'SharedStorageOptions'],
+  ...['Member', 'Roster', 'SharedEngine', 'SharedStorage', 'SharedStorageOptions'],
   ...['Connection', 'ConnectionFault', 'ConnectionHandler', 'Listener', 'Transport', 'TransportOptions'],
   ...['CloudEvent', 'EventData', 'EventKind', 'EventSink', 'RejectedEvent', 'SinkContext'],
   // The requests of Node.js and of the Fetch standard.

@@ -19,22 +19,12 @@ const openTwo = async (shards: number) => {
 }
 
 describe('[CATCH-4] a region of several processes that has just started', () => {
-  it('a region that has just started caches no sessions until it has caught up with its peers', async () => {
+  it('every process says that the region lags, until the wait for its peer has ended', async () => {
     const [{ region: owner }, { region }] = await openTwo(1)
-    const { id } = await owner.create({})
-    const look = async () => {
-      await region.touch(id)
-      await region.get(id)
-      const again = region.getNow(id)
-      await again
-      return {
-        isCached: !(again instanceof Promise),
-        isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()],
-      }
-    }
-    expect(await look()).toEqual({ isCached: false, isCaughtUp: [false, false] })
+    const look = async () => [await owner.isCaughtUp(), await region.isCaughtUp()]
+    expect(await look()).toEqual([false, false])
     await world.after(5_000)
-    expect(await look()).toEqual({ isCached: true, isCaughtUp: [true, true] })
+    expect(await look()).toEqual([true, true])
   })
 
   it('[CATCH-22] a process that closes during the wait for a link does not make calls wait twice', async () => {

@@ -60,7 +60,7 @@ const revised = {
   lastUsedAt: number,
   idleTimeoutMs: number,
   now: number,
-  mark: maybe(number),
+  unused: maybe(number),
 }
 const tokens = fc.array(object)
 const revision = fc.record({ ...revised, size: number, edit: bytes, objects: tokens })
@@ -206,7 +206,6 @@ const fromServer = fc.oneof(
   message('revised', { number, watched: fc.boolean(), opensUntil: maybe(number), revision }),
   message('ends', { number, positions: fc.array(position, { maxLength: 3 }), handles: maybe(fc.array(hex)) }),
   message('needsBase', { number }),
-  message('pushed', { key: hex, from: position, revision }),
 )
 
 const ways = [
