@@ -48,12 +48,12 @@ const KEYS: OptionRule<readonly SecretKey[], readonly SecretKey[]> = {
   takes: (value, name, owner) => Array.isArray(value) && value.length <= MAX_KEYS && SECRETS.takes(value, name, owner),
 }
 
-const CLOCK_RULE = typedOption<Clock>('Clock', { ...portRule('now'), allowed: 'a Clock of @sojourn/core' })
+const CLOCK_RULE = typedOption<Clock>('Clock', { ...portRule('now'), allowed: 'a Clock (a type of sojourn)' })
 export const CLOCK = optional(CLOCK_RULE, 'Time', "the system's")
 /** Sessions expire by the clock of their store, so their cookies and tokens do, too. */
 export const STORE_CLOCK = optional(CLOCK_RULE, 'Time', "the store's")
 export const RANDOM = optional(
-  typedOption<Random>('Random', { ...portRule('bytes'), allowed: 'a Random of @sojourn/core' }),
+  typedOption<Random>('Random', { ...portRule('bytes'), allowed: 'a Random (a type of sojourn)' }),
   'Entropy',
   "the system's",
 )
@@ -120,7 +120,11 @@ export const COOKIE_OPTIONS = {
     'The URL of the app, as browsers see it',
     'an HTTPS address',
   ),
-  keys: optional(KEYS, 'Secrets that sign the cookie. The first one signs, all verify', 'no signature'),
+  keys: optional(
+    KEYS,
+    'Secrets that sign the cookie. The first one signs, all verify',
+    "in the middleware, from the region's `secret`; otherwise none",
+  ),
   acceptUnsigned: option(
     FLAG_RULE,
     false,

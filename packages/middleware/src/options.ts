@@ -170,12 +170,12 @@ export const MIDDLEWARE_OPTIONS = {
     'While no session can be read, treat users as anonymous visitors, and save nothing. Otherwise, their requests fail with status 503',
   ),
   clock: optional(
-    typedOption<Clock>('Clock', { ...portRule('now', 'after'), allowed: 'a Clock of @sojourn/core' }),
+    typedOption<Clock>('Clock', { ...portRule('now', 'after'), allowed: 'a Clock (a type of sojourn)' }),
     'Time',
     "the system's",
   ),
   random: optional(
-    typedOption<Random>('Random', { ...portRule('bytes'), allowed: 'a Random of @sojourn/core' }),
+    typedOption<Random>('Random', { ...portRule('bytes'), allowed: 'a Random (a type of sojourn)' }),
     'Entropy',
     "the system's",
   ),
@@ -267,7 +267,7 @@ export const DEVICES_OPTIONS = {
   backUrl: option(textRule('an address, such as /account'), '/', 'The target of the link back to the app'),
   maxSessions: limit(100, 'Devices on the page'),
   clock: optional(
-    typedOption<Clock>('Clock', { ...portRule('now'), allowed: 'a Clock of @sojourn/core' }),
+    typedOption<Clock>('Clock', { ...portRule('now'), allowed: 'a Clock (a type of sojourn)' }),
     'Time',
     "the system's",
   ),

@@ -129,7 +129,7 @@ export const REGION_OPTIONS = {
         'by `location`',
       ),
     },
-    'Where the world plugs in. See `ports.ts` and `shared-storage.ts` of @sojourn/core',
+    'Replaces the clock, the randomness, the storage or the transport. See the type `RegionPorts`',
     'RegionPorts',
   ),
 }

@@ -20,7 +20,7 @@ export const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
     if (!missingNames.includes('close')) await storage!.close!()
     return refuseOption(
       'ports.storage',
-      `the storage that its open() returns lacks the functions ${missingNames.join(', ')}. See \`Storage\` of @sojourn/core`,
+      `the storage that its open() returns lacks the functions ${missingNames.join(', ')}. See the type \`Storage\` of sojourn`,
     )
   },
 })
