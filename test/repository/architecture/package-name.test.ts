@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { manifestOf } from '#support/processes/packages.js'
-import { filesBelow, ROOT, readSource } from '#support/sources.js'
+import { filesBelow, ROOT, readSource, sourceFiles } from '#support/sources.js'
 import { shippedWorkspaces } from '../../../tools/release/library.mjs'
 
 const top = manifestOf('.')
@@ -58,6 +58,12 @@ describe('[PACK-7] the name on the registry', () => {
     const texts = files.filter((path) => /\.(md|[cm]?[jt]sx?|json|ya?ml|sh|html)$|Dockerfile$|^\.ci\//.test(path))
     const strays = texts.filter((path) => !import.meta.url.endsWith(path) && FETCHES.test(readSource(path).text))
     expect(strays).toEqual([])
+  })
+
+  it('no message or description of an option names a private package, which users do not have', () => {
+    const inText = /^(?!\s*(?:\/\/|\/?\*)).* @sojourn\//m
+    const sources = sourceFiles().filter((path) => path.includes('/src/'))
+    expect(sources.filter((path) => inText.test(readSource(path).text))).toEqual([])
   })
 
   it('every example depends on the tarball inside its folder, so that `npm ci` works in a deploy', () => {
