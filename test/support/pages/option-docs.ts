@@ -8,7 +8,7 @@ import { CALL_OPTIONS, type Option, type Options, optionsOfGroup } from '@sojour
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'
 import { STORE_OPTIONS } from '@sojourn/express'
 import * as identity from '@sojourn/identity'
-import { DEVICES_OPTIONS, KEY_VALUE_OPTIONS, MIDDLEWARE_OPTIONS } from '@sojourn/middleware'
+import { KEY_VALUE_OPTIONS, MIDDLEWARE_OPTIONS } from '@sojourn/middleware'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import { SERVER_OPTIONS } from '@sojourn/server'
 import { SINK_TABLES } from '../../../packages/events/src/sinks/options.js'
@@ -67,10 +67,7 @@ export const TABLES: { readonly [name: string]: () => string } = {
   ),
   cookie: tableOf(identity.COOKIE_OPTIONS, 'url domain sameSite keys'),
   store: tableOf(STORE_OPTIONS, 'syncWith adoptFrom onSaveError'),
-  devices: tableOf(DEVICES_OPTIONS, 'texts language backUrl'),
   keyValues: tableOf(KEY_VALUE_OPTIONS, 'ttl deletedFor'),
-  tokens: tableOf(identity.TOKENS_OPTIONS, 'issuer audience keys ttl'),
-  logout: tableOf(identity.LOGOUT_OPTIONS, 'issuer audience keys'),
   sink: tableOf(SINK_TABLES.SinkOptions, 'name types data deadLetters'),
   server: tableOf(
     SERVER_OPTIONS,
