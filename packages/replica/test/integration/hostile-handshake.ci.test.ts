@@ -2,7 +2,15 @@
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp } from 'node:net'
 import type { LinkChange } from '@sojourn/replica'
-import { computeProof, encodeMessage, LINK_MAGIC, LINK_OFFER, type Message, type Transcript } from '@sojourn/wire'
+import {
+  CLUSTER_AGE,
+  computeProof,
+  encodeMessage,
+  LINK_MAGIC,
+  LINK_OFFER,
+  type Message,
+  type Transcript,
+} from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { attend, authenticate, connect, greetOf, helloOf, hex, linkAs, type Remote } from '#support/hostile/peer.js'
@@ -96,6 +104,9 @@ describe('unauthenticated callers', () => {
     expect(remote.received.map(({ type }) => type)).toEqual(['prove'])
   })
 
+  /** A `greet` with a capability that the listener accepts, so that both messages have one to lose. */
+  const capableGreet = () => ({ ...greetOf('b'), capabilities: [CLUSTER_AGE] })
+
   /** Both sides know the secret; a message is changed on its way. */
   const changed: [string, (greet: Message & { type: 'greet' }) => Message & { type: 'greet' }][] = [
     ['the version', (greet) => ({ ...greet, max: greet.max + 1 })],
@@ -105,7 +116,7 @@ describe('unauthenticated callers', () => {
   test.each(changed)('a region refuses a caller if the `greet` had %s changed in transit', async (_what, change) => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
-      const said = greetOf('b')
+      const said = capableGreet()
       remote.send(change(said))
       const listener = await remote.next('prove')
       const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
@@ -119,7 +130,7 @@ describe('unauthenticated callers', () => {
   ] as const)('a region refuses a caller if its own reply had the %s changed in transit', async (_what, change) => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
-      const said = greetOf('b')
+      const said = capableGreet()
       remote.send(said)
       const listener = { ...(await remote.next('prove')), ...change }
       remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
@@ -320,7 +331,11 @@ describe('hostile listeners', () => {
         }),
     ],
     ['its version, to a `greet` whose versions were changed on the way', 'LINK_SECRET', provingTo({ min: 1 })],
-    ['no capabilities, to a `greet` that was changed on the way', 'LINK_SECRET', provingTo({ capabilities: [] })],
+    [
+      'no capabilities, to a `greet` that was changed on the way',
+      'LINK_SECRET',
+      provingTo({ capabilities: [CLUSTER_AGE] }),
+    ],
     ['an older version', 'LINK_VERSION', proving('b', 'listener', { version: LINK_OFFER.min - 1 })],
     ['a version that it does not speak', 'LINK_VERSION', proving('b', 'listener', { version: 10 })],
     ['a capability that it did not name', 'LINK_VERSION', proving('b', 'listener', { capabilities: ['flight'] })],
