@@ -209,7 +209,8 @@ describe('invalid input from an authenticated peer', () => {
     expect(a.status().totals.refusedItems).toBe(2)
     expect(faults).toContainEqual({ code: 'ITEM_REFUSED', message: expect.stringContaining('sent 2 sessions') })
     expect((await a.get(ID))?.expiresAt).toBe(before?.expiresAt)
-    expect(await a.get('what the hostile peer makes')).toBeUndefined()
+    // The read is local, because this peer answers no question about an unknown id.
+    expect(await a.get('what the hostile peer makes', { read: 'local' })).toBeUndefined()
     for (const id of sound) expect(await a.get(id)).toBeDefined()
     await expectService()
   })

@@ -161,7 +161,10 @@ describe('quorum timeouts', () => {
     const reading = [1, 2].map(() => ap.get('x', { read: 'majority' }))
     await until(() => ap.status().pending.reads === 2, 'two reads to wait')
     await expect(ap.get('x', { read: 'majority' })).rejects.toMatchObject(overloaded)
-    expect(await ap.get('x')).toBeUndefined()
+    expect(await ap.get('x', { read: 'local' })).toBeUndefined()
+    // By default, a read needs the peers only for an unknown id.
+    expect(await ap.get((await ap.create({})).id)).toBeDefined()
+    await expect(ap.get('x')).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
 
     regions.flow('eu', 'ap')
     regions.healAll()
