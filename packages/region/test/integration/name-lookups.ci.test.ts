@@ -30,7 +30,8 @@ const DIALERS = {
     })
     await replica.create({}, { write: 'all', timeout: TIMEOUT_MS })
   },
-  "a client's server": () => connect({ url: `ws://${address}`, connectTimeout: TIMEOUT_MS }),
+  "a client's server": () =>
+    connect({ url: `ws://${address}`, token: 'a token of the tests', connectTimeout: TIMEOUT_MS }),
   "a peer's admin port": () =>
     sendHttpRequest(new URL(`http://${address}`), { method: 'GET', path: '/', headers: {}, timeoutMs: TIMEOUT_MS }),
   PostgreSQL: open(postgresEngine(limits), `postgres://shop@${address}/shop`),

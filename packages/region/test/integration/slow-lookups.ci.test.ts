@@ -32,7 +32,8 @@ const DIALERS: Record<string, (address: string) => Promise<unknown>> = {
     replica.on('fault', () => {})
     throw new Error(await until(() => replica.status().links.us?.lastError?.why, 'a failed attempt'))
   },
-  client: (address) => connect({ url: `ws://${address}`, connectTimeout: 2 * TIMEOUT_MS, connection }),
+  client: (address) =>
+    connect({ url: `ws://${address}`, token: 'a token of the tests', connectTimeout: 2 * TIMEOUT_MS, connection }),
   admin: (address) =>
     sendHttpRequest(new URL(`http://${address}`), { method: 'GET', path: '/', headers: {}, timeoutMs: TIMEOUT_MS }),
   postgres: (address) => open(postgresEngine(limits), `postgres://shop@${address}/shop`),
