@@ -208,6 +208,8 @@ export const linkRegions = async <const N extends string>(
         () => missing() === undefined,
         () => `the regions to settle: ${missing()}`,
       )
+      // A single region has nothing to be compared with, and cannot list its sessions before its first sync.
+      if (among.length === 1) return
       const [first, ...rest] = await Promise.all(among.map((name) => contents(get(name))))
       for (const [index, other] of rest.entries())
         if (!isDeepStrictEqual(first, other))

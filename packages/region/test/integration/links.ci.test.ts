@@ -160,7 +160,7 @@ describe('processes that listen on the same port', () => {
     const accepts = (process: Region) => async () => {
       const socket = connect(port, '127.0.0.1').on('error', () => {})
       await Promise.race([once(socket, 'close'), once(socket, 'connect')]).catch(() => {})
-      await process.count()
+      await process.create({})
       const { connections } = process.status().unauthenticated
       socket.destroy()
       return connections > 0
