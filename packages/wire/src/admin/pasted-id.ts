@@ -44,6 +44,13 @@ const EMAIL_ADDRESS = /^[\w.+'-]{1,64}@[\da-z-]+(?:\.[\da-z-]+)+$/i
 /** A handle inside JSON, an address or a sentence: whole, or as short as the console shows it. */
 const EMBEDDED_HANDLE = /(?<![\w-])(?:[\da-f]{32}|[\da-f]{12})(?![\w-])/g
 
+/** The value of a `name=value` pair, or of a signed cookie that was cut off. Hex digits in it may be a secret id. */
+const COOKIE_VALUE = /(?:=\s*|\bs:)[^\s;&#]*/g
+
+/** A change of case inside a word, or between letters and digits. Random text has many, and a name has few. */
+const IRREGULARITY = /[a-z](?=[A-Z\d])|[A-Z](?=\d)|\d(?=[a-zA-Z])/g
+const MAX_IRREGULARITIES_IN_NAME = 2
+
 /** The delimiter of a pasted cookie: any character that is not part of a cookie or an email address. */
 const SEPARATORS = /[^\w+/=,%.:!*@-]+/
 
@@ -98,12 +105,10 @@ const hashesOf = (id: string): PastedId['candidates'][number] => {
   return secretHash === undefined ? { handle } : { handle, secretHash }
 }
 
-/**
- * Finds the ids and handles in a text, such as a cookie's value, a Cookie header or a row of DevTools. It does not
- * verify signatures.
- * @example parsePastedId('connect.sid=s%3Aabc.…').candidates[0].handle === sessionKey('abc')
- */
-export const parsePastedId = (pasted: string): PastedId => {
+const handlesIn = (text: string): string[] =>
+  isHandlePrefix(text) ? [text] : (text.replace(COOKIE_VALUE, ' ').match(EMBEDDED_HANDLE) ?? [])
+
+const parseText = (pasted: string): PastedId => {
   const text = unquote(pasted.slice(0, MAX_CHARS))
   const values = valuesIn(text)
   // `decodeURIComponent` would refuse the whole text for one damaged escape.
@@ -113,12 +118,24 @@ export const parsePastedId = (pasted: string): PastedId => {
     ...Array.from(decoded.matchAll(EMBEDDED_ID), ([, id]) => id!),
   ]
   const tokens = [...values.filter((value) => RANDOM_TEXT.test(value)), ...(decoded.match(EMBEDDED_TOKEN) ?? [])]
-  const lowerCase = decoded.toLowerCase()
-  const handles = isHandlePrefix(lowerCase) ? [lowerCase] : (lowerCase.match(EMBEDDED_HANDLE) ?? [])
+  const handles = ids.length > 0 ? [] : handlesIn(decoded.toLowerCase())
   const hasToken = !EMAIL_ADDRESS.test(unquote(pasted)) && (tokens.length > 0 || POSSIBLE_SECRET.test(pasted))
   return {
     candidates: [...new Set([...ids, ...tokens, text])].slice(0, MAX_CANDIDATES).map(hashesOf),
     handles: [...new Set(handles)].slice(0, MAX_CANDIDATES),
     form: ids.length > 0 ? 'id' : hasToken ? 'token' : 'text',
   }
+}
+
+/**
+ * Finds the ids and handles in a text, such as a cookie's value, a Cookie header or a row of DevTools. It does not
+ * verify signatures.
+ * @example parsePastedId('connect.sid=s%3Aabc.…').candidates[0].handle === sessionKey('abc')
+ */
+export const parsePastedId = (pasted: string): PastedId => {
+  const parsed = parseText(pasted)
+  if (parsed.form !== 'text' || (pasted.match(IRREGULARITY) ?? []).length <= MAX_IRREGULARITIES_IN_NAME) return parsed
+  // Spaces or line breaks may have split an id into parts that are each too short to look like one.
+  const joined = parseText(pasted.replace(/\s+/g, ''))
+  return joined.form === 'text' ? parsed : { ...joined, handles: parsed.handles }
 }

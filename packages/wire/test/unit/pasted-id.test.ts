@@ -95,6 +95,28 @@ describe('text pasted into the session search', () => {
     for (const text of texts) expect(parsePastedId(text).handles, text).toEqual([handle])
   })
 
+  it('no handle is taken from a cookie whose id has the form of one', () => {
+    const hex = sessionKey(MADE)
+    const texts = [
+      `connect.sid=${encodeURIComponent(`s:${signed(hex)}`)}`,
+      signed(hex),
+      `s%3A${hex}.abc…`,
+      `PHPSESSID=${hex}`,
+      `Cookie: lang=en; PHPSESSID="${hex}"`,
+    ]
+    for (const text of texts) expect(parsePastedId(text).handles, text).toEqual([])
+  })
+
+  it.each([`${CHOSEN.slice(0, 22)}.${CHOSEN.slice(10)}`, CHOSEN])('an id is found despite spaces in it: %s', (id) => {
+    const broken = `${id.slice(0, 15)} ${id.slice(15, 30)}\n${id.slice(30)}`
+    expect(parsePastedId(broken)).toEqual(parsePastedId(id))
+  })
+
+  it.each(['Ronald McDonald of Springfield', 'Customer 1234567 of Acme Corporation'])(
+    'a long name with spaces is plain text: %s',
+    (name) => expect(parsePastedId(name).form).toBe('text'),
+  )
+
   it('no part of a UUID is taken for a handle', () => {
     expect(parsePastedId('0b9f6c1e-58d3-4a7b-9c20-7f3e5d1a6b84').handles).toEqual([])
   })

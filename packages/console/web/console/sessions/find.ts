@@ -44,6 +44,16 @@ const sessionOf = async (query: SessionQuery) => {
   return { query: { ...query, handle: session.handle ?? query.handle }, session }
 }
 
+/**
+ * Looks up a text that may be a handle. Some apps' ids are hex digits, too, so only the first digits are sent, and the
+ * rest is compared here. The query of a miss has only those digits, because it appears in the address bar.
+ */
+export const sessionLike = async ({ handle }: SessionQuery) => {
+  const query: SessionQuery = { kind: 'session', handle: handle.slice(0, SHORT_HANDLE_DIGITS) }
+  const found = await sessionOf(query)
+  return found.query.handle.startsWith(handle) ? found : ({ query, session: { state: 'unknown' } } as const)
+}
+
 /** Fetches the data of a view. The text of a question is not stored, so the recent sessions take its place. */
 export const load = async (query: Query): Promise<Found> => {
   if (query.kind === 'subject') return sessionsOf(query.subject)
@@ -83,9 +93,8 @@ export const find = async (text: string): Promise<Found> => {
     if (found.session.state !== 'unknown') return form === 'id' ? found : { ...found, possibleSubject: text }
   }
   for (const query of byHandle) {
-    // Some apps' ids are hex digits, too, so only the first digits are sent, and the rest is compared here.
-    const found = await sessionOf({ ...query, handle: query.handle.slice(0, SHORT_HANDLE_DIGITS) })
-    if (found.session.state !== 'unknown' && found.query.handle.startsWith(query.handle)) return found
+    const found = await sessionLike(query)
+    if (found.session.state !== 'unknown') return found
   }
   if (form === 'id') return { query: byId[0]!, session: { state: 'unknown' }, possibleSubject: text }
   if (form === 'text') {
