@@ -200,6 +200,35 @@ describe('the message after a logout', () => {
     expect(await clickTwice(await buttonOf(tablet, here, { sessions }))).toContain('not in the list')
   })
 
+  /** Returns the heading or the beginning of the message in each row. */
+  const rowsIn = (page: string) => Array.from(page.matchAll(/<li>\s*(?:<.*?>)+([^<.,]*)/g), ([, text]) => text)
+
+  it('the outcome takes the clicked row, and a device that has logged in meanwhile comes last', async () => {
+    const { sessions } = await regionOfTest()
+    const logIn = (device: string) => sessions.create({}, { subject: 'ada', device })
+    const [here, phone] = [await logIn('Here'), await logIn('Phone')]
+    const endPhone = await buttonOf(phone, here, { sessions })
+    await logIn('Tablet')
+    for (const message of ['The device is logged out', 'That device is not in the list'])
+      expect(rowsIn(await pageAfter(endPhone, here, { sessions }))).toEqual(['Here', message, 'Tablet'])
+  })
+
+  it('each logout is confirmed if the user has more devices than the page lists', async () => {
+    const { sessions, clock } = await regionOfTest()
+    const options = { sessions, maxSessions: 2 }
+    const here = await sessions.create({}, { subject: 'ada' })
+    for (let count = 0; count < 8; count++) {
+      clock.advance(1)
+      await sessions.create({}, { subject: 'ada' })
+    }
+    let page = await pageAfter('?', here, options)
+    for (let count = 0; count < 8; count++) {
+      const [, query] = [...page.matchAll(/action="(\?end=\w+&[^"]*)"/g)].at(-1)!
+      page = await pageAfter(query!.replace('&amp;', '&'), here, options)
+      expect(page).toContain('autofocus><bdi>The device is logged out')
+    }
+  })
+
   it("rows in the address neither end another user's session, nor hide a device", async () => {
     const { sessions } = await regionOfTest()
     const [here, carol] = [

@@ -19,7 +19,7 @@ import { BaseSession, type SessionOwner } from '../request/app-session.js'
 import { openOnce } from '../store/opening.js'
 import type { OpenSessions } from '../store/store-calls.js'
 import { defaultTexts, type LogoutOutcome, OUTCOMES, renderDevicesPage, renderVisitorPage, STYLE } from './page.js'
-import { type DeviceRow, formatRows, hasRowForEach, parseRows, rowsOf, tagOf } from './rows.js'
+import { type DeviceRow, formatRows, hasRowForEach, parseRows, rowsOf, tagOf, withRowForEach } from './rows.js'
 
 export interface DevicesRequest extends IncomingRequest {
   readonly url?: string | undefined
@@ -63,10 +63,19 @@ const redirectToPage = (query = ''): DevicesAnswer => ({
   body: '',
 })
 
-/** Returns the query of the page after a logout. If the device had a row, the outcome takes its place. */
-const queryAfter = (outcome: LogoutOutcome, rows: readonly DeviceRow[], target: string): string => {
-  const row = outcome === 'ended' || outcome === 'pending' ? rows.indexOf(tagOf(target)) : -1
-  return row < 0 ? `outcome=${outcome}` : `outcome=${outcome}&row=${row}&rows=${formatRows(rows.with(row, outcome))}`
+/**
+ * Returns the query of the page after a logout. If the device had a row, the outcome takes its place.
+ * @param listed the devices that the page lists after the logout
+ */
+const queryAfter = (
+  outcome: LogoutOutcome,
+  rows: readonly DeviceRow[],
+  target: string,
+  listed: readonly SubjectSession[],
+): string => {
+  const row = rows.indexOf(tagOf(target))
+  if (row < 0) return `outcome=${outcome}`
+  return `outcome=${outcome}&row=${row}&rows=${formatRows(withRowForEach(rows.with(row, outcome), listed))}`
 }
 
 const parameterOf = ({ url = '' }: DevicesRequest, name: string): string | null =>
@@ -107,7 +116,8 @@ export const devices = (options: DevicesOptions) => {
     const allSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
     const list = { current: current.handle, sessions: shorten(allSessions, current, maxSessions) }
-    const rows = parseRows(parameterOf(request, 'rows'), maxSessions)
+    // Messages keep their rows, so a page can have more rows than devices. A logout adds up to `maxSessions` rows.
+    const rows = parseRows(parameterOf(request, 'rows'), 3 * maxSessions)
     if (request.method === 'POST') {
       const origin = owner?.settings.cookie.origin
       const target = parameterOf(request, 'end') ?? ''
@@ -115,7 +125,9 @@ export const devices = (options: DevicesOptions) => {
       // This clears the cookie. While it stays, browsers keep the user's pages for the Back button, despite `no-store`.
       if (status === 200 && target === current.handle) await owner?.destroy()
       if (!wantsHtml) return jsonResponse(status, body)
-      return redirectToPage(queryAfter(outcome, rows ?? rowsOf(list.sessions, current.handle), target))
+      const remaining = allSessions.filter(({ handle }) => status !== 200 || handle !== target)
+      const keptRows = rows && rows.length <= 2 * maxSessions ? rows : rowsOf(list.sessions, current.handle)
+      return redirectToPage(queryAfter(outcome, keptRows, target, shorten(remaining, current, maxSessions)))
     }
     if (!wantsHtml) return jsonResponse(200, list)
     const now = sessions.now?.() ?? clock.now()

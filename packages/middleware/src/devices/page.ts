@@ -158,8 +158,8 @@ const renderRows = (rows: readonly DeviceRow[], list: DeviceList, settings: Page
   rows.map((row, index) => {
     const session = list.sessions.find(({ handle }) => tagOf(handle) === row)
     if (session) return renderDevice(session, list, rows, settings)
-    const text = row === 'ended' || row === 'pending' ? settings.texts[row] : ''
-    return `<li>${renderMessage(text, index === list.outcomeRow)}</li>`
+    const outcome = OUTCOMES.find((name) => name === row && name !== 'endedOthers')
+    return `<li>${renderMessage(outcome ? settings.texts[outcome] : '', index === list.outcomeRow)}</li>`
   })
 
 export const renderDevicesPage = (list: DeviceList, settings: PageSettings): string => {

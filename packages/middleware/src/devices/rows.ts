@@ -2,8 +2,9 @@
  * The rows of the devices page as the user last saw them. The page has no script and stores nothing, so each form sends
  * them in its address, and the redirect after a logout passes them on. They serve two purposes:
  *
- * - A device that is logged out leaves its row to the message, so that no other button moves under the pointer.
- * - A device without a row has logged in since. It may be the one that was logged out, so the page confirms nothing.
+ * - The outcome of a logout takes the row of its device, so that no other button moves under the pointer.
+ * - The redirect has a row for each listed device. A device without one has logged in after the logout. It may be the
+ *   one that was logged out, so the page confirms nothing.
  */
 import type { SubjectSession } from '@sojourn/core'
 
@@ -25,6 +26,12 @@ export const parseRows = (text: string | null, maxRows: number): DeviceRow[] | u
 /** Returns the rows of a new page. This device comes first, so its button has the same place in every list. */
 export const rowsOf = (sessions: readonly SubjectSession[], current: string): DeviceRow[] => [
   ...new Set([current, ...sessions.map(({ handle }) => handle)].map(tagOf)),
+]
+
+/** Adds a row at the end for each device that has none, so that the other rows keep their places. */
+export const withRowForEach = (rows: readonly DeviceRow[], sessions: readonly SubjectSession[]): DeviceRow[] => [
+  ...rows,
+  ...sessions.map(({ handle }) => tagOf(handle)).filter((tag) => !rows.includes(tag)),
 ]
 
 export const hasRowForEach = (rows: readonly DeviceRow[], sessions: readonly SubjectSession[]): boolean =>
