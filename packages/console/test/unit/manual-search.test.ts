@@ -54,6 +54,19 @@ it.each([
   expect(titlesFor(query)[0]).toBe(title)
 })
 
+it.each([
+  ['replicat', 'Replication'],
+  ['configura', 'configuration'],
+  ['rotati', 'rotation'],
+  ['authentica', 'authentication'],
+  ['deploym', 'deployment'],
+  ['NOT_FOUND', 'SESSION_NOT_FOUND'],
+  ['found', 'SESSION_NOT_FOUND'],
+])('the search for %s finds and marks %s', (query, word) => {
+  const { sections, isWanted } = indexSections(sectionsOf('/page', `# Page\n\nSee ${word}.`, String))(query)
+  expect([sections.length, isWanted(word)]).toEqual([1, true])
+})
+
 it('the search marks the words that it has found, in any form', () => {
   const { isWanted } = indexSections(SECTIONS)('adding a logout')
   expect(['Add', 'Log out', 'a', 'region'].filter(isWanted)).toEqual(['Add', 'Log out'])

@@ -16,10 +16,23 @@ const wordsOf = (text: string): string[] => text.match(WORD) ?? []
 /** The stemmer undoubles the last letter of "adding" and "added", as it rightly does for "logging". */
 const stemOf = (word: string): string => stem(word).replace(/^ad$/, 'add')
 
-/** Returns the form in which the index has a word, or null for a stop word. */
+/** Returns the form in which a query asks for a word, or null for a stop word. */
 const termOf = (word: string): string | null => {
   const lower = word.toLowerCase()
   return STOP_WORDS.has(lower) ? null : lower.split(' ').map(stemOf).join('')
+}
+
+/**
+ * Returns the terms under which the index has a word. An unfinished word can be longer than the stem, so the word is
+ * also indexed as it is written. An error code is also indexed by each part, and by its end from each part on.
+ */
+const indexedTermsOf = (word: string): string[] => {
+  const term = termOf(word)
+  if (term === null) return []
+  const parts = word.toLowerCase().split('_')
+  const ends = parts.map((_part, index) => parts.slice(index).join('_'))
+  const stems = [...parts, ...ends].flatMap((each) => termOf(each) ?? [])
+  return [...new Set([term, ends[0]!.replace(' ', ''), ...stems])].filter(Boolean)
 }
 
 export interface Matches {
@@ -34,11 +47,12 @@ export type SearchIndex = (query: string) => Matches
 /** @param background the sections that rank below the others, unless they match much better */
 export const indexSections = (main: readonly Section[], background: readonly Section[] = []): SearchIndex => {
   const sections = [...main, ...background]
-  const index = new MiniSearch({ fields: Object.keys(FIELD_WEIGHTS), tokenize: wordsOf, processTerm: termOf })
+  const index = new MiniSearch({ fields: Object.keys(FIELD_WEIGHTS), tokenize: wordsOf, processTerm: indexedTermsOf })
   index.addAll(sections.map((section, id) => ({ ...section, id })))
   return (query) => {
     const termCount = new Set(wordsOf(query).flatMap((word) => termOf(word) ?? [])).size
     const results = index.search(query, {
+      processTerm: termOf,
       boost: FIELD_WEIGHTS,
       boostDocument: (id) => (id < main.length ? 1 : BACKGROUND_WEIGHT),
       // The last word may be unfinished.
@@ -46,7 +60,8 @@ export const indexSections = (main: readonly Section[], background: readonly Sec
       // A section needs most of the words, but not all: "Add a region" answers "add a third region".
       filter: ({ queryTerms }) => queryTerms.length > termCount / 2,
     })
-    const foundTerms = new Set<string | null>(results.flatMap(({ terms }) => terms))
-    return { sections: results.map(({ id }) => sections[id]!), isWanted: (word) => foundTerms.has(termOf(word)) }
+    const foundTerms = new Set(results.flatMap(({ terms }) => terms))
+    const isWanted = (word: string) => indexedTermsOf(word).some((term) => foundTerms.has(term))
+    return { sections: results.map(({ id }) => sections[id]!), isWanted }
   }
 }
