@@ -74,7 +74,7 @@ describe.runIf(hasChromium)('`sojourn console`', () => {
     await visit(page, 'Overview')
     await Promise.all(apps.map((app) => app.close()))
     await page.getByRole('heading', { name: 'No app runs in eu' }).waitFor()
-    expect(await page.locator('main').innerText()).not.toMatch(/unreachable|is down/)
+    expect(await page.locator('main').innerText()).not.toMatch(/unreachable|is down|No other region has a copy/)
     await expectAccessible(page, 'no-app')
   })
 })

@@ -2,7 +2,7 @@
 import { conditionOf, conditionText, isLinkOpen, shownLagOf } from '@sojourn/wire/edge'
 import { RegionMap } from '../../shared/region-map.js'
 import { bytes, count, duration, number, relative } from '../format.js'
-import { type Direction, directionsOf, linksOf, type Region, regionState } from '../health.js'
+import { type Direction, directionsOf, hasNoApp, linksOf, type Region, regionState } from '../health.js'
 import { Badge, Card, Table } from '../parts/blocks.js'
 
 /** With more regions, labels on the map would overlap. The table still has all figures. */
@@ -55,8 +55,10 @@ export const Regions = ({ regions }: { regions: readonly Region[] }) => {
     state: STYLES[link.state].line,
     label: isLabelled && <LinkLabel {...link} />,
   }))
+  // A region without an app opens no links, so it may have peers that the console does not see.
+  const isAlone = regions.length === 1 && !hasNoApp(regions[0]!)
   return (
-    <Card title="Regions" aside={regions.length === 1 && 'No other region has a copy'}>
+    <Card title="Regions" aside={isAlone && 'No other region has a copy'}>
       <div class={isLabelled ? 'map' : 'map crowded'} style={{ '--regions': regions.length }}>
         <RegionMap regions={nodes} links={links} />
       </div>
