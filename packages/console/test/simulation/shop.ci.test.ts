@@ -119,6 +119,7 @@ describe('the simulation behind the demo page', () => {
     expect([sojourn.lost, sojourn.shownIn('ap').delivery?.number]).toEqual([1, 4])
   })
 
+  // With seeds 2 and 4, Sojourn loses no delivery, so they would leave no loss to check.
   it.each([1, 3, 5])(
     'among random clicks, Sojourn loses a delivery only to a later one, with seed %i',
     async (seed) => {
