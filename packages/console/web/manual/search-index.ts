@@ -16,11 +16,14 @@ const wordsOf = (text: string): string[] => text.match(WORD) ?? []
 /** The stemmer undoubles the last letter of "adding" and "added", as it rightly does for "logging". */
 const stemOf = (word: string): string => stem(word).replace(/^ad$/, 'add')
 
-/** Returns the form in which a query asks for a word, or null for a stop word. */
+/** Returns the stem of a word, or null for a stop word. */
 const termOf = (word: string): string | null => {
   const lower = word.toLowerCase()
   return STOP_WORDS.has(lower) ? null : lower.split(' ').map(stemOf).join('')
 }
+
+/** Returns the term for a word as it is written. The `=` keeps it apart from the stems, so that no word counts twice. */
+const spellingOf = (word: string): string => `=${word.toLowerCase().replace(' ', '')}`
 
 /**
  * Returns the terms under which the index has a word. An unfinished word can be longer than the stem, so the word is
@@ -32,7 +35,7 @@ const indexedTermsOf = (word: string): string[] => {
   const parts = word.toLowerCase().split('_')
   const ends = parts.map((_part, index) => parts.slice(index).join('_'))
   const stems = [...parts, ...ends].flatMap((each) => termOf(each) ?? [])
-  return [...new Set([term, ends[0]!.replace(' ', ''), ...stems])].filter(Boolean)
+  return [...new Set([term, ...ends.map(spellingOf), ...stems])].filter(Boolean)
 }
 
 export interface Matches {
@@ -49,10 +52,15 @@ export const indexSections = (main: readonly Section[], background: readonly Sec
   const sections = [...main, ...background]
   const index = new MiniSearch({ fields: Object.keys(FIELD_WEIGHTS), tokenize: wordsOf, processTerm: indexedTermsOf })
   index.addAll(sections.map((section, id) => ({ ...section, id })))
+  /** A word whose stem is not in the index may be unfinished, so its spelling is looked up. */
+  const queryTermOf = (word: string): string | null => {
+    const term = termOf(word)
+    return term === null || index.search(word, { processTerm: termOf }).length > 0 ? term : spellingOf(word)
+  }
   return (query) => {
-    const termCount = new Set(wordsOf(query).flatMap((word) => termOf(word) ?? [])).size
+    const termCount = new Set(wordsOf(query).flatMap((word) => queryTermOf(word) ?? [])).size
     const results = index.search(query, {
-      processTerm: termOf,
+      processTerm: queryTermOf,
       boost: FIELD_WEIGHTS,
       boostDocument: (id) => (id < main.length ? 1 : BACKGROUND_WEIGHT),
       // The last word may be unfinished.
