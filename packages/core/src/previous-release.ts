@@ -14,4 +14,7 @@ export const FOR_PREVIOUS_RELEASE = {
    * it dies, that file is emptied before it is removed, because they may still have it open.
    */
   cacheFile: 'marks',
+
+  /** What a process of 0.11.0 publishes in its address in the roster. Other flags belong to a release that is refused. */
+  rosterFlags: 'vws',
 } as const
