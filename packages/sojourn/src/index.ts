@@ -53,6 +53,7 @@ export {
   type Size,
   SojournError,
   type Storage,
+  type Storage as OpenedStorage,
   type StorageEngine,
   type StoredSession,
   type SubjectSession,

@@ -20,7 +20,7 @@ const IMPORTS = [
 const UNIMPORTED = {
   sojourn: `PROFILES, SojournError, sessionKey, RegionPorts, Clock, Timer, Random,
     StorageEngine, Storage, Journal, JournalEntry, Rows, Row, RowWrite,
-    SharedEngine, SharedStorage, SharedStorageOptions, Storage, Member, Roster, ProcessSockets,
+    SharedEngine, SharedStorage, SharedStorageOptions, OpenedStorage, Member, Roster, ProcessSockets,
     Transport, TransportOptions, Listener, Connection, ConnectionHandler, ConnectionFault`,
   'sojourn/engines': 'postgresEngine, redisEngine, mongodbEngine, igniteEngine, SharedEngine',
   'sojourn/events': `kafkaSink, natsSink, rabbitmqSink, webhookSink, fileSink, stdoutSink, sinkFromUrl, openArchive,
