@@ -147,7 +147,7 @@ describe('a synchronous session API', () => {
 
 describe('tracking a session object', () => {
   it('two stores that save the same session object each track its changes separately', async () => {
-    const { eu, us } = await regionsOf(['eu', 'us'], { pairs: [] })
+    const [{ eu }, { us }] = [await regionsOf(['eu']), await regionsOf(['us'])]
     const [one, other] = [new SojournStore({ sessions: eu }), new SojournStore({ sessions: us })]
     await one.set('a', { cookie: new session.Cookie(), user: 'ada' })
     const held = (await one.get('a'))!

@@ -20,6 +20,14 @@ const twoRegions = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1
   return { regions, clock, socket: socketsOf(regions.us, clock) }
 }
 
+const oneRegion = async () => {
+  const regions = await openRegions(['us'])
+  onTestFinished(() => regions.close())
+  const { us } = regions
+  const { clock } = us.runtime.settings.ports
+  return { us, clock, socket: socketsOf(us, clock) }
+}
+
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   "an end signal aborts within a second of its session's end, even if a shard moves (seed %i)",
   async (seed) => {
@@ -80,8 +88,7 @@ it("an end signal aborts within a second after another region's logout or shorte
 })
 
 it("end signals share one poll, and still abort if the shard's list of recent ends overflows", async () => {
-  const { regions, clock, socket } = await twoRegions({ pairs: [] })
-  const { us } = regions
+  const { us, clock, socket } = await oneRegion()
   const made = await Promise.all(Array.from({ length: 300 }, () => us.create({})))
   const sockets = await Promise.all(made.map(({ id }) => socket(id)))
   await sleep(clock, SECOND_MS)
@@ -102,8 +109,7 @@ it("end signals share one poll, and still abort if the shard's list of recent en
 })
 
 it('an end signal is kept as long as its request or socket, or without either until its session ends', async () => {
-  const { regions, clock, socket } = await twoRegions({ pairs: [] })
-  const { us } = regions
+  const { us, clock, socket } = await oneRegion()
   const closed: string[] = []
   const listen = async (name: string, keep: (opened: Awaited<ReturnType<typeof socket>>) => unknown) => {
     const { id } = await us.create({})
