@@ -198,7 +198,8 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
     it('an idle session expires, unless "remember me" has extended it', async () => {
       const [browser, remembered] = [await loggedIn(), new Browser()]
       const response = await remembered.request('GET', `${app.url}/remember`)
-      expectMaxAge(response.headers.getSetCookie().join(), 2_592_000)
+      // A cookie that is never renewed must outlast a session that is in use.
+      expectMaxAge(response.headers.getSetCookie().join(), ((hasLastingCookies ? 400 : 30) * DAY_MS) / 1_000)
       clock.advance(DAY_MS)
       expect((await get(browser, '/')).before).toEqual({})
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
