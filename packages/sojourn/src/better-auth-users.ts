@@ -78,7 +78,7 @@ export const forgetUser = async (store: KeyValues, userId: UserId): Promise<void
  * the login has read the user from the database.
  */
 export const readLogin = async (store: KeyValues, token: string): Promise<string | null> => {
-  const { text: stored, fields } = await store.getContent(token, 'ask')
+  const { text: stored, fields } = await store.getContent(token, 'ask or fail')
   const login = fields ? asLogin(fields) : parseLogin(stored)
   if (!login?.user?.updatedAt) return stored
   const knownUntil = Math.max(timeOf(login.user.updatedAt), timeOf(login.session.createdAt))

@@ -23,7 +23,7 @@ const counterOf = (key: string, stored: string | null) => {
 const isUsed = async (store: KeyValues, counterKey: string): Promise<boolean> => Number(await store.get(counterKey)) > 0
 
 export const readVerification = async (store: KeyValues, key: string): Promise<string | null> => {
-  const stored = await store.get(key)
+  const stored = await store.get(key, 'ask')
   const counter = counterOf(key, stored)
   return counter && (await isUsed(store, counter.key)) ? null : stored
 }

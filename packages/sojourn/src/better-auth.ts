@@ -36,7 +36,7 @@ interface ListEntry {
  * would clear the cookie of a login that a stalled link has held up.
  */
 const onMissOf = (key: string): OnMiss => {
-  if (TOKEN.test(key)) return 'ask'
+  if (TOKEN.test(key)) return 'ask or fail'
   return key.startsWith(REVOCATION_PREFIX) ? 'remember' : 'accept'
 }
 

@@ -19,7 +19,8 @@ export const sojournDriver = (options: KeyValueOptions) => {
   const order = new KeyCallOrder()
   // With `deletedFor`, all keys are sessions.
   const isSession = (key: string) => values.guardsDeletions || SESSION_KEY.test(key)
-  const get = (key: string) => order.run(key, 'read', () => values.get(key))
+  // A browser can bring the key of a session before its value has arrived.
+  const get = (key: string) => order.run(key, 'read', () => values.get(key, isSession(key) ? 'ask' : 'accept'))
   return withRegion(values, {
     name: 'sojourn',
     options,

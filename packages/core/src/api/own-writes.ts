@@ -10,8 +10,8 @@
  * The wait costs a round trip, and never fails (`replica/agreement/write-quorum.ts`). A renewal is no change. Neither is
  * a request's new session, because a region asks its peers for an id that it does not know.
  *
- * A driver or an endpoint sees keys, but no request, so each of its writes waits. That includes a new key, because its
- * readers cannot tell a value that is on its way from one that was never set.
+ * A driver or an endpoint sees keys, but no request, so each of its writes waits. That includes a new key: one that
+ * is set again after a deletion has an id that no other region can ask for.
  */
 import { isSojournError } from '../base/errors/errors.js'
 import { addContext } from './call-context.js'

@@ -107,7 +107,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
     const { sessionsOfKeys, reads, lifetimes } = this.#keyspace
-    return andThen(sessionsOfKeys.find(key), (session) => {
+    return andThen(purpose === 'change' ? sessionsOfKeys.find(key) : sessionsOfKeys.findForRead(key), (session) => {
       const entry = session && new SessionEntry(session, lifetimes)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)

@@ -11,6 +11,7 @@
  * purged records leave holes. And if a deletion only emptied the data, a concurrent write would win over a logout.
  */
 import {
+  ASK_PEERS_FOR_WRITE,
   andThen,
   type Clock,
   type Duration,
@@ -56,11 +57,22 @@ export class SessionsOfKeys {
     this.#options = options
   }
 
-  /** Returns the key's live session, if any. The peers are not asked, because every write has waited for them. */
+  /** Returns the key's live session in this region, if any. */
   find(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(
       this.#sessions.getNow<StoredKey>(key.id, SKIP_PEERS),
       (first) => first ?? this.#findLaterSession(key),
+    )
+  }
+
+  /**
+   * Like {@link find}, but asks the peers about a missing key. Its write has not waited for this region if its own has
+   * `consistency.write: local`, or runs 0.11.0. A peer that stays silent causes no error.
+   */
+  findForRead(key: Key): MaybePromise<KeySession | undefined> {
+    return andThen(
+      this.find(key),
+      (session) => session ?? this.#sessions.getNow<StoredKey>(key.id, ASK_PEERS_FOR_WRITE),
     )
   }
 

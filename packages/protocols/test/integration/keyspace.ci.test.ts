@@ -95,6 +95,17 @@ it('when two regions set a Memcached key concurrently, the winning value keeps i
   for (const key of keys) expect([`VA 3 f${key[0]}\r\nraw`, 'VA 3 f2\r\nzip']).toContain(await a.say(`mg ${key} f v`))
 })
 
+it('[CATCH-11] a read that misses a key asks the other region, whose write may not have waited', async () => {
+  const { a, b, links } = await twoRegions({ 'consistency.write': 'local' })
+  for (const link of links) link.stall()
+  await save(a, ADA)
+  const read = load(b)
+  // A lock is not asked for, so its answer shows that the server has had time for the read.
+  expect(await a.call('GET', 'k_LOCK')).toBeNull()
+  for (const link of links) link.flow()
+  expect(await read).toBe(ADA)
+})
+
 it('sequential Memcached writes with different flags are not counted as conflicts', async () => {
   const { eu } = await serveRegions()
   const client = await memcachedOf(eu)

@@ -149,11 +149,12 @@ describe('[QUO-8] parallel saves of one key wait together', () => {
     expect(await roundTripsOf(() => eu!.setItem('key', values.at(-1)!, { ttl: 7_200 }))).toBe(0)
   })
 
-  it('at an endpoint, where a miss, a renewal and a lock do not wait', async () => {
+  it('at an endpoint, where a miss asks once, and a renewal and a lock do not wait', async () => {
     const { replicas, roundTripsOf } = await openCluster()
     const client = (await serveEndpoint(replicas[0]!, protocols.RedisDialogue))()
     expect(await roundTripsOf(() => Promise.all(values.map((value) => client.call('SET', 'key', value))))).toBe(1)
-    for (const command of ['GET other', 'EXPIRE key 60', 'SET key h EX 600', 'SET key_LOCK 1 NX'])
+    expect(await roundTripsOf(() => client.call('GET', 'other'))).toBe(1)
+    for (const command of ['EXPIRE key 60', 'SET key h EX 600', 'SET key_LOCK 1 NX'])
       expect(await roundTripsOf(() => client.call(...command.split(' '))), command).toBe(0)
   })
 })
