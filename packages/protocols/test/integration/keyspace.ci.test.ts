@@ -106,6 +106,28 @@ it('[CATCH-11] a read that misses a key asks the other region, whose write may n
   expect(await read).toBe(ADA)
 })
 
+it('[QUO-8] transactions and commands of several keys on one connection wait for the other region together', async () => {
+  const { eu, a, b, links, settled } = await twoRegions({ 'consistency.timeout': '60s' })
+  const observer = await redisOf(eu)
+  const keys = ['first', 'second', 'third']
+  for (const key of keys) await a.call('HSET', key, 'step', 0)
+  await settled()
+  for (const link of links) link.stall()
+  let replyCount = 0
+  const replies = [
+    transact(a, ['HSET', 'first', 'step', 1], ['EXPIRE', 'first', 600]),
+    transact(a, ['HSET', 'second', 'step', 1], ['EXPIRE', 'second', 600]),
+    a.call('HMGET', 'second', 'step'),
+    a.call('EXISTS', 'first', 'second'),
+    a.call('HSET', 'third', 'step', 1),
+  ].map((reply) => reply.finally(() => replyCount++))
+  await until(async () => (await observer.call('HGET', 'third', 'step')) === '1')
+  expect(replyCount).toBe(0)
+  for (const link of links) link.flow()
+  expect(await Promise.all(replies)).toEqual([[':0', ':1'], [':0', ':1'], ['1'], ':2', ':0'])
+  for (const key of keys) expect(await b.call('HGET', key, 'step')).toBe('1')
+})
+
 it('sequential Memcached writes with different flags are not counted as conflicts', async () => {
   const { eu } = await serveRegions()
   const client = await memcachedOf(eu)
