@@ -57,7 +57,7 @@ export const resolveFetchOptions = (given: InputOf<typeof FETCH_OPTIONS>) => {
   if (tls !== false && addresses.some(isUnencryptedRemote))
     refuseOption(
       url === undefined ? 'urls' : 'url',
-      'http:// would send the token and the sessions to another machine unencrypted. Use https://, or in Node.js ws://, which needs no certificate. In a network that you trust, set `tls: false`',
+      'http:// to another machine is unencrypted. Use https://, or ws:// in Node.js. In a network that you trust, set `tls: false`',
     )
   return {
     ...others,

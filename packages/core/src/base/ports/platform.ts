@@ -34,7 +34,7 @@ export const isBytes = (types?.isUint8Array ?? ((value) => typedArrayName.call(v
 ) => value is Uint8Array
 
 /** Checks bytes without decoding them. Undefined outside Node.js. */
-export const isUtf8 = node?.getBuiltinModule?.('node:buffer')?.isUtf8
+export const isUtf8 = /* @__PURE__ */ (() => node?.getBuiltinModule?.('node:buffer')?.isUtf8)()
 
 export const utf8 = (text: string): Uint8Array => {
   if (Buffer === undefined) return new TextEncoder().encode(text)

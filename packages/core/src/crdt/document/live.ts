@@ -113,7 +113,7 @@ export const formatOpId = ({ counter, actor }: OpId): string => `${counter}@${ac
  * return the limit, but the exact sum is kept, so that the order of increments does not matter.
  */
 export const MAX_COUNT = Number.MAX_SAFE_INTEGER
-const MAX_SUM = BigInt(MAX_COUNT)
+const MAX_SUM = /* @__PURE__ */ BigInt(MAX_COUNT)
 
 export const clampCount = (sum: bigint): number =>
   sum > MAX_SUM ? MAX_COUNT : sum < -MAX_SUM ? -MAX_COUNT : Number(sum)

@@ -99,7 +99,7 @@ export const timeOfUse = (idle: IdleDeadline, now: number, { isClockVerified = t
   isClockVerified ? now : Math.max(now, idle.timestamp.time)
 
 /** About 12 days. An idle timeout that was chosen earlier counts as this old. */
-const MAX_CHOICE_AGE_MS = MAX_TIMESTAMP_COUNT / 2
+const MAX_CHOICE_AGE_MS = /* @__PURE__ */ (() => MAX_TIMESTAMP_COUNT / 2)()
 
 /**
  * Returns when the idle timeout got its value, for {@link restoreIdleTimeout}. The record has no field for this time,
