@@ -219,9 +219,21 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     if (goneError) throw goneError
     const lacksTimeout = call.name === 'create' && call.options?.idleTimeout === undefined
     const result = this.#placement.current.perform(
-      lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call,
+      this.#withOwnLevels(lacksTimeout ? call.with(this.#settings.lifetimes.createOptions) : call),
     )
     return call.name === 'endSubject' && this.#users ? this.#users.review(call, result, this.storage) : result
+  }
+
+  /**
+   * Inherited levels are for the calls of the process that has set them. While no such process runs the shards, this one
+   * may be the app after a rollback, whose former peers are gone.
+   */
+  #withOwnLevels(call: Call): Call {
+    const { ownLevels } = this.#settings.remembered
+    if (ownLevels === undefined || this.membership.candidacy.isStandingBy) return call
+    const isOmitted = (name: string) => name in call.declaration.fields && Object(call.options)[name] === undefined
+    const levels = Object.entries(ownLevels).filter(([name]) => isOmitted(name))
+    return levels.length > 0 ? call.with(Object.fromEntries(levels)) : call
   }
 
   #checkOpen(): void {
@@ -522,9 +534,9 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   /** Stores the options of this process, and gives its shards those that others have stored. */
   async #updateRemembered(): Promise<void> {
     const { remembered } = this.#settings
-    const { membership, storage } = this
+    const { membership, storage, member, roster } = this
     const { peers } = remembered
-    await remembered.update({ storage, location: membership.located.location })
+    await remembered.update({ storage, location: membership.located.location, memberId: member.id, roster })
     if (this.#closing) return
     membership.releaseOutdatedShards()
     if (!isDeepStrictEqual(peers, remembered.peers)) this.#applyDesired()

@@ -2,14 +2,23 @@
  * Lets a region's storage remember the options that take effect only in a shard's owner (`owner-options.ts`).
  *
  * Any process may become the owner, such as a queue worker while the app restarts. If it ran the shards with its own
- * defaults, the region would lose its links, and confirm logouts that no other region gets. So an option that a process
- * omits has the value that the region last had, and the process *inherits* it. Only an explicit value changes that.
+ * defaults, the region would lose its links, and confirm logouts that no other region gets. So the storage holds the
+ * whole configuration of one process, and is never merged with another. A process that sets `peers` outranks one that
+ * sets only other options, which outranks one that sets none. A process *inherits* what it omits only from a higher
+ * rank, and never stores anything over that.
  *
- * A process stores its own values when it opens a shard, or has lasted for a while, so a short script beside an app
- * changes nothing. Every process reads the stored values again as long as it runs.
+ * A process stores its configuration at once if it has peers, and otherwise when it opens a shard or has lasted for a
+ * while. It does so again if another has replaced it and left, so nothing remains of a job beside an app.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Level, type Limits, refuseOption, type SharedStorage } from '@sojourn/core/internal'
+import {
+  type Clock,
+  type Level,
+  type Limits,
+  type Roster,
+  refuseOption,
+  type SharedStorage,
+} from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 import { readAppMetadata } from './app-metadata.js'
 import type { RegionOptions } from './options.generated.js'
@@ -35,12 +44,23 @@ interface Remembered {
   readonly peers?: Peers
   /** The `StorageLocation.identity` for which the peers were set. */
   readonly identity?: string
+  /** The id of the process that has stored it. */
+  readonly author?: string
 }
+
+const rankOf = ({ peers, values }: { readonly peers?: Peers | undefined; readonly values: OwnerOptions }): number =>
+  peers ? 2 : Math.min(1, Object.keys(values).length)
 
 /** The location that a process has joined. */
 interface JoinedStorage {
   readonly storage: SharedStorage
   readonly location: StorageLocation
+}
+
+/** The same, with the processes that are there. */
+interface JoinedRegion extends JoinedStorage {
+  readonly memberId: string
+  readonly roster: Roster
 }
 
 /** The validated options of this process, with their defaults. */
@@ -57,6 +77,8 @@ export class RememberedOptions {
   readonly limits: Limits
   /** The remembered values that replace defaults of this process, by their paths. A change replaces the object. */
   inherited: OwnerOptions = {}
+  /** The levels of this process in place of the inherited ones, as options of its calls. Undefined if it inherits none. */
+  ownLevels: { readonly read?: Level; readonly write?: Level } | undefined
   /** The peers that the app has given, as an option or at run time. Undefined if it has given none. */
   ownPeers: Peers | undefined
   readonly #settings: OwnSettings
@@ -67,8 +89,10 @@ export class RememberedOptions {
   #remembered: Remembered = { values: {} }
   /** The remembered peers, with the addresses that this process may dial. */
   #rememberedPeers: Peers = {}
-  /** The part of this process's options that it has yet to store. */
-  #unsaved: 'nothing' | 'peers' | 'all'
+  /** True if this process has yet to store its configuration. */
+  #isUnsaved: boolean
+  /** True from the first time that it was due. */
+  #hasSaved = false
   /** The monotonic times from which this process is no short job, and of the next read. */
   #lastsAt: number | undefined
   #readAt = 0
@@ -86,12 +110,24 @@ export class RememberedOptions {
     this.levels = { read: settings.consistency.read, write: settings.consistency.write }
     this.limits = { ...settings.limits }
     // Peers are stored at once, because the present owner may have none.
-    this.#unsaved = Object.keys(settings.peers).length > 0 ? 'peers' : 'nothing'
+    this.#isUnsaved = Object.keys(settings.peers).length > 0
   }
 
   /** The peers in force. */
   get peers(): Peers {
     return this.ownPeers ?? this.#rememberedPeers
+  }
+
+  /** What this process would store. */
+  get #configuration() {
+    const values = { ...this.#ownValues }
+    // A bulk load may give up durability for itself, but not for the app that runs after it.
+    if (values.fsync === 'never') delete values.fsync
+    return { values, peers: this.ownPeers }
+  }
+
+  get #isOutranked(): boolean {
+    return rankOf(this.#remembered) > rankOf(this.#configuration)
   }
 
   get #inheritsPeers(): boolean {
@@ -136,17 +172,17 @@ export class RememberedOptions {
     const values = Object.entries(this.inherited).map(([path, value]) => `${path}: ${value}`)
     const options = [...(this.#inheritsPeers ? [`the peers ${names}`] : []), ...values]
     if (options.length === 0) return undefined
-    return `this process runs shards with options that it does not set, and that the region had before: ${options.join('; ')}. Set them in every process. To return to a default, set it explicitly, such as peers: {}`
+    return `this process runs shards with options that it does not set, and that the region had before: ${options.join('; ')}. Set them in every process. A process that sets peers inherits nothing, and peers: {} ends replication`
   }
 
   /** Call it after `addPeer` and `removePeer`. */
   setPeers(peers: Peers): void {
     this.ownPeers = peers
-    if (this.#unsaved === 'nothing') this.#unsaved = 'peers'
+    this.#isUnsaved = true
   }
 
   onShardOpened(): void {
-    this.#unsaved = 'all'
+    this.#isUnsaved = true
   }
 
   /** Reads the options of a location, before any shard opens there. @throws the errors of the storage */
@@ -162,60 +198,68 @@ export class RememberedOptions {
    * Reads the options again, and stores those of this process, as far as either is due. Call it with each roster. After a
    * failure, the next call tries again: the roster and the shards report the faults of the storage.
    */
-  async update(joined: JoinedStorage): Promise<void> {
+  async update(joined: JoinedRegion): Promise<void> {
     const now = this.#clock.monotonic()
     this.#lastsAt ??= now + JOB_MS
-    if (now >= this.#lastsAt) [this.#unsaved, this.#lastsAt] = ['all', Number.POSITIVE_INFINITY]
-    const unsaved = this.#unsaved
-    const isDue = unsaved !== 'nothing' || now >= this.#readAt
+    if (now >= this.#lastsAt) [this.#isUnsaved, this.#lastsAt] = [true, Number.POSITIVE_INFINITY]
+    const isUnsaved = this.#isUnsaved
+    const isDue = isUnsaved || now >= this.#readAt
     if (!this.#isEnabled || this.#isBusy || !isDue || joined.storage.goneError) return
     this.#isBusy = true
-    this.#unsaved = 'nothing'
+    this.#isUnsaved = false
+    this.#hasSaved ||= isUnsaved
     try {
-      const storedText = await this.#read(joined)
-      if (unsaved !== 'nothing') await this.#save(joined, unsaved === 'all' ? this.#ownValues : {}, storedText)
+      const isStored = await this.#read(joined)
+      // Two processes that differ, as in a rolling deploy, must not keep replacing each other's configuration.
+      const hasAuthorLeft = !joined.roster.members.some(({ id }) => id === this.#remembered.author)
+      const mayReplace = hasAuthorLeft || rankOf(this.#configuration) > rankOf(this.#remembered)
+      if (isUnsaved || (this.#hasSaved && isStored && mayReplace)) await this.#save(joined, isStored)
     } catch {
-      if (this.#unsaved === 'nothing') this.#unsaved = unsaved
+      this.#isUnsaved ||= isUnsaved
     }
     this.#isBusy = false
   }
 
-  /** Returns the entry's text, unless it is missing or damaged. The known options then stay, as they must after a move. */
-  async #read({ storage, location }: JoinedStorage): Promise<string | undefined> {
+  /** Returns false if the entry is missing or damaged. The known options then stay, as they must after a move. */
+  async #read({ storage, location }: JoinedStorage): Promise<boolean> {
     this.#readAt = this.#clock.monotonic() + (location.isDirectory ? 0 : DATABASE_POLL_MS)
     const text = await storage.notes?.read(METADATA_KEY)
     const { checksum, ...remembered } = Object(tryParseJson(text ?? '')) as Remembered & { checksum?: string }
-    if (checksum !== fingerprintOf(remembered)) return undefined
+    if (checksum !== fingerprintOf(remembered)) return false
     this.#adopt(remembered, remembered.identity === location.identity())
-    return text
+    return true
   }
 
   /** @param isOriginal false in a clone, such as a copy for staging, which must not link to the original's peers */
   #adopt(remembered: Remembered, isOriginal: boolean): void {
-    const { values, peers = {} } = remembered
+    this.#remembered = remembered
+    const { peers = {} } = remembered
+    const values = this.#isOutranked ? remembered.values : {}
     const settings = this.#settings
     const isInherited = (path: string) =>
       path in values && !(path in this.#ownValues) && values[path] !== valueAt(settings, path)
     const inherited = Object.fromEntries(PATHS.filter(isInherited).map((path) => [path, values[path]]))
-    this.#remembered = remembered
     this.#rememberedPeers = mapAddresses(peers, (url) => (isOriginal ? url : null))
     if (isDeepStrictEqual(inherited, this.inherited)) return
     this.inherited = inherited
     const { consistency, limits } = this.applyTo(settings)
     Object.assign(this.levels, { read: consistency.read, write: consistency.write })
     Object.assign(this.limits, limits)
+    const names = (['read', 'write'] as const).filter((name) => `consistency.${name}` in inherited)
+    const ownLevels = names.map((name) => [name, settings.consistency[name]])
+    this.ownLevels = names.length > 0 ? Object.fromEntries(ownLevels) : undefined
   }
 
-  async #save(joined: JoinedStorage, ownValues: OwnerOptions, storedText: string | undefined): Promise<void> {
-    const values = { ...this.#remembered.values, ...ownValues }
-    // A bulk load may give up durability for itself, but not for the app that runs after it.
-    if (values.fsync === 'never') delete values.fsync
-    const setsPeers = this.ownPeers !== undefined || (storedText === undefined && this.#inheritsPeers)
-    const peers = setsPeers && { peers: mapAddresses(this.peers, withoutSecrets), identity: joined.location.identity() }
-    const next: Remembered = { ...this.#remembered, values, ...peers }
-    const text = JSON.stringify({ ...next, checksum: fingerprintOf(next) })
-    const isEmpty = storedText === undefined && next.peers === undefined && Object.keys(values).length === 0
-    if (text !== storedText && !isEmpty) await joined.storage.notes?.write(METADATA_KEY, text)
+  /** @param isStored false if the entry is missing. A process that is outranked then restores the one that it knows */
+  async #save({ storage, location, memberId }: JoinedRegion, isStored: boolean): Promise<void> {
+    if (isStored && this.#isOutranked) return
+    const { author: _, ...known } = this.#remembered
+    const { values, peers } = this.#isOutranked ? known : this.#configuration
+    const located = peers && { peers: mapAddresses(this.peers, withoutSecrets), identity: location.identity() }
+    const configuration = { values, ...located }
+    if (isStored ? isDeepStrictEqual(configuration, known) : rankOf(configuration) === 0) return
+    const next: Remembered = { ...configuration, author: memberId }
+    await storage.notes?.write(METADATA_KEY, JSON.stringify({ ...next, checksum: fingerprintOf(next) }))
   }
 }
 

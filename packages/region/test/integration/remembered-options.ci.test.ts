@@ -106,18 +106,36 @@ describe('[PROC-30] a process that omits peers', () => {
 
   it('has them and the other options after a split', async () => {
     const { enter } = await newRegion()
-    await (await enter({ fsync: 'always' })).close()
+    await (await enter({ peers: { us: null }, fsync: 'always' })).close()
     await (await enter({ shards: 2 })).close()
-    await (await enter({ peers: { us: null } })).close()
     const worker = await enter()
     expect([worker.peers, settingsOf(worker)?.fsync]).toEqual([{ us: null }, 'always'])
+  })
+})
+
+describe('[PROC-30] a process that sets peers', () => {
+  it('inherits nothing, so a level that needed a former peer does not stop it', async () => {
+    const { enter, peers } = await withPeer()
+    await (await enter({ peers, consistency: { write: 2 }, reuse: 'end' })).close()
+    const app = await enter({ peers: {} })
+    expect(settingsOf(app)).toMatchObject({ write: 'local', chosenWrite: undefined, reuse: undefined })
+  })
+
+  it('keeps its options beside a job, and replaces what that has stored once it has left', async () => {
+    const { enter, location, peers } = await withPeer()
+    const stored = () => readFileSync(join(location, 'options.note'), 'utf8')
+    const app = await enter({ peers, fsync: 'always' })
+    const job = await enter({ peers, consistency: { read: 'all', write: 'all' } })
+    await job.close()
+    await until(() => stored().includes('always') && !stored().includes('consistency'), 'the options of the app')
+    expect(app.levels).toEqual({ read: 'local', write: 'local' })
   })
 })
 
 describe('[PROC-30] a process that omits another option of the owner', () => {
   const limits = { maxSessionBytes: 1_000_000, maxRecordBytes: 2_000_000 }
 
-  it('runs the shard with the value that the region had, until a process sets another', async () => {
+  it('runs the shard with the value that the region had, until a process with peers stores its own', async () => {
     const { enter, us, peers } = await withPeer()
     // It reports that its limits differ.
     us.on('fault', () => {})
@@ -128,7 +146,25 @@ describe('[PROC-30] a process that omits another option of the owner', () => {
     await worker.create({ text: 'x'.repeat(700_000) })
     await worker.close()
     await (await enter({ fsync: 'everysec' })).close()
-    expect(settingsOf(await enter())).toMatchObject({ write: 'all', fsync: 'everysec' })
+    const next = await enter()
+    expect(settingsOf(next)).toMatchObject({ write: 'all', fsync: 'always' })
+    await next.close()
+    await (await enter({ peers })).close()
+    expect(settingsOf(await enter())).toMatchObject({ write: 'local', chosenWrite: undefined, fsync: 'everysec' })
+  })
+
+  it('serves its own calls at its own levels, as an app does after a rollback of its second region', async () => {
+    const { enter, us, peers } = await withPeer()
+    const app = await enter({ peers, consistency: { read: 'all', write: 'majority' } })
+    const { id } = await app.create({ user: 'ada' })
+    await app.close()
+    await us.close()
+    const rolledBack = await enter()
+    await rolledBack.create({})
+    await rolledBack.replace(id, { user: 'bob' })
+    expect((await rolledBack.get(id))?.data).toEqual({ user: 'bob' })
+    await refuses(rolledBack.create({}, { write: 'all', timeout: 50 }), 'QUORUM_UNMET')
+    expect(await rolledBack.end(id)).toBe(true)
   })
 
   it('opens its shard again if an app with the option joins and stays, but not for a short script', async () => {
