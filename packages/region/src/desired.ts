@@ -14,11 +14,14 @@ import { collectShardStatuses, needsRekey } from './status.js'
 
 /** How often a rekey polls shards that are changing their owner, or that other processes rekey. */
 const POLL_MS = 100
+const MAX_REMOVED_PEERS = 64
 
 export class DesiredSettings {
   isIsolated = false
   readonly #settings: RegionSettings
   readonly #onError: (error: unknown) => void
+  /** The former peers that the app has named in `removePeer`. Only those are told that they were removed. */
+  readonly #removedPeers = new Set<string>()
   #encryption: Encryption | undefined
   /** Each shard's re-encryption (*rekey*) since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
@@ -42,6 +45,7 @@ export class DesiredSettings {
     checkPeer({ region: this.#settings.region, secret, certificates }, region, url)
     const { remembered } = this.#settings
     remembered.setPeers({ ...remembered.peers, [region]: url })
+    this.#removedPeers.delete(region)
   }
 
   /** Returns false if the region was not a peer. @throws INVALID_OPTION */
@@ -52,6 +56,9 @@ export class DesiredSettings {
     checkRemoval({ ...levels, members: Object.keys(currentPeers).length + 1 })
     const { [region]: _, ...peers } = currentPeers
     remembered.setPeers(peers)
+    this.#removedPeers.add(region)
+    if (this.#removedPeers.size > MAX_REMOVED_PEERS)
+      this.#removedPeers.delete(this.#removedPeers.values().next().value!)
     return true
   }
 
@@ -62,7 +69,8 @@ export class DesiredSettings {
     const status = replica.status()
     if (this.isIsolated) ownShard.setIsolated(true)
     for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
-    for (const peer of Object.keys(status.links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
+    for (const peer of Object.keys(status.links))
+      if (!Object.hasOwn(peers, peer)) replica.runtime.removePeer(peer, this.#removedPeers.has(peer))
     // The shard's previous owner has not finished a rekey, or never started one.
     if (needsRekey(status, encryption?.active) && this.#rekeys && !this.#rekeys.has(ownShard))
       this.#rekey(ownShard).catch(this.#onError)

@@ -60,6 +60,17 @@ describe('[PROC-30] a process that omits peers', () => {
     await runsShard(await enter({ peers }))
   })
 
+  it('[RIVAL-3] does not tell a peer that it was removed when it adopts other peers', async () => {
+    const { enter, us, peers } = await withPeer()
+    await (await enter({ peers })).close()
+    const worker = await enter()
+    const { id } = await worker.create({}, { write: 'all' })
+    await enter({ peers: { US: null }, processes: { standby: true } })
+    const refusal = await until(() => us.replicas.get(0)!.status().links.eu?.lastError, 'the end of the link')
+    expect(refusal.why).toContain('is not a peer')
+    expect((await us.get(id))?.id).toBe(id)
+  })
+
   it('runs no shard without the secret, and says how to go on', async () => {
     const { enter, peers } = await withPeer()
     const worker = await enter({ secret: undefined })

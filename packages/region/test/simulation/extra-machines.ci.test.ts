@@ -165,18 +165,38 @@ describe('[RIVAL-3] a region that its peers have removed', () => {
     await expect(region.get(id)).rejects.toMatchObject(REMOVED)
   }
 
-  it('fails its calls, also after a restart of its only peer, until it is added again', async () => {
+  it('fails its calls while its peer says so, until it is added again', async () => {
     const { world, openCluster } = start('dns')
     const { machines, id } = await openCluster(1)
     const [eu, us] = machines as [Running, Running]
     us.region.removePeer('eu')
     await world.after(10)
     await expectRemoved(eu, id)
-    const restarted = await world.restart(us, { ...us.options, peers: {} })
-    await world.after(10_000)
-    await expectRemoved(eu, id)
-    restarted.region.addPeer('eu', 'ws://eu:7100')
+    for (let round = 0; round < 12; round++) {
+      await world.after(5_000)
+      await expectRemoved(eu, id)
+    }
+    us.region.addPeer('eu', 'ws://eu:7100')
     await world.until(() => isHealthy(eu), 5_000)
+    expect((await eu.region.get(id))?.id).toBe(id)
+  })
+
+  it.each([
+    ['dials', 'ws://us:7100'],
+    ['does not dial', null],
+  ])('serves again once a peer that it %s is gone, also if that returns with other peers', async (_, url) => {
+    const { world, openCluster, watch } = start('dns')
+    const { machines, id } = await openCluster(1)
+    const [eu, us] = machines as [Running, Running]
+    eu.region.addPeer('us', url)
+    await world.after(5_000)
+    us.region.removePeer('eu')
+    await world.after(10)
+    await expectRemoved(eu, id)
+    await world.stop(us)
+    await world.until(() => isHealthy(eu), 30_000)
+    await world.open(us.name, { ...us.options, peers: {} })
+    await watch(10_000, [eu])
     expect((await eu.region.get(id))?.id).toBe(id)
   })
 
@@ -190,7 +210,7 @@ describe('[RIVAL-3] a region that its peers have removed', () => {
     await expectRemoved(returned, id)
   })
 
-  it('fails its calls if none of several peers lists it any more, but not while one does', async () => {
+  it('only fails its health check if none of several peers lists it, because they may share a typo', async () => {
     const { world, openCluster } = start('dns', 'removed', ['eu', 'us', 'ap'])
     const { machines, id } = await openCluster(1)
     const [eu, us, ap] = machines as [Running, Running, Running]
@@ -200,7 +220,7 @@ describe('[RIVAL-3] a region that its peers have removed', () => {
     expect([isHealthy(eu), (await eu.region.get(id))?.id]).toEqual([true, id])
     await world.open(ap.name, { ...ap.options, peers: { us: 'ws://us:7100' } })
     await world.after(10_000)
-    await expectRemoved(eu, id)
+    expect([isHealthy(eu), (await eu.region.get(id))?.id]).toEqual([false, id])
   })
 
   it.each([

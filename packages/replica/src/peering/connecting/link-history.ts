@@ -1,7 +1,6 @@
 /** Per-peer statistics that outlive single links: failures and traffic since the replica was opened. */
 import type { ErrorCode } from '@sojourn/core/internal'
 import type { LinkFailure, LinkReason } from '@sojourn/wire'
-import { isRemoval } from './refusals.js'
 
 /** A change of the connection to a region. `code` gives the reason if it was refused, lost, or not established. */
 export interface LinkChange {
@@ -39,8 +38,6 @@ interface PeerHistory {
   readonly traffic: { sent: number; received: number }
   /** True if the peer refused us because another process runs under our region name. */
   isOurNameTaken: boolean
-  /** The peer's word that it has removed our region. After a restart, it says only that it does not know us. */
-  removal?: LinkFailure | undefined
 }
 
 /** The failures with which a peer refuses our name, or says that it has not decided yet. */
@@ -50,14 +47,9 @@ const NAME_CODES = new Set<ErrorCode | undefined>(['LINK_REGION_TAKEN', 'LINK_DU
 const MAX_REMOVED = 64
 
 export class LinkHistory {
-  readonly #ownRegion: string
   readonly #regions = new Map<string, PeerHistory>()
-  /** The regions that we have removed, oldest first. */
+  /** The regions that `removePeer` has removed, oldest first. */
   #removed: readonly string[] = []
-
-  constructor(ownRegion: string) {
-    this.#ownRegion = ownRegion
-  }
 
   of(region: string): PeerHistory {
     let history = this.#regions.get(region)
@@ -70,9 +62,7 @@ export class LinkHistory {
 
   recordFailure(region: string, failure: LinkFailure): void {
     const history = this.of(region)
-    if (isRemoval(failure, this.#ownRegion)) history.removal = failure
-    const { removal } = history
-    history.lastError = removal && failure.code === 'LINK_REGION' ? { ...removal, at: failure.at } : failure
+    history.lastError = failure
     this.countFailure(region, failure.reason)
     if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
   }
@@ -98,9 +88,11 @@ export class LinkHistory {
     return regions
   }
 
-  onRemoved(region: string): void {
+  /** @param isExplicit true for a call of `removePeer`, and false for a change of the configuration */
+  onRemoved(region: string, isExplicit: boolean): void {
     this.#regions.delete(region)
-    this.#removed = [...this.#removed.filter((other) => other !== region), region].slice(-MAX_REMOVED)
+    const others = this.#removed.filter((other) => other !== region)
+    this.#removed = isExplicit ? [...others, region].slice(-MAX_REMOVED) : others
   }
 
   wasRemoved(region: string): boolean {

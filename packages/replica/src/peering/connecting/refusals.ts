@@ -44,25 +44,40 @@ export const isRefusal = (failure: LinkFailure | undefined): failure is LinkFail
 export const isWrongAnswer = (failure: LinkFailure | undefined): failure is LinkFailure =>
   failure?.reason === 'not-websocket' || (failure?.reason === 'http-status' && !/response: 5\d\d/.test(failure.why))
 
-/** The refusal of a region that was a peer. That region recognizes the text. */
-export const removalError = (region: string) =>
+/** A removal counts for this long, unless the peer repeats it. */
+const REMOVAL_MS = 20_000
+
+/** The removed region recognizes this text. */
+const removalError = (region: string) =>
   new SojournError('LINK_REGION', `${quoted(region)} was removed from the regions`)
 
+/**
+ * The refusal of a region that is no peer.
+ * @param wasRemoved true only after a call of `removePeer`, because that region then stops serving
+ */
+export const unlistedError = (region: string, ownRegion: string, wasRemoved: boolean) =>
+  wasRemoved
+    ? removalError(region)
+    : new SojournError(
+        'LINK_REGION',
+        `${quoted(region)} is not a peer of ${quoted(ownRegion)}. Add it to its \`peers\``,
+      )
+
 /** True if a peer has said that it has removed this region. */
-export const isRemoval = (failure: LinkFailure | undefined, region: string): boolean =>
-  failure?.why === removalError(region).message
+const isRemoval = (failure: LinkFailure | undefined, region: string): boolean =>
+  failure?.code === 'LINK_REGION' && failure.why === removalError(region).message
+
+/** Turns an old removal into a closed link, because the peer may be gone, and then cannot take it back. */
+export const unlessLapsed = (failure: LinkFailure | undefined, region: string, now: number): LinkFailure | undefined =>
+  failure && Math.abs(now - failure.at) >= REMOVAL_MS && isRemoval(failure, region)
+    ? { ...failure, code: 'LINK_CLOSED', reason: 'LINK_CLOSED' }
+    : failure
 
 /**
- * @internal True if all peers refuse a region because it is no member. One of them must say that it has removed the
- * region, or they must be several former peers: a single one that does not know it may only have wrong `peers`.
+ * @internal True if all peers refuse a region because it is no member, and one of them says that it has removed the
+ * region. Peers that only do not know it may share a list with a typo.
  * @param failures the last error of each peer, or undefined for one with a link
- * @param hasHistory true if the region has been in sync with a peer
- * @example isRemovedByAll('eu', [replica.status().links.us?.lastError], true)
+ * @example isRemovedByAll('eu', [replica.status().links.us?.lastError])
  */
-export const isRemovedByAll = (
-  region: string,
-  failures: readonly (LinkFailure | undefined)[],
-  hasHistory: boolean,
-): boolean =>
-  failures.every((failure) => failure?.code === 'LINK_REGION') &&
-  ((hasHistory && failures.length > 1) || failures.some((failure) => isRemoval(failure, region)))
+export const isRemovedByAll = (region: string, failures: readonly (LinkFailure | undefined)[]): boolean =>
+  failures.every((failure) => failure?.code === 'LINK_REGION') && failures.some((failure) => isRemoval(failure, region))

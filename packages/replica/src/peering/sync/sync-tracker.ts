@@ -585,7 +585,7 @@ export class SyncTracker {
     const failures = peers.map((peer) => (peer.link ? undefined : lastErrorOf(peer.region)))
     if (this.isEmpty && failures.some((failure) => failure?.code === 'LINK_CLUSTER'))
       return `this store is empty, and several machines run as one region. ${NEEDS_SERVER}`
-    if (this.wasFilledByPeers && isRemovedByAll(region, failures, /* hasHistory */ true))
+    if (this.wasFilledByPeers && isRemovedByAll(region, failures))
       return `the peers have removed the region ${quoted(region)}, so its writes would reach nobody. Stop it, or add it to their \`peers\` again. To let it run alone, remove its own peers`
     return undefined
   }
