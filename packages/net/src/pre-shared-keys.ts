@@ -18,12 +18,13 @@ export interface PreSharedKey {
   readonly identity: string
 }
 
-/** The causes of a failed handshake, by OpenSSL's words for them. The first that matches applies. */
+/** The causes of a failed handshake, by OpenSSL's words for them. The first that matches and has an error applies. */
 const MISMATCHES = [
   // A listener finds that the key's binder is wrong. With an older OpenSSL, its alert is "illegal parameter".
   [/binder does not verify|alert (decrypt error|illegal parameter)/, 'otherKey'],
   [/http request/, 'plainDialer'],
   [/wrong version number|packet length too long/, 'plainListener'],
+  [/alert handshake failure/, 'noCommonSuite'],
   [/certificate|alert (?!bad record mac)|no suitable signature|no shared cipher|unsupported protocol/, 'noKey'],
 ] as const
 
@@ -95,7 +96,7 @@ export const offeringOptions = (key: PreSharedKey, mismatchErrors: MismatchError
 export const mismatchOf = (error: Error, tls: object = {}): SojournError | undefined => {
   const { mismatchErrors }: { readonly mismatchErrors?: MismatchErrors } = tls
   if (faultOf(error) !== 'tls') return undefined
-  const [, cause] = MISMATCHES.find(([words]) => words.test(error.message)) ?? []
+  const [, cause] = MISMATCHES.find(([words, name]) => mismatchErrors?.[name] && words.test(error.message)) ?? []
   const mismatch = cause && mismatchErrors?.[cause]
   return mismatch && new SojournError(mismatch[0], mismatch[1], { cause: error })
 }

@@ -27,6 +27,11 @@ const noKey = [
   'the server, or a proxy before it, uses TLS with a certificate. Connect to it with wss://',
 ] as const
 
+const noCommonSuite = [
+  'LINK_TLS',
+  'the server refuses the TLS handshake. If it has no certificate, set `token`. If it has one, or is behind a proxy that allows only TLS_AES_256_GCM_SHA384, name the authority in `tls.ca`',
+] as const
+
 const LISTENER_ERRORS = {
   otherKey: ['TOKEN_REFUSED', 'the client derives its TLS key from a token that this server does not know'],
   noKey: ['LINK_TLS', 'the client expects a certificate. Upgrade it, and remove its `tls.ca`, or set clients.tls here'],
@@ -87,6 +92,8 @@ export const tokenDialTarget = (url: string, token: string, tls: TlsOptions): Di
   const key = deriveKey(hash('sha256', token, 'buffer'), SALT)
   if (isUnencryptedRemote(url))
     return { url: withTls(url), tls: dialingOptions(key, { otherKey, plainListener, noKey }) }
-  const offer = acceptsTokenKey(token, tls) && offeringOptions(key, { otherKey, plainListener })
+  const offer = acceptsTokenKey(token, tls)
+    ? offeringOptions(key, { otherKey, plainListener, noCommonSuite })
+    : token === '' && tls.ca === undefined && { mismatchErrors: { noCommonSuite } }
   return { url, tls: { ...tls, ...offer } }
 }

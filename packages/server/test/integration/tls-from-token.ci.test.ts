@@ -145,6 +145,17 @@ describe('certificates', () => {
     expect(await (await opened.connect({ url, token, tls: { ca: readFileSync(files.caFile) } })).count()).toBe(0)
   })
 
+  it('a client names the token and `tls.ca` if it has no token, or a proxy allows none of its ciphers', async () => {
+    const remedies = /^LINK_TLS: .*`token`.*`tls\.ca`/
+    const { localUrl } = await serve()
+    expect(await refusalOf({ url: localUrl.replace('ws:', 'wss:'), token: undefined })).toMatch(remedies)
+    const pem = { cert: readFileSync(files.certFile), key: readFileSync(files.keyFile) }
+    const proxy = createTlsServer({ ...pem, minVersion: 'TLSv1.3', ciphers: 'TLS_AES_256_GCM_SHA384' })
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    opened.add({ close: async () => proxy.close() })
+    expect(await refusalOf({ url: `wss://127.0.0.1:${(proxy.address() as AddressInfo).port}` })).toMatch(remedies)
+  })
+
   it('a client that names an authority does not accept the key in place of a certificate', async () => {
     const { url } = await serve()
     const tls = { ca: readFileSync(files.caFile) }
