@@ -121,7 +121,7 @@ it('[QUO-8] transactions and commands of several keys on one connection wait for
     a.call('EXISTS', 'first', 'second'),
     a.call('HSET', 'third', 'step', 1),
   ].map((reply) => reply.finally(() => replyCount++))
-  await until(async () => (await observer.call('HGET', 'third', 'step')) === '1')
+  await until(async () => (await observer.call('HGET', 'third', 'step')) === '1', 'the last write')
   expect(replyCount).toBe(0)
   for (const link of links) link.flow()
   expect(await Promise.all(replies)).toEqual([[':0', ':1'], [':0', ':1'], ['1'], ':2', ':0'])
