@@ -2,6 +2,7 @@
 import { createServer } from 'node:http'
 import { promisify } from 'node:util'
 import type { AnyData, SessionApi } from '@sojourn/core'
+import { systemClock } from '@sojourn/core/internal'
 import { openRegion } from '@sojourn/region'
 import express from 'express'
 import expressSession from 'express-session'
@@ -114,12 +115,12 @@ const shop = async (mount: string, way = 'this process', options: object = {}) =
 
 describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
   describe.each(Object.keys(WAYS))('and %s', (way) => {
-    it('[ORDER-5] a second login of the same user continues the session, whichever answer the browser keeps', async () => {
+    it("[ORDER-5] a second login of the same user gets the visitor's data, and shares no id with the first", async () => {
       const app = await shop(mount, way)
       const first = app.ada.copy()
       await app.send(logIn, first)
       await app.send(logIn)
-      expect([await app.data(), await app.data(first), await app.devices()]).toEqual([ADA, ADA, 1])
+      expect([await app.data(), await app.data(first), await app.devices()]).toEqual([ADA, {}, 1])
     })
 
     it('[ORDER-5] a request that has read the session before a login takes its place before it', async () => {
@@ -132,21 +133,32 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
       expect(await app.data(tab)).toEqual({})
     })
 
-    it('[ORDER-5] two logins and a change that are saved at the same moment all count', async () => {
+    it('[ORDER-5] of two logins and a change that are saved at the same moment, all that is confirmed counts', async () => {
       const app = await shop(mount, way)
-      const ends = await Promise.all([logIn, addJam, logIn].map((handler) => app.begin(handler)))
-      const answers = await Promise.all(ends.map((end) => end()))
-      expect(answers.map(({ status }) => status)).toEqual([200, 200, 200])
-      expect([await app.data(), await app.devices()]).toEqual([{ ...ADA, cart: ['tea', 'jam'] }, 1])
+      const tabs = [app.ada.copy(), app.ada.copy(), app.ada.copy()]
+      const ends = await Promise.all([logIn, logIn, addJam].map((handler, index) => app.begin(handler, tabs[index])))
+      const [first, second, added] = await Promise.all(ends.map(async (end) => (await end()).status))
+      expect([first, second, added]).toEqual([200, 200, expect.toBeOneOf([200, 409])])
+      const sessions = [await app.data(tabs[0]), await app.data(tabs[1])].filter(({ user }) => user)
+      expect(sessions).toEqual([{ ...ADA, cart: added === 200 ? ['tea', 'jam'] : ['tea'] }])
+      expect(await app.devices()).toBe(1)
     })
 
-    it('[ORDER-5] a request from before a login fails if the user has since read what it writes', async () => {
+    it('[ORDER-1] the later of two requests wins, even if the earlier has stored the only value that it changes', async () => {
+      const app = await shop(mount, way)
+      const end = await app.begin(set({ isPaid: false, views: 2 }))
+      await app.send(set({ isPaid: true, views: 2 }))
+      expect((await end()).status).toBe(200)
+      expect(await app.data()).toEqual({ ...VISITOR, views: 2 })
+    })
+
+    it('[ORDER-5] a request from before a login fails once the user has seen the session', async () => {
       const app = await shop(mount, way)
       const end = await app.begin(addJam, app.ada.copy())
       await app.send(logIn)
-      await app.send(pay)
+      await app.data()
       expect(await end()).toMatchObject({ status: 409, code: 'SESSION_CONFLICT' })
-      expect(await app.data()).toEqual({ ...ADA, isPaid: true })
+      expect(await app.data()).toEqual(ADA)
     })
   })
 
@@ -167,13 +179,57 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...ADA, cart: ['tea', 'jam'] })
   })
 
-  it('[ORDER-5] a request under a planted id overwrites nothing that the login or the user has written', async () => {
+  it('[ORDER-5] a request under a planted id overwrites nothing that the login has written', async () => {
     const app = await shop(mount)
-    const end = await app.begin(set({ role: 'admin', address: "the cheat's", theme: 'dark' }), app.ada.copy())
+    const end = await app.begin(set({ role: 'admin', theme: 'dark' }), app.ada.copy())
     await app.send(set({ user: 'ada', role: 'member' }))
-    await app.send(set({ address: "Ada's" }))
     expect(await end()).toEqual({ status: 200, cookies: [] })
-    expect(await app.data()).toEqual({ ...ADA, role: 'member', address: "Ada's", theme: 'dark' })
+    expect(await app.data()).toEqual({ ...ADA, role: 'member', theme: 'dark' })
+  })
+
+  it('[ORDER-5] a request under a planted id adds nothing to a declared field that the login has reset', async () => {
+    const app = await shop(mount, undefined, { merge: ['/cart'] })
+    const end = await app.begin(addJam, app.ada.copy())
+    await app.send(set({ user: 'ada', cart: ['saved'] }))
+    await end()
+    expect(await app.data()).toEqual({ ...ADA, cart: ['saved'] })
+  })
+
+  it('[ORDER-5] a refused request sends no cookie, although it has changed its lifetime', async () => {
+    const app = await shop(mount)
+    const prolong: Handler = (data) => void Object.assign(data.cookie, { maxAge: 600_000 })
+    const end = await app.begin(both(prolong, addJam))
+    await app.send(both(logIn, pay))
+    expect(await end()).toMatchObject({ status: 409, cookies: [] })
+  })
+
+  it('[ORDER-5] a second login under a planted id gets nothing that the first login or the user has written', async () => {
+    for (const isInLogin of [true, false]) {
+      const app = await shop(mount)
+      const cheat = app.ada.copy()
+      const secondFactor = set({ hasSecondFactor: true })
+      await app.send(isInLogin ? both(logIn, secondFactor) : logIn)
+      if (!isInLogin) await app.send(secondFactor)
+      await app.send(logIn, cheat)
+      expect(await app.data(cheat)).toEqual(isInLogin ? ADA : { user: 'ada' })
+    }
+  })
+
+  it("[ORDER-5] a browser that has lost the answer to its login soon gets a visitor's session", async () => {
+    let skippedMs = 0
+    const app = await shop(mount, undefined, { clock: { ...systemClock, now: () => systemClock.now() + skippedMs } })
+    await app.send(logIn, app.ada.copy())
+    skippedMs = 2_000
+    await app.send(set({ csrf: 'token' }), app.ada, 'GET')
+    expect(await app.data()).toEqual({ csrf: 'token' })
+  })
+
+  it('`subject` is not called for the empty session of an unknown cookie', async () => {
+    const subject = vi.fn((data: AnyData) => data.user)
+    const app = await shop(mount, undefined, { subject })
+    await app.send((data) => promisify(data.destroy).call(data), app.ada.copy())
+    subject.mockImplementation((data) => data.user.id)
+    expect((await app.send(() => {}, app.ada, 'GET')).status).toBe(200)
   })
 
   it('[ORDER-5] a request under a planted id cannot change the user', async () => {
@@ -250,7 +306,7 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     expect(await app.data(late)).toEqual({ user: 'ada' })
   })
 
-  it('[ORDER-5] a second login keeps its changes, unless they depend on data that it has not seen', async () => {
+  it('[ORDER-5] a second login keeps its changes, and gets no data that would contradict them', async () => {
     const loginWith = async (further: Handler) => {
       const app = await shop(mount)
       await app.send(both(logIn, set({ token: 'first' })), app.ada.copy())
@@ -258,7 +314,11 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
       return app.data()
     }
     expect(await loginWith(() => {})).toEqual({ ...ADA, token: 'second' })
-    expect(await loginWith((data) => Object.assign(data, { isPaid: !data.cart }))).toEqual({ ...ADA, token: 'first' })
+    expect(await loginWith((data) => Object.assign(data, { isPaid: !data.cart }))).toEqual({
+      user: 'ada',
+      token: 'second',
+      isPaid: true,
+    })
   })
 
   it.each([false, true])('[ORDER-5] a second login keeps the id that its app has read (saved: %s)', async (saves) => {
@@ -273,13 +333,13 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     expect((await app.send((data) => data.id)).value).toBe(id)
   })
 
-  it('[ORDER-5] a second login that saves by itself shares the id of the first', async () => {
+  it('[ORDER-5] a second login that saves by itself keeps the data at its next save', async () => {
     const app = await shop(mount)
     const first = app.ada.copy()
     await app.send(logIn, first)
     await app.send(both(logIn, (data) => promisify(data.save).call(data), set({ theme: 'dark' })))
     const expected = { ...ADA, theme: 'dark' }
-    expect([await app.data(), await app.data(first)]).toEqual([expected, expected])
+    expect([await app.data(), await app.data(first)]).toEqual([expected, {}])
   })
 
   it('[ORDER-5] after a failed login, the id takes saves again', async () => {

@@ -48,9 +48,6 @@ export interface Tracker {
   foundSessionOf(session: object): Session | undefined
 }
 
-/** How often `session.save()` of express-session reads the id itself. */
-const ID_READS_OF_SAVE = 2
-
 export class TrackedRequest implements SaverContext {
   readonly owner: Tracker
   readonly settings: StoreSettings
@@ -66,16 +63,14 @@ export class TrackedRequest implements SaverContext {
   isFollowed = false
   method: string | undefined
   unknownId: string | undefined
+  /** When the request with that id has arrived, in milliseconds since the epoch. */
+  arrivedAt = 0
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The latest change of id, until it is stored or reverted. */
   #newId: NewRequestId | undefined
   /** The id that the app has read for a login that is not saved yet. */
   #promisedId: string | undefined
-  /** How often the id has been read since the app has set a new user. */
-  #idReads = 0
-  /** The object whose login is being saved. */
-  #loginObject: object | undefined
   #device: string | undefined
   readonly #read: Snapshot
   readonly #stored: Session | undefined
@@ -167,22 +162,10 @@ export class TrackedRequest implements SaverContext {
 
   /** Returns the id that the session will get, if an unsaved login changes its id (`lasting-id.ts`). */
   promiseId(session: object): string | undefined {
-    if (this.isAbandoned || (this.#hasUnusedId && !this.unknownId) || !this.#hasUnsavedLogin(session)) return undefined
-    this.#idReads++
-    if (this.#hasUnusedId) return undefined
+    if (this.isAbandoned || this.#hasUnusedId || !this.#hasUnsavedLogin(session)) return undefined
     this.#promisedId ??= generateId(session)
     if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
     return this.#promisedId
-  }
-
-  takeId(id: string): boolean {
-    const hasShownId = this.#idReads > (this.isSettling ? 0 : ID_READS_OF_SAVE)
-    const session = hasShownId || this.settings.sync ? undefined : this.#loginObject
-    const changed = session && changeRequestId(session, this.sid, id)
-    if (changed === undefined) return false
-    this.sid = id
-    this.owner.link(changed.session, this)
-    return true
   }
 
   /** A login can keep the id of a session that is not stored yet: the id is fresh, so nobody else can know it. */
@@ -245,7 +228,6 @@ export class TrackedRequest implements SaverContext {
     if (this.settings.subject) {
       this.#device = userAgentOf(session, koaContext)
       this.found = this.owner.foundSessionOf(session)
-      this.#loginObject = session
     }
     if (!this.#hasUnusedId) {
       const newId = changeRequestId(session, this.sid, this.#promisedId)

@@ -1,8 +1,8 @@
 /**
  * Decides what a request may write to a session whose id a login has replaced under it (`replacements.ts`, ADR 90).
  *
- * Somebody may have planted that id, so such a request must gain nothing from coming late. Its save takes its place
- * before the login, or has none. Only a second login of the same user comes after it, and gets the new id.
+ * Somebody may have planted that id, so such a request must gain nothing from coming late. Until the new id is first
+ * used, its save can take its place before the login, and a second login of the same user can take the first one's place.
  */
 import {
   changedFields,
@@ -38,6 +38,15 @@ export const fieldsUsedBy = ({ base, next, uses, declared }: Save) => {
   return { edited, reads, writes: [...assigns, ...unassigned] }
 }
 
+/** Like {@link fieldsUsedBy}. A login also writes the declared fields that it deletes, or assigns without a read. */
+export const fieldsOfLogin = (save: Save): Pick<Replacement, 'reads' | 'writes'> => {
+  const { base, next, uses, declared } = save
+  const { reads, writes } = fieldsUsedBy(save)
+  const deleted = changedFields(base, next).filter((key) => fieldOf(next, key) === undefined)
+  const reset = [...deleted, ...(uses?.assigns ?? []).filter((key) => !uses?.reads?.includes(key))]
+  return { reads, writes: [...writes, ...reset.filter((key) => !orderedFields(declared)(key))] }
+}
+
 /** Returns the data with these fields as they are in `source`. */
 const withFieldsOf = (data: Data, keys: readonly string[], source: Data): Data =>
   withFields(data, new Map(keys.map((key) => [key, fieldOf(source, key)])))
@@ -63,12 +72,10 @@ export const beforeLogin = (save: Save, login: Replacement, stored: Data, settin
     throw overtakenError(
       'The login has read a field that the request changes. To keep both changes, name it in `merge`',
     )
-  const isOwn = (key: string) => !login.writes?.includes(key)
-  const next = withFieldsOf(
-    save.next,
-    writes.filter((key) => !isOwn(key)),
-    save.base,
-  )
+  // The cookie's attributes are the login's, too.
+  const isOwn = (key: string) => orderedFields([])(key) && login.writes !== undefined && !login.writes.includes(key)
+  const overwritten = changedFields(save.base, save.next).filter((key) => !isOwn(key))
+  const next = withFieldsOf(save.next, overwritten, save.base)
   const result = withFieldsOf(stored, changedFields(save.base, next), next)
   if (userIn(result, settings) !== userIn(stored, settings)) throw overtakenError()
   const uses: FieldUses | undefined = save.uses && {
@@ -88,19 +95,22 @@ export const isIncidental = (save: Save, stored: Data): boolean =>
   save.uses?.isPageView === true &&
   fieldsUsedBy(save).edited.every((key) => !sameValue(fieldOf(save.base, key), fieldOf(stored, key)))
 
-/** True if two states have the same user, logged in by the same methods. */
-export const isSameLogin = (a: Data, b: Data, settings: LoginOptions): boolean =>
-  userIn(a, settings) === userIn(b, settings) &&
-  !isReauthenticated(a, b, settings) &&
-  !isReauthenticated(b, a, settings)
-
 /**
- * Returns the session's data after a second login. That one has not seen the session, so its changes count only if they
- * depend on nothing that it has missed. Otherwise, the first login has done the same job on the right data.
+ * Returns the session's data as if a second login had run instead of the first: it has nothing that the first has written.
+ * Returns undefined for another user or other methods, or if the second login has missed a field that it has read.
+ * @param stored the data that the first login has left
  */
-export const afterSecondLogin = (save: Save, stored: Data): Data => {
+export const insteadOfLogin = (save: Save, first: Replacement, stored: Data, settings: LoginOptions) => {
   const { base, next } = save
-  const { reads = changedFields(base, stored).filter(orderedFields(save.declared)), edited } = fieldsUsedBy(save)
-  const isMissed = (key: string) => [base, next].every((data) => !sameValue(fieldOf(data, key), fieldOf(stored, key)))
-  return reads.some(isMissed) ? stored : withFieldsOf(stored, edited, next)
+  const isSameLogin =
+    userIn(next, settings) === userIn(stored, settings) &&
+    !isReauthenticated(next, stored, settings) &&
+    !isReauthenticated(stored, next, settings)
+  if (!isSameLogin || first.writes === undefined) return undefined
+  const { reads, writes = [] } = fieldsOfLogin(save)
+  const visitor = withFieldsOf(stored, first.writes, base)
+  const missed = changedFields(base, visitor).filter(orderedFields(save.declared))
+  if (missed.some((key) => reads?.includes(key) ?? true)) return undefined
+  const bookkeeping = Object.keys(next).filter((key) => !orderedFields([])(key))
+  return withFieldsOf(visitor, [...writes, ...bookkeeping], next)
 }

@@ -5,7 +5,7 @@
  * it for a moment: from another tab, or with the second click on "Log in". So a login takes three steps at the owner of
  * that id. It claims the id, which stops all saves under it. It logs in. And it leaves a {@link Replacement}.
  *
- * The replacement has the new id, which only this middleware sees. A browser gets it only if it logs in as the same user.
+ * The replacement has the new id, which only this middleware sees. It serves those requests until that id is first used.
  */
 import {
   type Clock,
@@ -14,13 +14,16 @@ import {
   type ReplacedByOptions,
   sleep,
   toHex,
+  UNUSED_ID,
 } from '@sojourn/core/internal'
 import { ignoreRefusal, type ResilientSessions } from '../store/store-calls.js'
 
 /** A login that has replaced an id. */
 export interface Replacement {
+  /** The time of the login, in milliseconds since the epoch. */
+  readonly at: number
   /** Undefined if the new session does not continue the previous one, as after `regenerate` or for another user. */
-  readonly id?: string
+  readonly id?: string | undefined
   /** The session's write position after the login. */
   readonly written?: string | undefined
   /** True if the user was logged in before. */
@@ -32,6 +35,9 @@ export interface Replacement {
 
 /** The start of the text with which a login claims an id. The text of a replacement is JSON. */
 const CLAIM = 'claimed by '
+
+/** A request that has left its browser before a login's answer arrives within this time. */
+const IN_FLIGHT_MS = 2_000
 
 /** The pauses of a request that waits for a login, about five seconds in all. */
 const PAUSES_MS = [2, 5, 10, 25, 50, 100, ...Array.from({ length: 20 }, () => 250)]
@@ -48,14 +54,27 @@ export const claimId = async (sessions: ResilientSessions, id: string, random: R
 
 /** Leaves the outcome of a login for its previous id. Without a replacement, that id takes saves again. */
 export const releaseId = async (sessions: ResilientSessions, id: string, replacement?: Replacement): Promise<void> => {
+  if (replacement?.id !== undefined) await ask(sessions, replacement.id, { set: UNUSED_ID })
   const text = replacement ? JSON.stringify(replacement) : ''
   const withoutFields = () => JSON.stringify({ ...replacement, reads: undefined, writes: undefined })
   await ask(sessions, id, { set: text.length > MAX_REPLACEMENT_CHARS ? withoutFields() : text })
 }
 
-/** True if a login is replacing this id, or has just done so. */
-export const isReplaced = async (sessions: ResilientSessions, id: string): Promise<boolean> =>
-  (await ask(sessions, id)) !== ''
+const replacementIn = (text: string): Replacement | undefined => (text.startsWith('{') ? JSON.parse(text) : undefined)
+
+/**
+ * True if a request with this id has crossed the answer to a login. A later one shows that the browser has lost that answer.
+ * @param arrivedAt in milliseconds since the epoch
+ */
+export const hasCrossedLogin = async (sessions: ResilientSessions, id: string, arrivedAt: number): Promise<boolean> => {
+  const text = await ask(sessions, id)
+  const login = replacementIn(text)
+  return login ? arrivedAt - login.at < IN_FLIGHT_MS : text.startsWith(CLAIM)
+}
+
+/** True if no request has read or changed the session under a login's new id. */
+export const isUnused = async (sessions: ResilientSessions, id: string): Promise<boolean> =>
+  (await ask(sessions, id)) === UNUSED_ID
 
 /**
  * Returns the login that has just replaced an id, if any, and waits for one that is still running.
@@ -68,7 +87,7 @@ export const replacementOf = async (
 ): Promise<Replacement | 'stalled' | undefined> => {
   for (const pauseMs of PAUSES_MS) {
     const text = await ask(sessions, id)
-    if (!text.startsWith(CLAIM)) return text === '' ? undefined : JSON.parse(text)
+    if (!text.startsWith(CLAIM)) return replacementIn(text)
     await sleep(clock, pauseMs, /* keepsAlive */ true)
   }
   await releaseId(sessions, id)

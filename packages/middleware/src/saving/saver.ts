@@ -5,7 +5,7 @@
  * 1. `logins.ts` tells whether the data has a new user, picks the write, and chooses the id.
  * 2. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it. If the id
  *    cannot change, but is new anyway, `#bind` logs in under it.
- * 3. `#logIn` tells the requests that still have the previous id, which go on in `#precedeLogin` or `#continueLogin`.
+ * 3. `#logIn` tells the requests that still have the previous id, which go on in `#precedeLogin` or `#replaceLogin`.
  */
 import {
   addContext,
@@ -45,15 +45,7 @@ import {
   retryIfResponseLost,
   touchSession,
 } from '../store/store-calls.js'
-import {
-  afterSecondLogin,
-  beforeLogin,
-  fieldsUsedBy,
-  isIncidental,
-  isSameLogin,
-  overtakenError,
-  type Save,
-} from './beside-login.js'
+import { beforeLogin, fieldsOfLogin, insteadOfLogin, isIncidental, overtakenError, type Save } from './beside-login.js'
 import { type DropReason, reportDrop } from './drops.js'
 import {
   chooseWrite,
@@ -67,7 +59,7 @@ import {
   refuseMissedLogin,
   userIn,
 } from './logins.js'
-import { claimId, type Replacement, releaseId, replacementOf } from './replacements.js'
+import { claimId, isUnused, type Replacement, releaseId, replacementOf } from './replacements.js'
 import type { SaveQueue } from './save-queue.js'
 import { ENDED, idIn, type RequestSessionState } from './session-state.js'
 import { isSmall } from './small-data.js'
@@ -121,8 +113,6 @@ export interface SaverContext {
   readonly lifetimes: Lifetimes | undefined
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
-  /** Gives the request this id in place of the one that its save was told. Returns false if the app has seen that one. */
-  takeId?(id: string): boolean
   /** Called with SESSION_EXISTS if the id of a new session is or was in use. It may throw a more helpful error. */
   onIdInUse?(error: SojournError): void
 }
@@ -156,6 +146,8 @@ export class Saver {
   pinnedId: string | undefined
   /** True while a save runs under a lock. */
   isLocked = false
+  /** True once this saver has stored a login. It then checks its id with renewals, because a read would count as a use. */
+  hasLoggedIn = false
   #hasRefusedLogin = false
   /** True once a visitor's login to a stored session has been dropped, because the headers had been sent. */
   #hasLateLogin = false
@@ -279,7 +271,9 @@ export class Saver {
     if (isRenewed && !mustConfirm) return
     // To confirm only, a region can read its cache, which is always current. A client's cache may be stale.
     const confirmOrTouch = (sessions: ResilientSessions) =>
-      isRenewed && sessions.getNow ? sessions.getNow<Data>(stored.id, LOCAL_READ) : this.#touch(sessions, stored)
+      isRenewed && sessions.getNow && !this.hasLoggedIn
+        ? sessions.getNow<Data>(stored.id, LOCAL_READ)
+        : this.#touch(sessions, stored)
     return andThen(andThen(this.#context.sessions(), confirmOrTouch), (renewed) => {
       if (!isRenewed) this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
@@ -454,19 +448,23 @@ export class Saver {
     if (login === undefined) return orElse()
     if (login === 'stalled') throw overtakenError()
     this.state = { name: 'displaced', id }
-    const stored = login.id === undefined ? undefined : await getSession(sessions, login.id)
     const save = this.#describeSave(next)
     const hasChanges = changedFields(save.base, save.next).some(orderedFields([]))
-    if (stored === undefined || save.uses === undefined || !hasChanges) return this.#drop(next, 'ended')
+    if (login.id === undefined || save.uses === undefined || !hasChanges) return this.#drop(next, 'ended')
+    // Unlike a read, a renewal leaves the new id unused.
+    const stored = await renewLocally(sessions, login.id)
     try {
+      if (stored === undefined) throw overtakenError()
       const { next: data, uses } = beforeLogin(save, login, stored.data, settings)
       const options = addContext(Object.assign(this.#saveOptions(sessions, next), { idleTimeout: undefined }), { uses })
       const write = { base: this.base, next: { ...next, data }, options, rebuiltPointer }
       await changeSuccessor(sessions, stored, write)
       this.#tracked.base = next
     } catch (error) {
-      const isLeftOut = isSojournError(error, 'SESSION_CONFLICT') && isIncidental(save, stored.data)
-      if (!isLeftOut && !isSojournError(error, 'SESSION_NOT_FOUND')) throw withStatus(error)
+      const isTooLate = isSojournError(error, 'SESSION_NOT_FOUND')
+      if (!isTooLate && !isSojournError(error, 'SESSION_CONFLICT')) throw withStatus(error)
+      const isLeftOut = isTooLate || !stored ? save.uses.isPageView : isIncidental(save, stored.data)
+      if (!isLeftOut) throw isTooLate ? overtakenError() : withStatus(error)
       this.#drop(next, 'ended')
     }
   }
@@ -481,45 +479,38 @@ export class Saver {
     // After `regenerate`, or for another user, the new session does not continue the previous one.
     if (change === 'switch' || (state.name === 'guest' && found)) {
       await write()
-      return releaseId(sessions, previousId, {})
+      return releaseId(sessions, previousId, { at: settings.clock.now() })
     }
-    if (!(live && (await claimId(sessions, previousId, settings.random)))) {
-      const first = change === 'login' ? await replacementOf(sessions, previousId, settings.clock) : undefined
-      if (typeof first !== 'object' || !(await this.#continueLogin(first, next, id))) await write()
-      return
-    }
-    const { reads, writes } = fieldsUsedBy(this.#describeSave(next))
-    try {
-      await write()
-    } finally {
+    const fields = fieldsOfLogin(this.#describeSave(next))
+    const release = (isStepUp: boolean) => {
       const now = this.live
-      const isLoggedIn = now && now.id !== previousId && this.loginChangeTo(next.data) === 'none'
-      const login = isLoggedIn ? { id: now.id, written: now.written, reads, writes } : undefined
-      await releaseId(sessions, previousId, login && { ...login, isStepUp: change === 'step-up' })
+      this.hasLoggedIn = now !== undefined && now.id !== previousId && this.loginChangeTo(next.data) === 'none'
+      const login = { ...fields, at: settings.clock.now(), id: now?.id, written: now?.written, isStepUp }
+      return releaseId(sessions, previousId, this.hasLoggedIn ? login : undefined)
     }
+    if (live && (await claimId(sessions, previousId, settings.random)))
+      return write().finally(() => release(change === 'step-up'))
+    const first = change === 'login' ? await replacementOf(sessions, previousId, settings.clock) : undefined
+    return typeof first === 'object' && (await this.#replaceLogin(first, next, id)) ? release(false) : write()
   }
 
   /**
-   * Continues the session of a login that has just replaced this request's id, as after a double click. A step-up's is
-   * never continued, because that would give a thief of the previous id the second factor.
-   * @returns false if this is not the same login
+   * Takes the place of a login whose answer the browser has dropped, as after a double click. The visitor's data moves to a
+   * new id: with a shared one, whoever has planted the previous id and knows the password would get a later second factor.
+   * @returns false if this is not the same login, or if the first one's id is in use
    */
-  async #continueLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<boolean> {
+  async #replaceLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<boolean> {
+    const { settings, queue } = this.#context
     const sessions = await this.#context.sessions()
-    const stored = first.id === undefined || first.isStepUp ? undefined : await getSession(sessions, first.id)
-    if (stored === undefined || !isSameLogin(next.data, stored.data, this.#context.settings)) return false
-    const data = afterSecondLogin(this.#describeSave(next), stored.data)
+    if (first.id === undefined || first.isStepUp || !(await isUnused(sessions, first.id))) return false
+    // This read is a use, so no save can go before the first login any more.
+    const stored = await getSession(sessions, first.id)
+    const data = stored && insteadOfLogin(this.#describeSave(next), first, stored.data, settings)
+    if (data === undefined) return false
     // The request has not seen the session, so its later saves can only add to it.
     this.uses.detach()
-    // The browser may keep the answer to either login, so both get the same id. Only an id that the app has seen must last.
-    if (id === undefined || this.#context.takeId?.(stored.id)) {
-      const options = { ...this.#changeOptions(sessions, next), base: stored.data }
-      await writeTracked(this.#tracked, next, () => sessions.replace(stored.id, data, options))
-      if (id !== undefined) this.ids.release(id)
-      return true
-    }
     await this.#create(next, id, { data, written: next }, stored)
-    await this.#context.queue.end({ state: { name: 'live', stored }, reason: 'rotated' })
+    await queue.end({ state: { name: 'live', stored: stored! }, reason: 'rotated' })
     return true
   }
 

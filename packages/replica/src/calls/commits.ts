@@ -58,6 +58,7 @@ import { reportReuse } from './automatic-ends.js'
 import { CallOrder } from './call-order.js'
 import { CatchUp } from './catch-up.js'
 import { type CommitChange, PriorReads } from './prior-reads.js'
+import { ReplacedIds } from './replaced-ids.js'
 import { checkSize } from './size-limit.js'
 import { UnknownIds } from './unknown-ids.js'
 
@@ -77,6 +78,7 @@ const UNKNOWN_ID = notFound()
 export class Commits {
   readonly order = new CallOrder()
   readonly ids: IdCache
+  readonly replacedIds: ReplacedIds
   readonly catchUp: CatchUp
   readonly unknownIds: UnknownIds
   readonly priorReads: PriorReads
@@ -89,6 +91,7 @@ export class Commits {
     this.#runtime = runtime
     const { limits, ports } = runtime.settings
     this.ids = new IdCache(limits.maxCacheEntries, ports.clock)
+    this.replacedIds = new ReplacedIds(ports.clock)
     this.catchUp = new CatchUp(runtime)
     this.unknownIds = new UnknownIds(runtime, this.catchUp)
     this.priorReads = new PriorReads(runtime, this.order)

@@ -2,7 +2,14 @@
  * Remembers the ids that logins are replacing, or have just replaced (see `ReplacedIdCall`). The texts contain the new
  * ids, so they stay in this process's memory. After a handover, a request beside a login finds its session ended.
  */
-import { type Clock, LOGIN_OVERLAP_MS, type ReplacedByOptions, type ResolvedId } from '@sojourn/core/internal'
+import {
+  type Clock,
+  type FieldUses,
+  LOGIN_OVERLAP_MS,
+  type ReplacedByOptions,
+  type ResolvedId,
+  UNUSED_ID,
+} from '@sojourn/core/internal'
 
 /** Bounds the memory of a shard, in characters. That is enough for some thousand logins a minute. */
 const MAX_CHARS = 1_024 * 1_024
@@ -28,10 +35,26 @@ export class ReplacedIds {
     return entry !== undefined && entry.until > this.#clock.monotonic() ? entry.text : ''
   }
 
+  /** Notes that a request has read or changed the session of an id. */
+  noteUse(id: ResolvedId): void {
+    if (this.textOf(id) === UNUSED_ID) this.#forget(nameOf(id))
+  }
+
+  /**
+   * False if a login is copying the session, and would miss the save, or if the save comes too late to precede one.
+   * @param hasChanges express-session repeats a login's save without any, which is no use of the id
+   */
+  admitsSave(id: ResolvedId, { precedesLogin }: FieldUses, hasChanges: () => boolean): boolean {
+    const text = this.textOf(id)
+    if (text !== UNUSED_ID) return text === '' && !precedesLogin
+    if (!precedesLogin && hasChanges()) this.noteUse(id)
+    return true
+  }
+
   /** Performs the call `replacedBy`. */
   ask(id: ResolvedId, { set: text, unlessSet }: ReplacedByOptions): string {
     const present = this.textOf(id)
-    if (text === undefined || (unlessSet && present !== '')) return present
+    if (text === undefined || (unlessSet && present !== '' && present !== UNUSED_ID)) return present
     const now = this.#clock.monotonic()
     this.#forget(nameOf(id))
     if (text === '') return text

@@ -178,7 +178,8 @@ export class OverlappingSave {
 
   constructor(request: RequestSave, since: CommitsSinceRead) {
     const { base, next, uses, isOrdered } = request
-    const changed = changedFields(base, next)
+    // The base has the stored values of `byValue`, which an overlapping save may have made equal to the new ones.
+    const changed = union(changedFields(base, next), uses.byValue ?? [])
     // A request that has changed nothing has no place in the order, even if its middleware saves it.
     const isIdle = !uses.prevails && changed.every(isBookkeeping)
     this.#request = request
