@@ -133,15 +133,14 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
       expect(await app.data(tab)).toEqual({})
     })
 
-    it('[ORDER-5] of two logins and a change that are saved at the same moment, all that is confirmed counts', async () => {
+    it('[ORDER-5] of two logins and a change that are saved at the same moment, either login keeps all that is confirmed', async () => {
       const app = await shop(mount, way)
       const tabs = [app.ada.copy(), app.ada.copy(), app.ada.copy()]
       const ends = await Promise.all([logIn, logIn, addJam].map((handler, index) => app.begin(handler, tabs[index])))
       const [first, second, added] = await Promise.all(ends.map(async (end) => (await end()).status))
       expect([first, second, added]).toEqual([200, 200, expect.toBeOneOf([200, 409])])
-      const sessions = [await app.data(tabs[0]), await app.data(tabs[1])].filter(({ user }) => user)
-      expect(sessions).toEqual([{ ...ADA, cart: added === 200 ? ['tea', 'jam'] : ['tea'] }])
-      expect(await app.devices()).toBe(1)
+      const expected = { ...ADA, cart: added === 200 ? ['tea', 'jam'] : ['tea'] }
+      expect([await app.data(tabs[0]), await app.data(tabs[1])]).toEqual([expected, expected])
     })
 
     it('[ORDER-1] the later of two requests wins, even if the earlier has stored the only value that it changes', async () => {

@@ -5,7 +5,7 @@
  * 1. `logins.ts` tells whether the data has a new user, picks the write, and chooses the id.
  * 2. `#elevate` gives the session that id, or `#copy` moves the data to a new session under it. If the id
  *    cannot change, but is new anyway, `#bind` logs in under it.
- * 3. `#logIn` tells the requests that still have the previous id, which go on in `#precedeLogin` or `#replaceLogin`.
+ * 3. `#logIn` tells the requests that still have the previous id, which go on in `#precedeLogin` or `#repeatLogin`.
  */
 import {
   addContext,
@@ -491,27 +491,31 @@ export class Saver {
     if (live && (await claimId(sessions, previousId, settings.random)))
       return write().finally(() => release(change === 'step-up'))
     const first = change === 'login' ? await replacementOf(sessions, previousId, settings.clock) : undefined
-    return typeof first === 'object' && (await this.#replaceLogin(first, next, id)) ? release(false) : write()
+    const copied = typeof first === 'object' ? await this.#repeatLogin(first, next, id) : undefined
+    if (copied === undefined) return write()
+    // If both logins have run at the same time, the browser may keep either answer, so both sessions must stay.
+    if (live) return
+    await this.#context.queue.end({ state: { name: 'live', stored: copied }, reason: 'rotated' })
+    return release(false)
   }
 
   /**
-   * Takes the place of a login whose answer the browser has dropped, as after a double click. The visitor's data moves to a
+   * Repeats a login whose answer the browser may have dropped, as after a double click. The visitor's data is copied to a
    * new id: with a shared one, whoever has planted the previous id and knows the password would get a later second factor.
-   * @returns false if this is not the same login, or if the first one's id is in use
+   * @returns the first login's session. Undefined if this is not the same login, or if that session is in use
    */
-  async #replaceLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<boolean> {
-    const { settings, queue } = this.#context
+  async #repeatLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<Session | undefined> {
+    const { settings } = this.#context
     const sessions = await this.#context.sessions()
-    if (first.id === undefined || first.isStepUp || !(await isUnused(sessions, first.id))) return false
+    if (first.id === undefined || first.isStepUp || !(await isUnused(sessions, first.id))) return undefined
     // This read is a use, so no save can go before the first login any more.
     const stored = await getSession(sessions, first.id)
     const data = stored && insteadOfLogin(this.#describeSave(next), first, stored.data, settings)
-    if (data === undefined) return false
+    if (data === undefined) return undefined
     // The request has not seen the session, so its later saves can only add to it.
     this.uses.detach()
     await this.#create(next, id, { data, written: next }, stored)
-    await queue.end({ state: { name: 'live', stored: stored! }, reason: 'rotated' })
-    return true
+    return stored
   }
 
   /**
