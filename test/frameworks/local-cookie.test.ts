@@ -1,6 +1,7 @@
 /** The cookie of an app in development that has configured none. */
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
+import type { AnyData } from '@sojourn/core'
 import type { MiddlewareOptions } from '@sojourn/middleware'
 import { sessionHandler } from 'sojourn/fetch'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -47,6 +48,23 @@ describe('without cookie options', () => {
   ])('a request to %s with %j gets the secure cookie', async (url, headers) => {
     expect(await cookieFor(url, headers)).toMatch(SECURE)
   })
+})
+
+it('an app that sets only how its cookie is signed gives localhost a plain one, with that signature', async () => {
+  const { sessions } = await regionOfTest()
+  const appWith = (key: string) =>
+    sessionHandler({ sessions, cookie: { keys: [key.repeat(32)] } }, (_, session: AnyData) => {
+      session.visits = (session.visits ?? 0) + 1
+      return Response.json(session.visits)
+    })
+  const [shop, office] = [appWith('s'), appWith('o')]
+  const sent = (await shop(new Request('http://localhost'))).headers.get('set-cookie')!
+  expect(sent).toMatch(PLAIN)
+  const again = () => new Request('http://localhost', { headers: { cookie: sent.split(';')[0]! } })
+  expect([await (await office(again())).json(), await (await shop(again())).json()]).toEqual([1, 2])
+  const cookie = { keys: ['s'.repeat(32)], acceptUnsigned: true }
+  expect(await cookieFor('http://localhost', {}, { cookie })).toMatch(PLAIN)
+  expect(await cookieFor('https://shop.invalid', {}, { cookie })).toMatch(SECURE)
 })
 
 it('no request relaxes a configured cookie, or any cookie in production', async () => {

@@ -33,7 +33,8 @@ const serve = async () => {
 /** Starts a Node.js app that signs its cookies, and returns its address. */
 const startApp = async (sessions: Awaited<ReturnType<typeof connect>>): Promise<string> => {
   const app = express()
-  app.use(session({ sessions, cookie: { keys: [COOKIE_KEY] } }))
+  // The examples know the cookie's name in production, which a request to localhost would not get.
+  app.use(session({ sessions, cookie: { name: '__Host-sid', keys: [COOKIE_KEY] } }))
   app.get('/login', (req, res) => {
     Object.assign(req.session, { user: 'ada' })
     res.end()

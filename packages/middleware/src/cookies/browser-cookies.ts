@@ -370,9 +370,14 @@ export const localCookie = ({ keys, acceptUnsigned }: SessionCookieOptions): Ses
   origin: undefined,
 })
 
-/** True if the app has not configured its cookie. `acceptUnsigned` alone is only a step of an upgrade. */
-export const isDefaultCookie = (cookie: object | undefined): boolean =>
-  cookie === undefined || Object.keys(cookie).join() === 'acceptUnsigned'
+const SIGNING_OPTIONS = ['keys', 'acceptUnsigned']
+
+/** True if the app has configured nothing of its cookie but the signature, which an app with a client must. */
+export const isDefaultCookie = (cookie: object | undefined): boolean => {
+  if (cookie === undefined) return true
+  const names = Object.keys(cookie)
+  return names.length > 0 && names.every((name) => SIGNING_OPTIONS.includes(name))
+}
 
 const LOOPBACK_ADDRESS = /^(?:(?:::ffff:)?127(?:\.\d+){3}|::1)$/
 
