@@ -185,7 +185,7 @@ describe('behavior specific to one framework', () => {
     const url = await listening(app)
     for (let times = 0; times < 3; times++) expect(await (await fetch(url)).json()).toEqual({ ok: true })
     await eu.close()
-    expect((await fetch(url)).status).toBe(500)
+    expect((await fetch(url)).status).toBe(503)
     await new Promise((resolve) => setImmediate(resolve))
     expect(uncaught).not.toHaveBeenCalled()
   })

@@ -133,7 +133,7 @@ describe('failures behind SojournStore', () => {
     await browser.json('GET', `${url}/login`)
     const broken = await serve(deaf, { '/': show }, { timeout: '20ms' })
     expect((await browser.request('GET', broken.url)).status).toBe(500)
-    expect(broken.errors).toEqual([expect.objectContaining({ code: 'TIMEOUT' })])
+    expect(broken.errors).toEqual([expect.objectContaining({ code: 'TIMEOUT', status: 504 })])
     expect(errors).toEqual([])
   })
 

@@ -11,7 +11,7 @@ import {
   SojournError,
   type Timer,
 } from '@sojourn/core/internal'
-import { withTokenStatus } from '@sojourn/middleware'
+import { withOutageStatus, withTokenStatus } from '@sojourn/middleware'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -51,14 +51,9 @@ const rethrowWithTokenStatus = (error: unknown): never => {
 export class ResultDelivery {
   readonly #clock: Clock
   readonly #timeoutMs: () => number
-  readonly #prepareError: (error: unknown) => unknown
 
-  /**
-   * @param timeoutMs a call fails with TIMEOUT after this long without progress
-   * @param prepareError is applied to an error before a callback gets it
-   */
-  constructor(clock: Clock, timeoutMs: () => number, prepareError = (error: unknown) => error) {
-    this.#prepareError = prepareError
+  /** @param timeoutMs a call fails with TIMEOUT after this long without progress */
+  constructor(clock: Clock, timeoutMs: () => number) {
     this.#clock = clock
     this.#timeoutMs = timeoutMs
   }
@@ -92,7 +87,7 @@ export class ResultDelivery {
         return value
       },
       (error: unknown) => {
-        this.#invokeDetached(callback, this.#prepareError(error))
+        this.#invokeDetached(callback, withOutageStatus(error))
         return undefined as T
       },
     )
