@@ -61,6 +61,8 @@ const both =
     for (const part of parts) await part(...args)
   }
 
+const nameOf = (cookie: string) => cookie.split('=')[0]
+
 const VISITOR = { cart: ['tea'], isPaid: false, views: 1 }
 const ADA = { ...VISITOR, user: 'ada' }
 
@@ -231,6 +233,23 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     expect((await app.send(() => {}, app.ada, 'GET')).status).toBe(200)
   })
 
+  it('[ORDER-5] a request under a planted id cannot add a factor to the login', async () => {
+    const app = await shop(mount, undefined, { auth: (data: AnyData) => ({ amr: data.amr ?? ['pwd'] }) })
+    const end = await app.begin(set({ amr: ['pwd', 'otp'] }), app.ada.copy())
+    await app.send(logIn)
+    expect((await end()).status).toBe(409)
+    expect(await app.data()).toEqual(ADA)
+  })
+
+  it("[ORDER-5] a request with the first login's id leaves the second login's cookie alone", async () => {
+    const app = await shop(mount)
+    const first = app.ada.copy()
+    await app.send(logIn, first)
+    const [loginCookie] = (await app.send(logIn)).cookies
+    const { cookies } = await app.send(set({ seen: 1 }), first, 'GET')
+    expect(cookies.map(nameOf)).not.toContain(nameOf(loginCookie))
+  })
+
   it('[ORDER-5] a request under a planted id cannot change the user', async () => {
     const subject = (data: AnyData) => data.user && (data.actingAs ?? data.user)
     const app = await shop(mount, undefined, { subject })
@@ -373,7 +392,6 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
       const late = app.ada.copy()
       const [loginCookie] = (await app.send(login)).cookies
       const answer = await app.send(handler, late, method)
-      const nameOf = (line: string) => line.split('=')[0]
       expect(answer.cookies.map(nameOf)).not.toContain(nameOf(loginCookie))
       expect(answer.status).toBe(status)
     })

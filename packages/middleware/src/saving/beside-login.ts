@@ -29,7 +29,7 @@ export interface Save {
 }
 
 /** Returns the undeclared fields that a save changes, that it writes, and that it depends on. */
-export const fieldsUsedBy = ({ base, next, uses, declared }: Save) => {
+const fieldsUsedBy = ({ base, next, uses, declared }: Save) => {
   const isOrdered = orderedFields(declared)
   const assigns = uses?.assigns.filter(isOrdered) ?? []
   const edited = changedFields(base, next).filter(isOrdered)
@@ -51,6 +51,12 @@ export const fieldsOfLogin = (save: Save): Pick<Replacement, 'reads' | 'writes'>
 const withFieldsOf = (data: Data, keys: readonly string[], source: Data): Data =>
   withFields(data, new Map(keys.map((key) => [key, fieldOf(source, key)])))
 
+/** True if two states have the same user, logged in by the same methods. */
+const isSameLogin = (a: Data, b: Data, settings: LoginOptions): boolean =>
+  userIn(a, settings) === userIn(b, settings) &&
+  !isReauthenticated(a, b, settings) &&
+  !isReauthenticated(b, a, settings)
+
 /** The error of a request whose changes have no place before a login. */
 export const overtakenError = (remedy = 'Repeat the request'): unknown =>
   withStatus(
@@ -65,6 +71,7 @@ export const overtakenError = (remedy = 'Repeat the request'): unknown =>
  * does the rest: it puts the result before the saves since the login.
  * @param stored the session's present data
  * @throws SESSION_CONFLICT if the login has read a field that the save writes, or if the save would change the user
+ * or the methods of the login
  */
 export const beforeLogin = (save: Save, login: Replacement, stored: Data, settings: LoginOptions) => {
   const { reads, writes } = fieldsUsedBy(save)
@@ -77,7 +84,7 @@ export const beforeLogin = (save: Save, login: Replacement, stored: Data, settin
   const overwritten = changedFields(save.base, save.next).filter((key) => !isOwn(key))
   const next = withFieldsOf(save.next, overwritten, save.base)
   const result = withFieldsOf(stored, changedFields(save.base, next), next)
-  if (userIn(result, settings) !== userIn(stored, settings)) throw overtakenError()
+  if (!isSameLogin(result, stored, settings)) throw overtakenError()
   const uses: FieldUses | undefined = save.uses && {
     ...save.uses,
     readAt: login.written,
@@ -102,11 +109,7 @@ export const isIncidental = (save: Save, stored: Data): boolean =>
  */
 export const insteadOfLogin = (save: Save, first: Replacement, stored: Data, settings: LoginOptions) => {
   const { base, next } = save
-  const isSameLogin =
-    userIn(next, settings) === userIn(stored, settings) &&
-    !isReauthenticated(next, stored, settings) &&
-    !isReauthenticated(stored, next, settings)
-  if (!isSameLogin || first.writes === undefined) return undefined
+  if (!isSameLogin(next, stored, settings) || first.writes === undefined) return undefined
   const { reads, writes = [] } = fieldsOfLogin(save)
   const visitor = withFieldsOf(stored, first.writes, base)
   const missed = changedFields(base, visitor).filter(orderedFields(save.declared))

@@ -495,6 +495,7 @@ export class Saver {
     if (copied === undefined) return write()
     // If both logins have run at the same time, the browser may keep either answer, so both sessions must stay.
     if (live) return
+    await releaseId(sessions, copied.id, { at: settings.clock.now() })
     await this.#context.queue.end({ state: { name: 'live', stored: copied }, reason: 'rotated' })
     return release(false)
   }
