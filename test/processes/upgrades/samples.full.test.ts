@@ -27,7 +27,7 @@ const TESTS = [
     'docs-shell.ci',
     'first-shop.ci',
     'tour.ci',
-    'regions.ci',
+    'regions.full',
     'production.full',
     'servers.full',
   ].map((name) => `test/processes/pages/${name}.test.ts`),
