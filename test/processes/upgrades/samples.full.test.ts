@@ -45,6 +45,8 @@ const withThisRelease = async (checkout: string): Promise<string> => {
     'node_modules/.bin/sojourn',
     'node_modules/@nestjs',
     'node_modules/@automerge',
+    // The tests' DNS must know how to reach this release's keeper.
+    'test/support/pages/host-names.mjs',
   ]) {
     await rm(join(copy, path), { recursive: true, force: true })
     await symlink(join(ROOT, path), join(copy, path))

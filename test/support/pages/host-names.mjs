@@ -9,10 +9,11 @@ import { readFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 
 const { lookup } = dns
+const hostsFile = new URL(import.meta.url).searchParams.get('hosts') ?? process.env.TEST_HOSTS
 let lookupCount = 0
 
 dns.lookup = (name, ...rest) => {
-  const line = readFileSync(process.env.TEST_HOSTS, 'utf8')
+  const line = readFileSync(hostsFile, 'utf8')
     .split('\n')
     .findLast((line) => line.endsWith(` ${name}`))
   const listed = line?.split(' ')[0].split(',') ?? [name]
@@ -22,8 +23,9 @@ dns.lookup = (name, ...rest) => {
   setImmediate(rest.at(-1), null, addresses)
 }
 
-// A keeper gets none of the app's preloaded code, but it needs the machine's DNS.
+// A keeper gets neither the app's preloaded code nor its variables, but it needs the machine's DNS.
+const preload = `${import.meta.url}?hosts=${encodeURIComponent(hostsFile)}`
 const { spawn } = childProcess
 childProcess.spawn = (program, args, ...rest) =>
-  spawn(program, args?.at?.(-1)?.endsWith('keeper.js') ? ['--import', import.meta.url, ...args] : args, ...rest)
+  spawn(program, args?.at?.(-1)?.endsWith('keeper.js') ? ['--import', preload, ...args] : args, ...rest)
 syncBuiltinESMExports()
