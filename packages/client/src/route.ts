@@ -97,7 +97,7 @@ export class Route {
     this.choice = new ServerChoice(settings.urls, settings.clock)
     this.#task = new Task(settings.clock)
     const { random, maxReconnectDelayMs: maxMs } = settings
-    this.clientId = Buffer.from(random.bytes(16)).toString('hex')
+    this.clientId = random.bytes(16).toHex()
     this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: MIN_JITTER_SHARE })
     this.#silentSince = blameClockOf(settings.clock).monotonic()
     this.#dialInOrder(settings.urls)

@@ -163,7 +163,7 @@ export type HttpAnswer = { readonly headers?: { readonly [name: string]: string 
 
 /** Encodes bytes as `{ $bytes }`, as in a session's arrays (docs/internals/formats.md). Dates stay ISO strings. */
 const bytesReplacer = (_: string, value: unknown): unknown =>
-  value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value
+  value instanceof Uint8Array ? { $bytes: value.toBase64() } : value
 
 const textOf = (answer: Exclude<HttpAnswer, { readonly stream: unknown }>): string =>
   'text' in answer ? answer.text : `${JSON.stringify(answer.json, bytesReplacer)}\n`

@@ -80,7 +80,7 @@ export const parseJsonBatch = (text: string) => {
   const offsets = new Map<number, number>()
   for (const { offset, item } of roundedIntegersIn(text)) {
     if (item === undefined) throw roundingError(offset)
-    if (!offsets.has(item)) offsets.set(item, offset)
+    offsets.getOrInsert(item, offset)
   }
   const faultOf = (item: number) => (offsets.has(item) ? roundingError(offsets.get(item)!) : undefined)
   return { json, faultOf }

@@ -29,7 +29,7 @@ interface LocalAddress {
 }
 
 const pipePath = (name: string): string => `\\\\.\\pipe\\sojourn-${name}`
-const randomHex = (): string => Buffer.from(systemRandom.bytes(16)).toString('hex')
+const randomHex = (): string => systemRandom.bytes(16).toHex()
 
 /** Returns the address to listen on. On Windows, it writes the file. @throws the file's error, STORE_FAILED */
 export const addressToListen = (path: string): LocalAddress => {

@@ -53,8 +53,7 @@ export const tokenListeningOptions = (tokens: ListenerTokens) => {
     new Map(digests.map((digest) => deriveKey(digest, SALT)).map(({ identity, psk }) => [identity, psk]))
   const findKey = (identity: string): Buffer => {
     const digests = tokens.digests()
-    if (!keysByDigests.has(digests)) keysByDigests.set(digests, deriveAll(digests))
-    const key = keysByDigests.get(digests)!.get(identity)
+    const key = keysByDigests.getOrInsertComputed(digests, () => deriveAll(digests)).get(identity)
     if (key === undefined) tokens.onUnknown()
     return key ?? wrongKey
   }

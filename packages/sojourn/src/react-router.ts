@@ -136,8 +136,7 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
   const requestSessions = new WeakMap<object, RequestSession>()
   const requestSessionOf = (session: object): RequestSession => {
     // Without a cookie, `open` reads nothing, and so returns synchronously.
-    if (!requestSessions.has(session)) requestSessions.set(session, middleware.open({ headers: {} }) as RequestSession)
-    return requestSessions.get(session)!
+    return requestSessions.getOrInsertComputed(session, () => middleware.open({ headers: {} }) as RequestSession)
   }
   /** A storage returns one header. The main cookie matters more than the removal of another. */
   const oneOf = (cookies: readonly string[]): string =>

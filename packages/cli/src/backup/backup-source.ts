@@ -47,7 +47,7 @@ const sourceOf = async (name: string, file: FileHandle): Promise<BackupSource> =
 /** Copies a pipe to a file that is already unlinked, so that even a killed command leaves no sessions behind. */
 const spool = async (name: string, openPipe: () => AsyncIterable<Uint8Array>): Promise<BackupSource> => {
   const onError = rethrowIoError(`${name} cannot be copied to ${tmpdir()}. Set TMPDIR to a directory with room for it`)
-  const path = join(tmpdir(), `sojourn-restore-${Buffer.from(systemRandom.bytes(8)).toString('hex')}`)
+  const path = join(tmpdir(), `sojourn-restore-${systemRandom.bytes(8).toHex()}`)
   const file = await open(path, 'wx+', 0o600).catch(onError)
   try {
     await unlink(path)

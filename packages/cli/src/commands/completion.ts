@@ -60,7 +60,7 @@ const bashFlagValueCases = (flags: readonly NamedFlag[]): string[] => {
     const action = isOptional
       ? `if [[ $current == -* ]]; then words=$flags; else ${bashCompletions(flag)}; fi`
       : bashCompletions(flag)
-    namesByAction.set(action, [...(namesByAction.get(action) ?? []), ...names])
+    namesByAction.getOrInsert(action, []).push(...names)
   }
   return [...namesByAction].map(([action, names]) => `${INDENT}    ${names.join('|')}) ${action} ;;`)
 }

@@ -67,7 +67,7 @@ const awaitRekey = async (client: AdminClient, progress: ProgressReporter) => {
 /** Generates a line `id=key` for a key file. The default id is the date with a random suffix. */
 const newKeyLine = (id: string | undefined): string => {
   const today = new Date(systemClock.now()).toISOString().slice(0, 10)
-  const name = id ?? `${today}-${Buffer.from(systemRandom.bytes(2)).toString('hex')}`
+  const name = id ?? `${today}-${systemRandom.bytes(2).toHex()}`
   if (!isKeyId(name)) throw invalidFlagError('--id', name, KEY_IDS)
   return `${name}=${Buffer.from(systemRandom.bytes(KEY_BYTES)).toString('base64url')}`
 }

@@ -108,8 +108,8 @@ export const openShared = <T extends Closable>(kind: string, options: PlaceOptio
       'SOJOURN_OPENED_TWICE',
       `the region ${JSON.stringify(options.region)} is open with other options, so this process joins it again. If you have edited them, restart the app`,
     )
-  if (!registered.has(key)) registered.set(key, { settings, opening: register(key, detached(open)) })
-  return registered.get(key)!.opening as Promise<T>
+  const { opening } = registered.getOrInsertComputed(key, () => ({ settings, opening: register(key, detached(open)) }))
+  return opening as Promise<T>
 }
 
 const register = async (key: string, opening: Promise<Closable>): Promise<Closable> => {

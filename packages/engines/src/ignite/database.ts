@@ -7,7 +7,7 @@
  */
 
 import type { JournalEntry, Row, RowWrite, SojournError } from '@sojourn/core/internal'
-import { rejection, toHex } from '@sojourn/core/internal'
+import { rejection } from '@sojourn/core/internal'
 import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
@@ -227,7 +227,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       const end = decodeLogEnd((await read([endKey(shard, 'rows')]))[0])
       if (!isNextWrite(write, end)) return fencingErrorOf(write, end, isRetry)
       await updateKeyLists(read, changes, shard, rows)
-      for (const row of rows) changes.set(rowKey(shard, toHex(row.key)), row.type === 'put' ? row.value : undefined)
+      for (const row of rows) changes.set(rowKey(shard, row.key.toHex()), row.type === 'put' ? row.value : undefined)
       await removePieces(read, changes)
       changes.set(endKey(shard, 'rows'), toJsonBytes({ ...end, number: write.after + 1, last: write.id }))
       return undefined
@@ -238,7 +238,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
     return this.#read(
       'reads',
-      keys.map(({ opening, key }) => rowKey(opening.shard, toHex(key))),
+      keys.map(({ opening, key }) => rowKey(opening.shard, key.toHex())),
     )
   }
 

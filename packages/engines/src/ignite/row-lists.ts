@@ -4,7 +4,6 @@
  */
 
 import type { RowWrite } from '@sojourn/core/internal'
-import { toHex } from '@sojourn/core/internal'
 import { hashCode } from './binary.js'
 import type { ReadValues, ValueChanges } from './values.js'
 
@@ -21,13 +20,13 @@ export const updateKeyLists = async (
   shard: number,
   rows: readonly RowWrite[],
 ): Promise<void> => {
-  const groups = [...Map.groupBy(rows, ({ key }) => listKey(shard, hashCode(toHex(key)) & (LISTS_PER_SHARD - 1)))]
+  const groups = [...Map.groupBy(rows, ({ key }) => listKey(shard, hashCode(key.toHex()) & (LISTS_PER_SHARD - 1)))]
   const lists = await read(groups.map(([name]) => name))
   for (const [index, [name, writes]] of groups.entries()) {
     const keys = new Set(decodeKeyList(lists[index]))
     // Leave the list alone if the writes neither add nor remove a key.
-    if (writes.every(({ type, key }) => keys.has(toHex(key)) === (type === 'put'))) continue
-    for (const { type, key } of writes) keys[type === 'put' ? 'add' : 'delete'](toHex(key))
+    if (writes.every(({ type, key }) => keys.has(key.toHex()) === (type === 'put'))) continue
+    for (const { type, key } of writes) keys[type === 'put' ? 'add' : 'delete'](key.toHex())
     changes.set(name, keys.size > 0 ? Buffer.from([...keys].join(' ')) : undefined)
   }
 }

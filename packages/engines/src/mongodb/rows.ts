@@ -9,7 +9,6 @@
  */
 
 import type { Row, RowWrite } from '@sojourn/core/internal'
-import { toHex } from '@sojourn/core/internal'
 import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'
@@ -49,7 +48,7 @@ export class VersionedRows {
   }
 
   keyOf(key: Uint8Array): string {
-    return `${this.log.name}/${toHex(key)}`
+    return `${this.log.name}/${key.toHex()}`
   }
 
   /** Cleans up after previous owners: deletes uncommitted versions, and those that the last commit replaced. */

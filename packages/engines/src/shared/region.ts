@@ -3,7 +3,7 @@
  * creates or validates the stored region, renews leases, and opens shards.
  */
 import type { Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
-import { refuseOption, SojournError, toHex } from '@sojourn/core/internal'
+import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'
 import type { Database, RegionDescription } from './database.js'
@@ -169,7 +169,7 @@ class DatabaseRegion implements SharedStorage {
   async open(shard: number): Promise<Storage | undefined> {
     const previous = this.#openedShards.get(shard)
     if (previous?.isOpen) return undefined
-    const opening = await this.#database.leases.open(shard, toHex(this.#options.random.bytes(16)))
+    const opening = await this.#database.leases.open(shard, this.#options.random.bytes(16).toHex())
     if (opening === undefined) return undefined
     previous?.detectLostWrites(opening)
     const storage = new ShardStorage(opening, this.#requests)

@@ -3,7 +3,7 @@
  * all shards in a process are batched into common requests.
  */
 import type { Journal, JournalEntry, Rows, RowWrite, SharedStorageOptions, Storage } from '@sojourn/core/internal'
-import { SerialQueue, SojournError, toHex } from '@sojourn/core/internal'
+import { SerialQueue, SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
 import { isFullFailure } from './failure.js'
@@ -22,7 +22,7 @@ export type SharedRequests = Readonly<ReturnType<typeof createSharedRequests>>
 /** Returns the database and the batchers, which all shards of a process share. */
 export const createSharedRequests = (database: Database, region: SharedStorageOptions, maxWaiting: number) => {
   const { clock, random, lost } = region
-  const idPrefix = toHex(random.bytes(8))
+  const idPrefix = random.bytes(8).toHex()
   let writeCount = 0
   let fullUntil = Number.NEGATIVE_INFINITY
   return {
@@ -81,7 +81,7 @@ export class ShardStorage implements Storage {
   async #writeRows(writes: readonly RowWrite[]): Promise<void> {
     if (writes.length === 0) return
     const { database, newId, onWriteFailed } = this.#requests
-    const latestPerKey = [...new Map(writes.map((write) => [toHex(write.key), write])).values()]
+    const latestPerKey = [...new Map(writes.map((write) => [write.key.toHex(), write])).values()]
     // A shard that runs only moves data from its journal to its rows. Without a journal, it is being filled with a copy.
     const write = { opening: this.#opening, after: this.#written, id: newId(), isEssential: this.journal.head > 0 }
     await database.writeRows(write, latestPerKey).catch(onWriteFailed)

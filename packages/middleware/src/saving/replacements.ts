@@ -13,7 +13,6 @@ import {
   type Random,
   type ReplacedByOptions,
   sleep,
-  toHex,
   UNUSED_ID,
 } from '@sojourn/core/internal'
 import { ignoreRefusal, type ResilientSessions } from '../store/store-calls.js'
@@ -48,7 +47,7 @@ const ask = async (sessions: ResilientSessions, id: string, options?: ReplacedBy
 
 /** Stops the saves under an id. Returns false if another login has come first. Otherwise, call {@link releaseId} later. */
 export const claimId = async (sessions: ResilientSessions, id: string, random: Random): Promise<boolean> => {
-  const claim = CLAIM + toHex(random.bytes(8))
+  const claim = CLAIM + random.bytes(8).toHex()
   return ['', claim].includes(await ask(sessions, id, { set: claim, unlessSet: true }))
 }
 

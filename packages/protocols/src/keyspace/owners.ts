@@ -77,8 +77,7 @@ export const answerAsOwner = async <R extends OwnerRequest>(
 ): Promise<ResponseByCall[R['call']]> => (await handleRequest(shard, request)) as ResponseByCall[R['call']]
 
 const handleRequest = (shard: Shard, request: OwnerRequest) => {
-  const locks = lockTables.get(shard) ?? new LockTable()
-  lockTables.set(shard, locks)
+  const locks = lockTables.getOrInsertComputed(shard, () => new LockTable())
   switch (request.call) {
     case 'inspect':
       return shard.inspect(request.handle, request.pointers)

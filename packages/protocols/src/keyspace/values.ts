@@ -83,6 +83,5 @@ const decodedValues = new WeakMap<StoredKey, ByteString | Hash>()
 /** Returns a key's value: the bytes of the last write, with any merged fields applied. */
 export const decodeValue = (stored: StoredKey): ByteString | Hash => {
   if (typeof stored.value === 'string' && !(stored.fields ?? stored.json ?? stored.hash)) return bytesOf(stored.value)
-  if (!decodedValues.has(stored)) decodedValues.set(stored, decodeUncached(stored))
-  return decodedValues.get(stored)!
+  return decodedValues.getOrInsertComputed(stored, decodeUncached)
 }

@@ -41,9 +41,7 @@ export class AppProcess {
 
   /** Returns the region's only instance, and creates it at the first call. */
   static of(region: Region, role: Role = 'app'): AppProcess {
-    const appProcess = appProcesses.get(region) ?? new AppProcess(region, role)
-    appProcesses.set(region, appProcess)
-    return appProcess
+    return appProcesses.getOrInsertComputed(region, () => new AppProcess(region, role))
   }
 
   /** Refuses requests that only a server can answer, such as its list of clients. The caller skips this process. */

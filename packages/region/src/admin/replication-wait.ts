@@ -43,7 +43,7 @@ export const waitForReplication = async (wait: ReplicationWait): Promise<void> =
     const peers = new Set<string>()
     const missing = new Set<string>()
     for (const { feed, head, storedThrough } of (await askShards()).values()) {
-      if (!targets.has(feed)) targets.set(feed, head)
+      targets.getOrInsert(feed, head)
       for (const [peer, sequence] of storedThrough) {
         peers.add(peer)
         if (sequence < targets.get(feed)!) missing.add(peer)

@@ -122,7 +122,7 @@ export const SHARD_CALLS = {
     const start = { time, position: places[shard] }
     return sink === undefined ? outbox.read(start, kinds) : outbox.replay(sink, start, kinds)
   },
-  wrappedKeys: async ({ runtime: { rekey } }: Replica) => rekey && Buffer.from(rekey.wrappedKeys).toString('base64'),
+  wrappedKeys: async ({ runtime: { rekey } }: Replica) => rekey?.wrappedKeys.toBase64(),
   resumeRekey: async (replica: Replica, _: ShardIdentity, active: string): Promise<ReplicaStatus> => {
     // The status reports a failure.
     if (needsRekey(replica.status(), active)) replica.rekey().catch(() => {})

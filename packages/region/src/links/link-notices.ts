@@ -58,9 +58,8 @@ export class LinkNotices {
     const { clock, links, print } = this.#options
     const now = clock.monotonic()
     for (const [name, { lastAt }] of this.#claims) if (now - lastAt > NOTICE_AFTER_MS) this.#claims.delete(name)
-    const claims = this.#claims.get(peer) ?? { since: now, lastAt: now, isJudged: false }
+    const claims = this.#claims.getOrInsert(peer, { since: now, lastAt: now, isJudged: false })
     claims.lastAt = now
-    this.#claims.set(peer, claims)
     if (claims.isJudged || now - claims.since < REFUSAL_AFTER_MS) return
     claims.isJudged = true
     const areWeRefused = links()[peer]?.lastError?.code === 'LINK_REGION_TAKEN'

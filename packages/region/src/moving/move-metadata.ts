@@ -69,7 +69,7 @@ const outcomeKey = (attempt: string): string => `outcome-${attempt}`
  */
 const undoneKey = (attempt: string): string => `undone-${attempt}`
 
-export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
+export const randomId = (random: Random): string => random.bytes(8).toHex()
 
 /**
  * Parses a metadata entry, which must have the string `field`.

@@ -53,7 +53,7 @@ const byOwner = (shards: Shards, numbers: readonly number[]): number[][] => {
   const groups = new Map<string, number[]>()
   for (const shard of numbers) {
     const id = (shards.own(shard) ? shards.member : shards.otherOwner(shard))?.id
-    if (id !== undefined) groups.set(id, [...(groups.get(id) ?? []), shard])
+    if (id !== undefined) groups.getOrInsert(id, []).push(shard)
   }
   return [...groups.values()]
 }

@@ -71,12 +71,11 @@ export class Digests {
   }
 
   #comparisonWith(peer: Peer): Comparison {
-    let comparison = this.#comparisons.get(peer)
-    if (comparison === undefined) {
-      comparison = { suspects: new Set(), sentAt: Number.NEGATIVE_INFINITY, repairs: new Map() }
-      this.#comparisons.set(peer, comparison)
-    }
-    return comparison
+    return this.#comparisons.getOrInsertComputed(peer, () => ({
+      suspects: new Set(),
+      sentAt: Number.NEGATIVE_INFINITY,
+      repairs: new Map(),
+    }))
   }
 
   /**

@@ -101,9 +101,8 @@ export class CallOrder {
     const earlier = this.#earlierEffect(key)
     if (earlier === undefined || (!priorRead && this.#mayOvertake(key, sender))) return call()
     const { answer, effect } = this.#runAfter(earlier, call)
-    const senders = this.#waitingSenders.get(key) ?? []
+    const senders = this.#waitingSenders.getOrInsert(key, [])
     senders.push(sender)
-    this.#waitingSenders.set(key, senders)
     void effect.then(() => {
       senders.shift()
       if (senders.length === 0) this.#waitingSenders.delete(key)

@@ -15,7 +15,7 @@ export class EndLog {
   #totalEnds = 0
 
   constructor({ events, settings }: Runtime) {
-    this.#prefix = `${Buffer.from(settings.ports.random.bytes(PREFIX_BYTES)).toString('hex')}.`
+    this.#prefix = `${settings.ports.random.bytes(PREFIX_BYTES).toHex()}.`
     const add = ({ handle }: { readonly handle: SessionKey }) => {
       this.#handles[this.#totalEnds++ % MAX_RECENT_ENDS] = handle
     }

@@ -82,8 +82,7 @@ export class PeerWrites {
     const merge = { decision, before: previous.record, after: entry.record }
     const buildsOnPatch = parentsOf(merge).some(({ actor, seq }) => seq >= (this.#firstSeqs.get(actor) ?? Infinity))
     if (buildsOnPatch && isOneWrite(merge))
-      for (const { actor, seq } of headsOnlyIn(merge.after, merge.before))
-        if (!this.#firstSeqs.has(actor)) this.#firstSeqs.set(actor, seq)
+      for (const { actor, seq } of headsOnlyIn(merge.after, merge.before)) this.#firstSeqs.getOrInsert(actor, seq)
     const data = this.#dataOf(entry)
     for (const field of this.#fields) {
       if (!differsAt(field.keys, this.#dataOf(previous), data)) continue

@@ -82,8 +82,7 @@ const withBlankArrays = (value: unknown): unknown => {
   if (isPlainObject(value))
     return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, withBlankArrays(field)]))
   if (!Array.isArray(value)) return value
-  if (!arrayBytes.has(value)) arrayBytes.set(value, (asScalar(value) as Uint8Array).length - 1)
-  return new Uint8Array(arrayBytes.get(value)!)
+  return new Uint8Array(arrayBytes.getOrInsertComputed(value, () => (asScalar(value) as Uint8Array).length - 1))
 }
 
 /** Returns the size of all names and values, including values that lost against concurrent ones. */

@@ -47,7 +47,7 @@ export class PeerReports {
     const { peers, events } = this.#context.settings
     const { takeoverAfterMs } = events
     const now = this.#context.clock.monotonic()
-    for (const region of peers.keys()) if (!this.#reportedAt.has(region)) this.#reportedAt.set(region, now)
+    for (const region of peers.keys()) this.#reportedAt.getOrInsert(region, now)
     for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#silentRegions.add(region)
   }
 

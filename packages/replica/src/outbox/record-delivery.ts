@@ -2,7 +2,7 @@
  * Feeds a sink that has `records: true` with whole records: first all of them, and then each one that changes. It reads
  * the feed (the latest state of every record, in commit order) instead of the journal, so it never has gaps.
  */
-import { base64, type CloudEvent, CompactRecord, encodeRecord, type SessionKey } from '@sojourn/core/internal'
+import { type CloudEvent, CompactRecord, encodeRecord, type SessionKey } from '@sojourn/core/internal'
 import type { Entry, FeedCursor } from '@sojourn/store'
 import { BATCH_BYTES, Delivery } from './delivery.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
@@ -55,6 +55,6 @@ export class RecordDelivery extends Delivery {
     const { record } = entry
     const encoded = encodeRecord(record, record instanceof CompactRecord ? record.bytes : undefined)
     const event = this.stateEvent(key, entry)
-    return { ...event, data: { ...event.data, record: base64(encoded) } }
+    return { ...event, data: { ...event.data, record: encoded.toBase64() } }
   }
 }

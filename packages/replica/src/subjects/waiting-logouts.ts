@@ -39,8 +39,7 @@ export class WaitingLogouts {
   track(key: SessionKey, answer: Promise<unknown>, id?: ResolvedId): void {
     if (!isAboveLocal(this.#context.settings.read)) return
     const logout: WaitingLogout = { id }
-    const logouts = this.#byKey.get(key) ?? new Set()
-    this.#byKey.set(key, logouts.add(logout))
+    const logouts = this.#byKey.getOrInsertComputed(key, () => new Set()).add(logout)
     const forget = () => {
       logouts.delete(logout)
       if (logouts.size === 0) this.#byKey.delete(key)

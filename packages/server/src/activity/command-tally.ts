@@ -22,11 +22,11 @@ export class CommandTally {
   }
 
   add(command: string, seconds: number, hasFailed: boolean): void {
-    let stats = this.#commands.get(command)
-    if (stats === undefined) {
-      stats = { count: 0, errors: 0, buckets: Array(REQUEST_BUCKETS.length + 1).fill(0) }
-      this.#commands.set(command, stats)
-    }
+    const stats = this.#commands.getOrInsertComputed(command, () => ({
+      count: 0,
+      errors: 0,
+      buckets: Array(REQUEST_BUCKETS.length + 1).fill(0),
+    }))
     let bucket = 0
     while (bucket < REQUEST_BUCKETS.length && seconds > REQUEST_BUCKETS[bucket]!) bucket++
     stats.buckets[bucket]!++

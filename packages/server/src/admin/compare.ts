@@ -115,7 +115,7 @@ class Comparison {
     for (const [index, { region }] of this.#regions.entries()) {
       const { versions } = answers[index]!
       this.#counts[index]![slice] = versions.length
-      for (const { key, version } of versions) byKey.set(key, (byKey.get(key) ?? new Map()).set(region, version))
+      for (const { key, version } of versions) byKey.getOrInsertComputed(key, () => new Map()).set(region, version)
     }
     return byKey
   }

@@ -2,7 +2,7 @@
  * Converts the rows of a backup to `state` events, each of which carries a whole session record. `events snapshot`
  * uses them to seed a topic, from which a region can later be restored.
  */
-import { base64, type CloudEvent, decodeRecord, isVisible, type Row } from '@sojourn/core/internal'
+import { type CloudEvent, decodeRecord, isVisible, type Row } from '@sojourn/core/internal'
 import { stateOf } from '@sojourn/replica'
 import { recordsIn } from '@sojourn/store'
 import type { BackupHeader } from './format.js'
@@ -21,6 +21,6 @@ export const stateEventsOf = (rows: readonly Row[], { region, takenAt }: BackupH
       subject: key,
       time: new Date(time).toISOString(),
       region,
-      data: { state, record: base64(encoded) },
+      data: { state, record: encoded.toBase64() },
     }
   })

@@ -34,7 +34,7 @@ export const checkAnswers: Checker = function* ({ operations, clients }) {
   const servedCallsByKey = new Map<string, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
     const key = lookupKeyOf(servedCall.region, servedCall.incarnation, servedCall.id)
-    servedCallsByKey.set(key, [...(servedCallsByKey.get(key) ?? []), servedCall])
+    servedCallsByKey.getOrInsert(key, []).push(servedCall)
   }
   for (const op of operations) {
     if (op.app === undefined) continue

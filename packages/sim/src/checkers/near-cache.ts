@@ -19,7 +19,7 @@ export const checkNearCache: Checker = function* (history) {
   for (const { region, incarnation, id, answerText, until } of clients.servedCalls) {
     if (answerText === undefined || until === undefined) continue
     const answerKey = `${region} ${incarnation} ${id} ${answerText}`
-    answerTimes.set(answerKey, [...(answerTimes.get(answerKey) ?? []), until])
+    answerTimes.getOrInsert(answerKey, []).push(until)
   }
   const commitTimes = indexCommitTimes(clients.commits)
   for (const op of operations) {
@@ -49,7 +49,7 @@ const indexCommitTimes = (commits: readonly CommitRecord[]): Map<string, number[
   for (const { at, region, incarnation, keys } of commits)
     for (const key of keys) {
       const indexKey = `${region} ${incarnation} ${key}`
-      timesByKey.set(indexKey, [...(timesByKey.get(indexKey) ?? []), at])
+      timesByKey.getOrInsert(indexKey, []).push(at)
     }
   return timesByKey
 }

@@ -20,7 +20,7 @@ export const checkRetries: Checker = function* (history) {
   const servedCallsByStep = new Map<number, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
     if (servedCall.n === undefined || servedCall.kind === 'get') continue
-    servedCallsByStep.set(servedCall.n, [...(servedCallsByStep.get(servedCall.n) ?? []), servedCall])
+    servedCallsByStep.getOrInsert(servedCall.n, []).push(servedCall)
   }
   for (const op of operations) {
     if (op.app === undefined) continue

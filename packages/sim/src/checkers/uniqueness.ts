@@ -35,7 +35,7 @@ export const checkUniqueness: Checker = function* ({ changes, incarnations, samp
   }
   // No region has more commits of a feed than the feed's owner had at the same time.
   const samplesByFeed = new Map<string, { at: number; head: number }[]>()
-  for (const { at, feed, head } of samples) samplesByFeed.set(feed, [...(samplesByFeed.get(feed) ?? []), { at, head }])
+  for (const { at, feed, head } of samples) samplesByFeed.getOrInsert(feed, []).push({ at, head })
   for (const { at, region, vector } of samples)
     for (const [feed, reportedHead] of Object.entries(vector)) {
       const ownerSample = samplesByFeed.get(feed)?.find((sample) => sample.at === at)

@@ -86,7 +86,7 @@ class LinkWorld {
   }
 
   async #logIn(count: number): Promise<void> {
-    const token = () => Buffer.from(this.#random.bytes(this.#setting.recordBytes / 2)).toString('hex')
+    const token = () => this.#random.bytes(this.#setting.recordBytes / 2).toHex()
     const creating = Array.from({ length: count }, () => this.#replica('eu')!.create({ token: token(), count: 0 }))
     for (const { id, handle } of await this.#world.runUntilDone(Promise.all(creating)))
       this.#users.push({ id, handle, count: 0, isOut: false })

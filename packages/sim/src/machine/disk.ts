@@ -12,7 +12,7 @@ import type {
   Storage,
   StorageEngine,
 } from '@sojourn/core/internal'
-import { SojournError, toHex } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from './network.js'
 import type { Prng } from './prng.js'
 import type { WorldTime } from './time.js'
@@ -47,8 +47,6 @@ export type LostFrom = number | undefined
 
 /** The two parts of a store. A fault can fill each one separately. */
 export type DiskPart = 'journal' | 'rows'
-
-const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The key of the row that holds the store's state: the letter `s`, in hexadecimal. */
 const STATE_ROW = '73'
@@ -221,7 +219,7 @@ export class Disk {
 
   #rowsFor(process: Endpoint): Rows {
     return {
-      get: (key) => this.#get(process, toHex(key)),
+      get: (key) => this.#get(process, key.toHex()),
       write: (writes, sync) => {
         const batch = [...writes]
         const { writeMs, syncMs } = this.speed
@@ -241,13 +239,13 @@ export class Disk {
 
   #localRowsFor(process: Endpoint): LocalRows {
     return {
-      getMany: (keys) => Promise.all(keys.map((key) => this.#get(process, toHex(key)))),
+      getMany: (keys) => Promise.all(keys.map((key) => this.#get(process, key.toHex()))),
       keyAt: async (edge, start, end) => {
-        const lowest = toHex(start)
-        const highest = toHex(end)
+        const lowest = start.toHex()
+        const highest = end.toHex()
         const keys = [...this.#rows.keys()].filter((key) => key >= lowest && key < highest).sort()
         const key = keys.at(edge === 'first' ? 0 : -1)
-        return key === undefined ? undefined : fromHex(key)
+        return key === undefined ? undefined : Uint8Array.fromHex(key)
       },
       compactRange: async () => {},
       freeBytes: () => this.freeBytes,
@@ -266,7 +264,7 @@ export class Disk {
   #applyBatch(writes: readonly RowWrite[]): void {
     this.totals.batches++
     for (const write of writes) {
-      const key = toHex(write.key)
+      const key = write.key.toHex()
       this.#previousValues.set(key, this.#rows.get(key))
       if (write.type === 'put') this.#rows.set(key, new Uint8Array(write.value))
       else this.#rows.delete(key)
@@ -280,7 +278,7 @@ export class Disk {
   }
 
   async *#scan(process: Endpoint): AsyncIterable<readonly Row[]> {
-    const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [fromHex(key), this.#rows.get(key)!])
+    const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [Uint8Array.fromHex(key), this.#rows.get(key)!])
     while (rows.length > 0) {
       yield rows.splice(0, this.#random.int(1, 64))
       await this.#shortDelay(process)
@@ -379,7 +377,7 @@ export class Disk {
     this.#rows.set(key, value)
     this.#durableRows.set(key, value)
     this.#unsyncedBatches = this.#unsyncedBatches.map(({ writes, at }) => ({
-      writes: writes.filter((write) => toHex(write.key) !== key),
+      writes: writes.filter((write) => write.key.toHex() !== key),
       at,
     }))
   }
@@ -447,7 +445,7 @@ export class Disk {
 
 const applyWrites = (rows: RowMap, writes: readonly RowWrite[]): void => {
   for (const write of writes) {
-    if (write.type === 'put') rows.set(toHex(write.key), new Uint8Array(write.value))
-    else rows.delete(toHex(write.key))
+    if (write.type === 'put') rows.set(write.key.toHex(), new Uint8Array(write.value))
+    else rows.delete(write.key.toHex())
   }
 }

@@ -208,9 +208,7 @@ export class Network {
     const way = `${from}>${to}`
     this.#time.schedule(delayMs, () => {
       if (!this.#blockCounts.has(way)) return arrive()
-      const heldEvents = this.#heldEvents.get(way) ?? []
-      heldEvents.push(arrive)
-      this.#heldEvents.set(way, heldEvents)
+      this.#heldEvents.getOrInsert(way, []).push(arrive)
     })
   }
 

@@ -123,7 +123,7 @@ class ReturnWorld {
   async #replaceUsers({ region }: Running): Promise<void> {
     for (const id of this.#expected.keys()) await region.end(id).then(() => this.#expected.set(id, false))
     for (let user = 0; user < USERS; user++) {
-      const token = Buffer.from(this.#world.random.bytes(TOKEN_BYTES / 2)).toString('hex')
+      const token = this.#world.random.bytes(TOKEN_BYTES / 2).toHex()
       this.#expected.set((await region.create({ token })).id, true)
     }
   }

@@ -155,7 +155,7 @@ class PeerWorld {
     if (restart || sender) await Promise.all(processes.map(() => this.#open(peer, restart)))
     // Its users log in, so that it has commits for every shard of eu.
     const { region } = this.#processesOf(peer)[0]!
-    const token = () => Buffer.from(world.random.bytes(2_000)).toString('hex')
+    const token = () => world.random.bytes(2_000).toHex()
     await Promise.all(Array.from({ length: 6 * this.#setting.shards }, () => region.create({ token: token() })))
     for (const { machineClock } of processes) machineClock.step(jumpMs)
     for (let driftedMs = 0; driftedMs < Math.abs(driftMs); driftedMs += 1_000) {

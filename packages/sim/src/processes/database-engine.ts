@@ -3,7 +3,7 @@
  * region register as members, and each takes a time-limited lease on the shards that it runs.
  */
 import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
-import { SojournError, toHex } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { ConnectionLost, DatabaseClient } from './database-client.js'
@@ -129,7 +129,7 @@ class DatabaseStorage implements SharedStorage {
   async open(shard: number): Promise<Storage | undefined> {
     const { clock, random, member } = this.#storageOptions
     const leaseMs = this.#wantedMs ?? this.leaseMs
-    const token = toHex(random.bytes(8))
+    const token = random.bytes(8).toHex()
     let onWriteAccepted = () => {}
     const acquireLease: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (
       tables,

@@ -4,7 +4,7 @@
  * former owners.
  */
 import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage } from '@sojourn/core/internal'
-import { SojournError, toHex } from '@sojourn/core/internal'
+import { SojournError } from '@sojourn/core/internal'
 import type { SimulatedStatement } from './database.js'
 import { ConnectionLost, type DatabaseClient } from './database-client.js'
 import { headOf, journalBytesOf, type ShardTable } from './tables.js'
@@ -27,8 +27,6 @@ export interface ShardStorageOptions {
   /** Called at the time at which the database accepts a write. */
   readonly onWriteAccepted: () => void
 }
-
-const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The most journal entries or rows in one answer. */
 const PAGE_SIZE = 64
@@ -99,7 +97,7 @@ export class SimulatedShardStorage implements Storage {
   }
 
   async #append(after: number, bytes: Uint8Array): Promise<void> {
-    const id = toHex(this.#options.random.bytes(8))
+    const id = this.#options.random.bytes(8).toHex()
     // The statement returns the new head. If the journal does not end at `after`, it returns the actual head, negated.
     const head = await this.#write((table) => {
       const last = headOf(table)
@@ -130,10 +128,10 @@ export class SimulatedShardStorage implements Storage {
 
   #rowsOf(): Rows {
     return {
-      get: (key) => this.#query(({ rows }) => rows.get(toHex(key))),
-      getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(toHex(key)))),
+      get: (key) => this.#query(({ rows }) => rows.get(key.toHex())),
+      getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(key.toHex()))),
       write: (writes) => {
-        const batch = writes.map((write) => ({ ...write, name: toHex(write.key) }))
+        const batch = writes.map((write) => ({ ...write, name: write.key.toHex() }))
         const writeBatch = () => this.#write((table) => applyTo(table, batch))
         const written = this.#lastWrite.then(writeBatch, writeBatch)
         this.#lastWrite = written
@@ -154,7 +152,7 @@ export class SimulatedShardStorage implements Storage {
       )
       if (page.length === 0) return
       lastReadKey = page.at(-1)![0]
-      yield page.map(([key, value]): Row => [fromHex(key), value])
+      yield page.map(([key, value]): Row => [Uint8Array.fromHex(key), value])
     }
   }
 
@@ -217,7 +215,7 @@ export class SimulatedShardStorage implements Storage {
   async #replaceToken(): Promise<void> {
     const { connection, shard, random } = this.#options
     const formerToken = this.#token
-    const nextToken = this.#nextToken ?? toHex(random.bytes(8))
+    const nextToken = this.#nextToken ?? random.bytes(8).toHex()
     this.#nextToken = nextToken
     const swapToken: SimulatedStatement<boolean> = ({ shards, timeline }) => {
       const table = shards[shard]!

@@ -105,5 +105,5 @@ export const createMetadataApi = (
   read: (name) => runOnMetadata((metadata) => metadata.get(name)),
   write: (name, text) =>
     runOnMetadata((metadata) => void (text === undefined ? metadata.delete(name) : metadata.set(name, text))),
-  claim: (name, text) => runOnMetadata((metadata) => metadata.get(name) ?? metadata.set(name, text).get(name)!),
+  claim: (name, text) => runOnMetadata((metadata) => metadata.getOrInsert(name, text)),
 })

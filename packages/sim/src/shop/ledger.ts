@@ -114,7 +114,7 @@ export class Ledger {
     const previous = this.#deliveries[write.region].get(write.session)
     if (previous && isDelivery(write.action)) this.#markReplaced(previous)
     this.fates.set(write, { arrivals: {}, isLost: false, isEnded: false })
-    this.#bySession.set(write.session, [...(this.#bySession.get(write.session) ?? []), write])
+    this.#bySession.getOrInsert(write.session, []).push(write)
   }
 
   /**

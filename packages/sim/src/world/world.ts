@@ -157,7 +157,7 @@ export abstract class World {
     this.trace.addToHash(`${from}>${to}`, frame)
     for (const change of findChangesIn(frame)) {
       const changeKey = Buffer.from(change).toString('latin1')
-      if (!this.#changes.has(changeKey)) this.#changes.set(changeKey, change)
+      this.#changes.getOrInsert(changeKey, change)
     }
   }
 

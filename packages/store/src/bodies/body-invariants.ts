@@ -5,8 +5,6 @@ import { decodeHead } from './head.js'
 
 type Report = (error: unknown) => void
 
-const toHex = (key: Uint8Array): string => Buffer.from(key).toString('hex')
-
 const positionsIn = (batch: readonly RowWrite[], type: RowWrite['type']): number[] =>
   batch.filter((write) => write.type === type && isBodyKey(write.key)).map(({ key }) => positionOfBody(key))
 
@@ -22,10 +20,10 @@ type SweptBody = readonly [body: { position: number; rowKey: Uint8Array | undefi
 /** Checks that a step of the sweep replaces each head whose body it deletes. */
 export const checkSweep = (batch: readonly RowWrite[], bodies: readonly SweptBody[], report: Report): void => {
   const deleted = new Set(positionsIn(batch, 'del'))
-  const replaced = new Set(batch.map(({ key }) => toHex(key)))
+  const replaced = new Set(batch.map(({ key }) => key.toHex()))
   for (const [{ position, rowKey }, value] of bodies) {
     const isLive = rowKey && value instanceof Uint8Array && decodeHead(rowKey, value)?.position === position
     if (isLive && deleted.has(position))
-      invariant(replaced.has(toHex(rowKey)), 'the sweep deletes no body that a head names', report)
+      invariant(replaced.has(rowKey.toHex()), 'the sweep deletes no body that a head names', report)
   }
 }

@@ -24,7 +24,7 @@ export const inDiskOrder = async function* (
     for (const [index, position] of positions.entries()) {
       if (position === undefined) continue
       const number = Math.floor(position / POSITIONS_PER_GROUP)
-      groups.set(number, (groups.get(number) ?? new ByteWriter()).raw(rowKeys[index]!))
+      groups.getOrInsertComputed(number, () => new ByteWriter()).raw(rowKeys[index]!)
     }
     const others = keys.filter((_, index) => positions[index] === undefined)
     if (others.length > 0) yield others

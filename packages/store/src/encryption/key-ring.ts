@@ -131,12 +131,7 @@ export class Ring {
 
   /** @throws ENCRYPTION_KEY if the ring does not have the key */
   key(id: string): Promise<KeyObject> {
-    let key = this.#keys.get(id)
-    if (key === undefined) {
-      key = this.#load(id)
-      this.#keys.set(id, key)
-    }
-    return key
+    return this.#keys.getOrInsertComputed(id, () => this.#load(id))
   }
 
   async #load(id: string): Promise<KeyObject> {

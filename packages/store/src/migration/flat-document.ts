@@ -85,14 +85,12 @@ const fieldAt = (root: Field, path: Pointer): Field => {
   let field = root
   for (const [index, escapedKey] of segments.entries()) {
     const key = escapedKey.replaceAll('~1', '/').replaceAll('~0', '~')
-    const next = field.fields.get(key) ?? {
+    field = field.fields.getOrInsert(key, {
       path: childOf(field.path, key),
       depth: index + 1,
       live: [],
       fields: new Map(),
-    }
-    field.fields.set(key, next)
-    field = next
+    })
   }
   return field
 }

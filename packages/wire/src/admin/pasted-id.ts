@@ -76,11 +76,8 @@ const decodeOrKeep = (decode: (text: string) => string, text: string): string =>
 }
 
 /** Decodes an id with unusual characters, which Sojourn's cookie stores as an asterisk followed by Base64. */
-const decodeStarredId = (id: string): string => {
-  if (!id.startsWith('*')) return id
-  const bytes = atob(id.slice(1).replaceAll('-', '+').replaceAll('_', '/'))
-  return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))
-}
+const decodeStarredId = (id: string): string =>
+  id.startsWith('*') ? new TextDecoder().decode(Uint8Array.fromBase64(id.slice(1), { alphabet: 'base64url' })) : id
 
 /** Removes the spaces and quotes around a pasted text. */
 export const unquote = (text: string): string => text.trim().replace(/^["'`“‘](.*)["'`”’]$/, '$1')

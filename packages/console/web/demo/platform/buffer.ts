@@ -9,17 +9,16 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 const encode = (text: string, encoding: Encoding = 'utf8'): Uint8Array => {
   if (encoding === 'utf8') return encoder.encode(text)
-  if (encoding === 'hex') return Uint8Array.from(text.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16))
-  const binary = encoding === 'latin1' ? text : atob(text.replaceAll('-', '+').replaceAll('_', '/'))
-  return Uint8Array.from(binary, (char) => char.charCodeAt(0))
+  if (encoding === 'hex') return Uint8Array.fromHex(text)
+  if (encoding === 'latin1') return Uint8Array.from(text, (char) => char.charCodeAt(0))
+  return Uint8Array.fromBase64(text, { alphabet: encoding })
 }
 
 const decode = (bytes: Uint8Array, encoding: Encoding): string => {
   if (encoding === 'utf8') return decoder.decode(bytes)
-  let text = ''
-  for (const byte of bytes) text += encoding === 'hex' ? byte.toString(16).padStart(2, '0') : String.fromCharCode(byte)
-  if (encoding === 'base64url') return btoa(text).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
-  return encoding === 'base64' ? btoa(text) : text
+  if (encoding === 'hex') return bytes.toHex()
+  if (encoding === 'latin1') return Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
+  return bytes.toBase64({ alphabet: encoding, omitPadding: encoding === 'base64url' })
 }
 
 const compare = (a: Uint8Array, b: Uint8Array): number => {

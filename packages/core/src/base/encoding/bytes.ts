@@ -445,9 +445,6 @@ export const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer,
 
 // Fast conversions between lower-case hex and bytes, for the keys, actors and hashes that every commit handles.
 
-/** Returns the bytes as lower-case hex. */
-export const toHex = (bytes: Uint8Array): string => asBuffer(bytes).toString('hex')
-
 /** Returns the value of a lower-case hex digit. It avoids a branch, which the CPU would mispredict for hashes. */
 export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
 

@@ -137,6 +137,5 @@ const blameClocks = new WeakMap<Clock, BlameClock>()
 /** Returns the one {@link BlameClock} of a process's clock. */
 export const blameClockOf = (clock: Clock): BlameClock => {
   if (clock instanceof BlameClock) return clock
-  if (!blameClocks.has(clock)) blameClocks.set(clock, new BlameClock(clock))
-  return blameClocks.get(clock)!
+  return blameClocks.getOrInsertComputed(clock, () => new BlameClock(clock))
 }

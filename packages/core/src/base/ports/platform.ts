@@ -47,14 +47,6 @@ export const utf8Length = (text: string): number => Buffer?.byteLength(text) ?? 
 /** SHA-256 of a text, as hex digits. Edge runtimes need a library, because Web Crypto hashes only asynchronously. */
 export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') ?? bytesToHex(sha256(utf8(text)))
 
-export const base64 = (bytes: Uint8Array): string =>
-  Buffer?.from(bytes).toString('base64') ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
-
-/** True for Base64 in either alphabet, with or without padding and line breaks. `Buffer` skips all other characters. */
-export const isBase64 = (text: string): boolean => {
-  const digits = text.replace(/[ \t\r\n]/g, '').replace(/==?$/, '')
-  return digits.length % 4 !== 1 && !/[^\w+/-]/.test(digits)
-}
-
+/** Decodes Base64 in either alphabet, with or without padding and line breaks. @throws SyntaxError for other text */
 export const fromBase64 = (text: string): Uint8Array =>
-  new Uint8Array(Buffer?.from(text, 'base64') ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0)))
+  Uint8Array.fromBase64(text.replaceAll('-', '+').replaceAll('_', '/'))

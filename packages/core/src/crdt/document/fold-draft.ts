@@ -150,7 +150,7 @@ export class FoldDraft {
 
   #remember(map: DraftMap): DraftMap {
     const { actor, counter } = map.live
-    if (!this.#knownMaps.get(actor)?.set(counter, map)) this.#knownMaps.set(actor, new Map([[counter, map]]))
+    this.#knownMaps.getOrInsertComputed(actor, () => new Map()).set(counter, map)
     return map
   }
 

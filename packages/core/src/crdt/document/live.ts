@@ -215,7 +215,6 @@ const scalarText = (value: Scalar): string => {
   if (typeof value === 'string') return `s${value}`
   if (typeof value === 'number') return Object.is(value, -0) ? 'n-0' : `n${value}`
   if (value instanceof Date) return `d${value.getTime()}`
-  if (value instanceof Uint8Array)
-    return `b${Buffer.from(value.buffer, value.byteOffset, value.length).toString('hex')}`
+  if (value instanceof Uint8Array) return `b${value.toHex()}`
   return String(value)
 }

@@ -4,7 +4,7 @@
  */
 import { SojournError } from '../../base/errors/errors.js'
 import { formatValue } from '../../base/errors/wording.js'
-import { base64, fromBase64, isBase64, isBytes, isDate, utf8, utf8Length } from '../../base/ports/platform.js'
+import { fromBase64, isBytes, isDate, utf8, utf8Length } from '../../base/ports/platform.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
 import { type KeyOrder, SORTED, sameKeys } from './order/key-order.js'
 import { isPlainJson } from './plain-json.js'
@@ -239,7 +239,7 @@ const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: All
         : toJson(item, `${path}/${index}`, maxDepth - 1, allowance)
     })
   }
-  if (isBytes(value)) return { $bytes: base64(value) }
+  if (isBytes(value)) return { $bytes: value.toBase64() }
   if (isPlainObject(value)) return fieldsToJson(value, path, maxDepth, allowance)
   const leaf = checkLeaf(value, path)
   if (leaf instanceof Date) return { $date: leaf.getTime() }
@@ -306,10 +306,12 @@ const unescapeKey = (key: string): string => {
 
 const decodeSpecialValue = (kind: string, body: unknown): Value => {
   if (kind === '$date' && typeof body === 'number' && Math.abs(body) <= 8.64e15) return new Date(body)
-  if (kind === '$bytes' && typeof body === 'string') {
-    if (!isBase64(body)) throw new MalformedError('the value of $bytes is not Base64')
-    return fromBase64(body)
-  }
+  if (kind === '$bytes' && typeof body === 'string')
+    try {
+      return fromBase64(body)
+    } catch {
+      throw new MalformedError('the value of $bytes is not Base64')
+    }
   if (kind === '$number' && body === '-0') return -0
   throw new MalformedError(UNKNOWN_SPECIAL_VALUE)
 }

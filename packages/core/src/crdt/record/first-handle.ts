@@ -31,7 +31,7 @@ export const countOtherDevices = (sessions: readonly SessionHandles[], login: Se
 /** Returns the first handle that a record stores, or undefined if its session is no successor. */
 export const firstHandleOf = ({ others }: Pick<LiveRecord, 'others'>): SessionKey | undefined => {
   const part = others?.get(FIRST_HANDLE_TAG)
-  return part?.length === KEY_BYTES ? Buffer.from(part).toString('hex') : undefined
+  return part?.length === KEY_BYTES ? part.toHex() : undefined
 }
 
 export const withFirstHandle = (record: LiveRecord, firstHandle: SessionKey | undefined): LiveRecord => {

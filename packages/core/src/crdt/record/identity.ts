@@ -468,15 +468,13 @@ export const sameCredentials = (a: Identity | undefined, b: Identity | undefined
 export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): boolean =>
   a === b || (compareAuthentications(a?.authentication, b?.authentication) === 0 && sameCredentials(a, b))
 
-const toHex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO_BYTES).toString('hex')
-
 /** Serializes an identity for the record's version hash. Empty if there is none. */
 export const identityText = (identity: Identity | undefined): string => {
   if (identity === undefined) return ''
   const { authentication, credentials } = identity
   const { timestamp, subject = '', details } = authentication ?? {}
-  const loginText = timestamp ? `${timestampText(timestamp)} ${subject} ${toHex(details)}` : ''
-  return ` identity ${loginText} ${toHex(credentials)}`
+  const loginText = timestamp ? `${timestampText(timestamp)} ${subject} ${details?.toHex() ?? ''}` : ''
+  return ` identity ${loginText} ${credentials?.toHex() ?? ''}`
 }
 
 /** Links a login to its session at an identity provider: see `provider-session.ts`. */

@@ -6,8 +6,8 @@ import { type LiveRecord, withPart } from './record.js'
 
 export const MERGE_LOG_TAG = 14
 
-const logOfPart = (part: Uint8Array = new Uint8Array()): MergeLog => Buffer.from(part).toString('hex')
-const partOfLog = (log: MergeLog): Uint8Array => new Uint8Array(Buffer.from(log, 'hex'))
+const logOfPart = (part: Uint8Array = new Uint8Array()): MergeLog => part.toHex()
+const partOfLog = (log: MergeLog): Uint8Array => Uint8Array.fromHex(log)
 
 export const mergeLogOf = ({ others }: Pick<LiveRecord, 'others'>): MergeLog => logOfPart(others?.get(MERGE_LOG_TAG))
 

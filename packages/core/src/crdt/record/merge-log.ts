@@ -32,10 +32,7 @@ export const ranksIn = (log: MergeLog): ReadonlyMap<string, string> => {
   const entries: string[] = log.match(new RegExp(`[0-9a-f]{${ENTRY_DIGITS}}`, 'g')) ?? []
   entries.sort().reverse()
   const ranks = new Map<string, string>()
-  for (const entry of entries) {
-    const writer = entry.slice(RANK_DIGITS)
-    if (!ranks.has(writer)) ranks.set(writer, entry.slice(0, RANK_DIGITS))
-  }
+  for (const entry of entries) ranks.getOrInsert(entry.slice(RANK_DIGITS), entry.slice(0, RANK_DIGITS))
   return ranks
 }
 

@@ -62,7 +62,7 @@ const valueOfLogin = ({ identity, others }: LoginParts, tag: number): Uint8Array
 }
 
 const hashIn = (value: Uint8Array | undefined): SubjectHash | undefined =>
-  value?.length === KEY_BYTES ? Buffer.from(value).toString('hex') : undefined
+  value?.length === KEY_BYTES ? value.toHex() : undefined
 
 /** Returns the provider's session of the last login. */
 export const providerSessionOf = (record: LoginParts): ProviderSession | undefined =>

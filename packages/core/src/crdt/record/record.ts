@@ -66,7 +66,7 @@ const sameBytes = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== u
 
 /** Serializes unknown parts for the record's version hash. Empty if there are none. */
 export const otherPartsText = (others: UnknownParts | undefined): string =>
-  [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
+  [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${bytes.toHex()}`).join('')
 
 export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
   a.createdAt === b.createdAt && a.deadline === b.deadline && a.retainUntil === b.retainUntil

@@ -129,10 +129,7 @@ export const newSessionId = (random: Random): string => {
 
 /** Clients in edge runtimes create secrets, too, so this does without `Buffer`. */
 const newSecret = (random: Random): string =>
-  btoa(String.fromCharCode(...random.bytes(PART_BYTES)))
-    .slice(0, PART_CHARS)
-    .replaceAll('+', '-')
-    .replaceAll('/', '_')
+  random.bytes(PART_BYTES).toBase64({ alphabet: 'base64url' }).slice(0, PART_CHARS)
 
 /**
  * Returns an id for the same session with a new secret.

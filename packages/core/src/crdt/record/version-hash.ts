@@ -43,14 +43,8 @@ export const versionHash = (
 /** Most records have an order of keys among their optional parts, and most commits leave those as they are. */
 const wordsByParts = new WeakMap<UnknownParts, number>()
 
-const wordOfParts = (others: UnknownParts): number => {
-  let word = wordsByParts.get(others)
-  if (word === undefined) {
-    word = wordOf(hash('sha256', otherPartsText(others), 'hex'), 0)
-    wordsByParts.set(others, word)
-  }
-  return word
-}
+const wordOfParts = (others: UnknownParts): number =>
+  wordsByParts.getOrInsertComputed(others, () => wordOf(hash('sha256', otherPartsText(others), 'hex'), 0))
 
 const mixTimestamp = ({ time, count, actor }: Timestamp): void => {
   for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))

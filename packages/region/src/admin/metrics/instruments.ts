@@ -43,8 +43,7 @@ class Series<T> {
     let node = this.#root
     for (const name in labels) {
       const value = labels[name]!
-      const child = node.next.get(value)
-      node = child ?? node.next.set(value, { next: new Map() }).get(value)!
+      node = node.next.getOrInsertComputed(value, () => ({ next: new Map() }))
     }
     if (node.state === undefined) {
       node.state = this.#create()

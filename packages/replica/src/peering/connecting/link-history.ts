@@ -52,12 +52,12 @@ export class LinkHistory {
   #removed: readonly string[] = []
 
   of(region: string): PeerHistory {
-    let history = this.#regions.get(region)
-    if (history === undefined) {
-      history = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isOurNameTaken: false }
-      this.#regions.set(region, history)
-    }
-    return history
+    return this.#regions.getOrInsertComputed(region, () => ({
+      lastError: undefined,
+      failures: {},
+      traffic: { sent: 0, received: 0 },
+      isOurNameTaken: false,
+    }))
   }
 
   recordFailure(region: string, failure: LinkFailure): void {
