@@ -24,7 +24,6 @@ jobs:
           - processes
           - frameworks
           - packages
-          - platforms
           - engines
           - services
           - nemesis

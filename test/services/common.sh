@@ -50,18 +50,6 @@ need_conda() {
     fail "micromamba could not install $2. See $dir/install.log"
 }
 
-# need_npm <package> <version>: unpacks a package of npm without its dependencies, and sets $unpacked to its folder.
-need_npm() {
-  unpacked=$programs/$1-$2
-  if [[ -d $unpacked ]]; then return; fi
-  may_install "$1@$2"
-  mkdir -p "$unpacked.$$"
-  (cd "$unpacked.$$" && tar -xzf "$(npm pack --silent "$1@$2")") || fail "npm could not fetch $1@$2"
-  # Another test may have been faster.
-  [[ -d $unpacked ]] || mv "$unpacked.$$/package" "$unpacked"
-  rm -r "$unpacked.$$"
-}
-
 # need_jars <group> <artifact> <version>: fetches a Java library with its dependencies, and sets $jars to their folder.
 need_jars() {
   need javac default-jdk-headless

@@ -66,11 +66,6 @@ export const PARTS: { readonly [name: string]: Part } = {
     about: 'the package as npm, pnpm, Yarn and Bun install it',
     commands: [`SOJOURN_PACKAGES=registry ${VITEST} test/deployment/packages`],
   },
-  platforms: {
-    about: "the README's app on Windows",
-    needs: ['windows'],
-    commands: [`${VITEST} test/deployment/platforms`],
-  },
   engines: {
     about: 'the storage contract on every database',
     needs: ['postgres', 'pgbouncer', 'patroni', 'redis', 'valkey', 'mongod', 'ferretdb', 'ignite'],

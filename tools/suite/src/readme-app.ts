@@ -8,11 +8,9 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { get, type IncomingMessage } from 'node:http'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 
@@ -49,10 +47,9 @@ const until = async (what: string, isTrue: () => Promise<boolean>): Promise<void
     if (Date.now() > end) throw new Error(`waited ${DEADLINE_MS} ms for ${what}`)
 }
 
-/** Not by `fetch`, which cannot connect under Wine. */
 const load = async (url: string, cookie = '') => {
-  const [response] = (await once(get(url, { agent: false, headers: { cookie } }), 'response')) as [IncomingMessage]
-  return { body: await text(response), cookie: response.headers['set-cookie']?.[0]?.split(';')[0] ?? cookie }
+  const response = await fetch(url, { headers: { cookie, connection: 'close' } })
+  return { body: await response.text(), cookie: response.headers.getSetCookie()[0]?.split(';')[0] ?? cookie }
 }
 
 const kill = async (child: ChildProcess): Promise<void> => {
