@@ -6,13 +6,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** A relative path in an import, an export or an `import()` type. */
-const RELATIVE_IMPORT = /(?<=(?:from |import[ (])['"])\.[^'"]+\.c?js(?=['"])/g
-
-/** Returns the declaration files in the `exports` of a manifest, under any condition. */
-const typesIn = (target) =>
-  typeof target === 'string'
-    ? [target].filter((path) => /\.d\.c?ts$/.test(path))
-    : Object.values(target).flatMap(typesIn)
+const RELATIVE_IMPORT = /(?<=(?:from |import[ (])['"])\.[^'"]+\.js(?=['"])/g
 
 /**
  * @param {string} lib
@@ -21,12 +15,12 @@ const typesIn = (target) =>
  */
 export const removeUnreachedDeclarations = (lib, files, { exports }) => {
   const unreached = new Set(files)
-  const queue = typesIn(exports).map((path) => join(lib, path.slice('./lib/'.length)))
+  const queue = Object.values(exports).flatMap(({ types }) => (types ? join(lib, types.slice('./lib/'.length)) : []))
   for (const file of queue) {
     // This passes over a file that was reached before, and over a path in a comment's example.
     if (!unreached.delete(file)) continue
     for (const path of readFileSync(file, 'utf8').match(RELATIVE_IMPORT) ?? [])
-      queue.push(join(file, '..', path.replace(/\.(c?)js$/, '.d.$1ts')))
+      queue.push(join(file, '..', path.replace(/\.js$/, '.d.ts')))
   }
   for (const file of unreached) rmSync(file)
 }

@@ -97,13 +97,13 @@ describe('the tarball', () => {
   })
 
   it('[PACK-1] the tarball has exactly the declarations that its entry points reach', () => {
-    const reached = new Set(JSON.stringify(manifest.exports).match(/lib\/[^"]+\.d\.c?ts/g))
+    const reached = new Set(JSON.stringify(manifest.exports).match(/lib\/[^"]+\.d\.ts/g))
     for (const path of reached) {
       // The compiler puts the paths of inferred types into double quotes.
       const targets = importsIn(packed(path).replaceAll('"', "'")).filter((target) => target.startsWith('.'))
       for (const target of targets) reached.add(posix.join(path, '..', target.replace(/js$/, 'd.ts')))
     }
-    expect(paths.filter((path) => /\.d\.c?ts$/.test(path)).sort()).toEqual([...reached].sort())
+    expect(paths.filter((path) => path.endsWith('.d.ts')).sort()).toEqual([...reached].sort())
   })
 
   it('the tarball has the OpenAPI description that a server serves', () => {
@@ -169,8 +169,9 @@ describe('the tarball', () => {
     // attw reads all types again for each entry point, which only the full run has time for.
     const analysis = await checkPackage(createPackageFromTarballData(bytes), registry ? {} : { entrypoints: ['.'] })
     if (analysis.types === false) throw new Error('the package has no types')
-    // Node.js 10 knows no `exports`.
-    expect(analysis.problems.filter((problem) => !Object.values(problem).includes('node10'))).toEqual([])
+    // Node.js 10 knows no `exports`. FalseESM is about `module: node16`, under which `require` takes no ES module.
+    const problems = analysis.problems.filter((problem) => !Object.values(problem).includes('node10'))
+    expect(problems.filter(({ kind }) => kind !== 'FalseESM')).toEqual([])
   })
 })
 
@@ -265,9 +266,8 @@ describe('the installed package', () => {
   it("the README's app runs in strict TypeScript, with nodenext", async () =>
     countsViews(await compile('app.mts', app, { module: 'nodenext' }), 'app.mjs'))
 
-  if (registry)
-    it("the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
-      countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
+  it("the README's app runs in strict TypeScript, with nodenext as CommonJS", async () =>
+    countsViews(await compile('app.cts', asCommonTs(app), { module: 'nodenext' }), 'app.cjs'))
 
   if (registry)
     it("the README's app runs in strict TypeScript, with a bundler", async () => {

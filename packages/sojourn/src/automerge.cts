@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `automerge.ts`. */
-export * from './automerge.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `better-auth.ts`. */
-export * from './better-auth.js'

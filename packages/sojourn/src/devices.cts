@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `devices.ts`. */
-export * from './devices.js'

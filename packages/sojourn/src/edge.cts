@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `edge.ts`. */
-export * from './edge.js'

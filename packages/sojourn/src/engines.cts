@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `engines.ts`. */
-export * from './engines.js'

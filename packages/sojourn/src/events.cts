@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `events.ts`. */
-export * from './events.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `express.ts`. */
-export * from './express.js'

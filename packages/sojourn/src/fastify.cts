@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `fastify.ts`. */
-export * from './fastify.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `fetch.ts`. */
-export * from './fetch.js'

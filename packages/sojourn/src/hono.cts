@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `hono.ts`. */
-export * from './hono.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `identity.ts`. */
-export * from './identity.js'

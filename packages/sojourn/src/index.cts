@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `index.ts`. */
-export * from './index.js'

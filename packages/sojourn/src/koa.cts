@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `koa.ts`. */
-export * from './koa.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `metrics.ts`. */
-export * from './metrics.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `nest.ts`. */
-export * from './nest.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `next.ts`. */
-export * from './next.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `nuxt.ts`. */
-export * from './nuxt.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `react-router.ts`. */
-export * from './react-router.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `region.ts`. */
-export * from './region.js'

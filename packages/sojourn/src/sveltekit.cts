@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `sveltekit.ts`. */
-export * from './sveltekit.js'

@@ -1,2 +1,0 @@
-/** For CommonJS: the same as `unstorage.ts`. */
-export * from './unstorage.js'
