@@ -18,11 +18,9 @@ import {
   isSojournError,
   type MergeLogCall,
   pointerSet,
-  refuseOption,
   SKIP_PEERS,
   sessionKey,
   sessionNotFound,
-  tryOrUndefined,
   withContext,
 } from '@sojourn/core/internal'
 import { type DocumentFields, DocumentReader } from './document-data.js'
@@ -31,6 +29,7 @@ import { droppedInFields } from './dropped-edits.js'
 import { type DocumentHistory, historyOf, newEntriesOf } from './history.js'
 import { MERGE_TABLE, type MergeDocumentOptions } from './options.js'
 import { type DataVersions, graft, selectionOf } from './selection.js'
+import { withMergeLog } from './sessions.js'
 
 /**
  * The first attempts also fail if any other write comes between their read and their write, which would blur the search
@@ -45,23 +44,16 @@ const MAX_MERGE_POINTERS = 64
 /** The session after a merge. */
 export interface MergedSession<D extends object = AnyData> extends Session<D> {
   /**
-   * The JSON pointers of the document's new edits that had no effect. `mergeDocument` always sets it. It is not
-   * enumerable, so that the result still compares and serializes like any session.
+   * The JSON pointers of the document's new edits that had no effect. It is not enumerable, so that the result
+   * still compares and serializes like any session.
    */
-  readonly dropped?: readonly string[]
+  readonly dropped: readonly string[]
 }
 
-const withDropped = (session: Session<AnyData>, dropped: readonly string[]): MergedSession => {
-  // A wrapper or mock may have frozen its result.
-  const result = Object.isExtensible(session) ? session : { ...session, written: session.written }
-  return Object.defineProperty(result, 'dropped', { value: dropped, configurable: true })
-}
+const withDropped = (session: Session<AnyData>, dropped: readonly string[]): MergedSession =>
+  Object.defineProperty(session, 'dropped', { value: dropped, configurable: true }) as MergedSession
 
-/** Returns `session.atomic`. A wrapper may lack `lifetimes`, or inherit one that cannot reach its private fields. */
-const atomicOf = (sessions: object): readonly string[] =>
-  tryOrUndefined(() => (sessions as SessionApi).lifetimes().atomic) ?? []
-
-type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace'>
+type Sessions<D extends object> = Pick<SessionApi<D>, 'get' | 'replace' | 'lifetimes'>
 
 /** Returns the exported state of the document, with its identities, and the latest one. */
 const versionsOf = (document: Doc<unknown>, history: DocumentHistory, stored: DocumentFields): DataVersions => {
@@ -105,7 +97,7 @@ const merge = async (
   const selection = selectionOf(options.only)
   const versions = versionsOf(document, history, data)
   const grafted = graft(data, versions, selection)
-  const atomic = pointerSet([...(options.atomic ?? []), ...atomicOf(sessions)])
+  const atomic = pointerSet([...(options.atomic ?? []), ...(sessions.lifetimes().atomic ?? [])])
   const edits = editsBetween(grafted, data, atomic)
   const unlessAfter = isStrict ? session.written : undefined
   const context = { mergedEntries, mergeLogHash: hashMergeLog(log), unlessAfter }
@@ -114,15 +106,13 @@ const merge = async (
   return withDropped(merged, droppedInFields({ ...versions, before: data, after: merged.data }, selection))
 }
 
-const hasMergeLog = (sessions: object): sessions is MergeLogCall => 'mergeLog' in sessions
-
 /**
  * Applies the changes that a document has had since its export, and keeps those that the session has had meanwhile.
  * The result's `dropped` lists the edits that had no effect, such as those outside of `only`. One export takes one
  * merge: repeating it changes nothing, and further edits need a new export.
  *
  * @example await mergeDocument(sessions, id, load(bytes), { only: ['/cart'] }) // load: of @automerge/automerge
- * @param sessions a region, a replica or a client
+ * @param sessions a region or a client
  * @param document an export of this session, with any further changes
  * @throws DOCUMENT_INVALID, DOCUMENT_TOO_LARGE, DOCUMENT_OUTDATED, and the errors of `sessions.replace`
  */
@@ -133,11 +123,11 @@ export const mergeDocument = async <D extends object = AnyData>(
   options: MergeDocumentOptions,
 ): Promise<MergedSession<D>> => {
   checkOptions(options ?? {}, MERGE_TABLE, 'mergeDocument')
-  if (!hasMergeLog(sessions)) return refuseOption('sessions', 'must be a region, a replica or a client')
+  const target = withMergeLog(sessions)
   const history = historyOf(document, sessionKey(checkId(id)))
   for (let attempt = 1; ; attempt++)
     try {
-      return await merge(sessions, id, document, history, options, attempt <= STRICT_ATTEMPTS)
+      return await merge(target, id, document, history, options, attempt <= STRICT_ATTEMPTS)
     } catch (error) {
       if (attempt === MAX_ATTEMPTS || !isSojournError(error, 'SESSION_CHANGED')) throw error
     }

@@ -32,12 +32,7 @@ interface Cookies {
   set(cookie: object): unknown
 }
 
-export interface NextSessions<T extends object> extends Omit<RegionAccess, 'drain'> {
-  /**
-   * Drains the region, which only an app with a custom server needs to do. It is always defined. The type is optional
-   * so that a mock of this object can leave it out.
-   */
-  readonly drain?: RegionAccess['drain']
+export interface NextSessions<T extends object> extends RegionAccess {
   /**
    * Returns the session of this request, the same object at each call. After a change, call `session.save()` in
    * a route handler or server action, which also sets the cookie. Other changes are saved after the response, and

@@ -5,10 +5,11 @@ import { expect, it } from 'vitest'
 import { isStaleOutput } from '../../../tools/release/stale-output.mjs'
 
 const PACKAGE = fileURLToPath(new URL('../../../packages/sojourn', import.meta.url))
-const compiled = (name: string) => ['js', 'd.ts', 'cjs', 'd.cts'].map((ending) => `dist/${name}.${ending}`)
+const compiled = (name: string) => ['js', 'd.ts'].map((ending) => `dist/${name}.${ending}`)
 
 it('[PACK-1] a packed clone leaves out the compiled files whose source is gone, and no others', () => {
   const others = ['dist', 'dist/commonjs/shared/a.cjs', 'dist/pages/demo/a.js', 'bin/a.js', 'package.json']
-  const files = [...compiled('index'), ...compiled('moved/index'), ...others]
-  expect(files.filter((file) => isStaleOutput(PACKAGE, join(PACKAGE, file)))).toEqual(compiled('moved/index'))
+  const stale = [...compiled('moved/index'), 'dist/index.cjs', 'dist/index.d.cts']
+  const files = [...compiled('index'), ...stale, ...others]
+  expect(files.filter((file) => isStaleOutput(PACKAGE, join(PACKAGE, file)))).toEqual(stale)
 })

@@ -166,7 +166,7 @@ class Shop {
     const before = await this.#data()
     // New lists of numbers are joined only if the call itself declares them.
     const options = { only, merge: this.#history.shape === 'numbers' ? ['/cart'] : [] }
-    const { data, dropped = [] } = await mergeDocument(this.#sessions, this.#id, this.#document, options)
+    const { data, dropped } = await mergeDocument(this.#sessions, this.#id, this.#document, options)
     this.#checkCity(before, data, dropped)
     this.#checkCart(before.cart ?? [], data.cart ?? [], dropped)
   }

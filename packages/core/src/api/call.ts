@@ -195,10 +195,4 @@ class ForwardingCalls {
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
-) => SessionApi<D> &
-  Required<Pick<SessionApi<D>, 'updateHandle'>> &
-  LockCalls &
-  RecentEndsCall &
-  DeadIdCall &
-  ReplacedIdCall &
-  MergeLogCall
+) => SessionApi<D> & LockCalls & RecentEndsCall & DeadIdCall & ReplacedIdCall & MergeLogCall

@@ -245,13 +245,11 @@ export interface SessionApi<D extends object = AnyData> {
   /**
    * Applies a merge patch to a session by its handle, as from a list. It renews the session only with `touch: true`.
    * Returns false, and writes nothing, if there is no such live session.
-   *
-   * Every region, replica and client has this method. It is optional here, so that an app's own `SessionApi` compiles.
    * @example
    * for await (const { handle } of sessions.sessionsOf('ada')) await sessions.updateHandle(handle, { role: 'editor' })
    * @throws INVALID_DATA, SESSION_TOO_LARGE
    */
-  updateHandle?(handle: SessionKey, patch: PatchArgument<D>, options?: UpdateHandleOptions): Promise<boolean>
+  updateHandle(handle: SessionKey, patch: PatchArgument<D>, options?: UpdateHandleOptions): Promise<boolean>
   /**
    * Ends a session by its handle, like `end`. Handles are public, so give `subject` if the handle comes from a user.
    * @example
