@@ -279,3 +279,23 @@ tests:
             exp_annotations:
               summary: eu has lost a part of its store, which only a peer can replace. Its log says which
       - { eval_time: 70m, alertname: SojournStorageLost, exp_alerts: [] }
+
+  - interval: 1m
+    name: Two clusters that meet for a while, which a region reports every ten minutes
+    input_series:
+      - series: 'sojourn_faults_total{region="eu", code="LINK_CLUSTER"}'
+        values: "0x4 1x9 2x9 3x30"
+      - series: 'sojourn_faults_total{region="us", code="LINK_CLUSTER"}'
+        values: "0x55"
+      - series: 'sojourn_faults_total{region="us", code="LINK_REGION_TAKEN"}'
+        values: "0+1x55"
+    alert_rule_test:
+      - { eval_time: 4m, alertname: SojournTwoClusters, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: SojournTwoClusters
+        exp_alerts: &twoClusters
+          - exp_labels: { severity: page, region: eu }
+            exp_annotations: { summary: eu has met a second cluster with its secret }
+      # It goes on firing between two reports, and ends a quarter of an hour after the last.
+      - { eval_time: 24m, alertname: SojournTwoClusters, exp_alerts: *twoClusters }
+      - { eval_time: 41m, alertname: SojournTwoClusters, exp_alerts: [] }
