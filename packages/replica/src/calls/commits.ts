@@ -60,6 +60,7 @@ import { CatchUp } from './catch-up.js'
 import { type CommitChange, PriorReads } from './prior-reads.js'
 import { ReplacedIds } from './replaced-ids.js'
 import { checkSize } from './size-limit.js'
+import { UnknownEnds } from './unknown-ends.js'
 import { UnknownIds } from './unknown-ids.js'
 
 /** Decides what a call does to a record. `entry` is the store's cached form of that record. */
@@ -81,6 +82,7 @@ export class Commits {
   readonly replacedIds: ReplacedIds
   readonly catchUp: CatchUp
   readonly unknownIds: UnknownIds
+  readonly unknownEnds: UnknownEnds
   readonly priorReads: PriorReads
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
@@ -94,6 +96,7 @@ export class Commits {
     this.replacedIds = new ReplacedIds(ports.clock)
     this.catchUp = new CatchUp(runtime)
     this.unknownIds = new UnknownIds(runtime, this.catchUp)
+    this.unknownEnds = new UnknownEnds(runtime)
     this.priorReads = new PriorReads(runtime, this.order)
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }

@@ -114,7 +114,7 @@ export class Ends {
           return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
       }
       if (reading.state !== 'held' || this.#commits.idOpensSession(id, reading, clock.now()))
-        return this.endByKey(id.key, reason, orderedOptions)
+        return this.endByKey(id.key, reason, orderedOptions, undefined, /* mayBeMadeUp */ true)
       await store.confirmStored()
       return this.#confirmRetired(id.key, reading, orderedOptions)
     })
@@ -170,7 +170,8 @@ export class Ends {
     const entry = { timestamp, reason, except, retainUntil }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'corrupt') return UNREADABLE
-      return addCutoff(reading.state === 'held' ? reading.record : undefined, secret!, entry)
+      if (reading.state === 'held') return addCutoff(reading.record, secret!, entry)
+      return this.#commits.unknownEnds.admitSecret(key) ?? addCutoff(undefined, secret!, entry)
     }
     return this.#commits.commitLogout(
       options,
@@ -179,12 +180,17 @@ export class Ends {
     )
   }
 
-  /** Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions. */
+  /**
+   * Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions.
+   * @param mayBeMadeUp true if the key comes from an id, which anybody may have sent
+   * @throws OVERLOADED if there were too many ends of unknown ids (`unknown-ends.ts`)
+   */
   async endByKey(
     key: SessionKey,
     reason: EndReason,
     options: WriteOptions,
     onCommit?: (commit: CommitResult) => void,
+    mayBeMadeUp = false,
   ): Promise<boolean> {
     const { store, settings, clock, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
@@ -195,6 +201,8 @@ export class Ends {
     }
     const decide = (reading: RecordRead): DecisionOrRefusal => {
       if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
+      const refusal = mayBeMadeUp && reading.state === 'absent' && this.#commits.unknownEnds.admitId()
+      if (refusal) return refusal
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.decideEnd(key, record, clock.now(), reason)

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { afterEach, describe, expect, it } from 'vitest'
 import { closeOpened, HOUR, open, temporary } from '#support/regions/replica.js'
-import { openRegions } from '#support/simulation/virtual-regions.js'
+import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'
 import { remoteEngine } from '#support/stores/remote-engine.js'
 import { until } from '#support/until.js'
 
@@ -59,13 +59,25 @@ describe('past logouts', () => {
   })
 })
 
-it('every logout of an unknown secret is stored while a peer is away, and its session lives on', async () => {
-  await using regions = await openRegions(['eu', 'us'])
+it('[BOUND-12] a session takes 16 logouts with unknown secrets while a peer is away, and its own id still ends it', async () => {
+  const clock = steppedClock()
+  await using regions = await openRegions(['eu', 'us'], { ports: { clock } })
   const { eu } = regions
-  const { id } = await eu.create({})
+  const [{ id }, other] = await Promise.all([
+    eu.create({}, { idleTimeout: '7d' }),
+    eu.create({}, { idleTimeout: '7d' }),
+  ])
   await regions.cutAll()
-  await Promise.all(Array.from({ length: 30 }, () => eu.end(`${id.split('.')[0]}.${randomPart()}`)))
-  expect([eu.status().tombstones, await eu.end(id)]).toEqual([30, true])
+  const withUnknownSecret = (knownId: string) => `${knownId.split('.')[0]}.${randomPart()}`
+  const ids = Array.from({ length: 16 }, () => withUnknownSecret(id))
+  for (const unknownId of ids) expect(await eu.end(unknownId)).toBe(false)
+  for (let day = 0; day < 3; day++) {
+    await expect(eu.end(withUnknownSecret(id))).rejects.toMatchObject({ code: 'OVERLOADED', limit: 16 })
+    clock.advance(24 * HOUR)
+  }
+  // A repeated logout takes no more space.
+  expect([await eu.end(ids[0]!), eu.status().tombstones]).toEqual([false, 16])
+  expect([await eu.end(withUnknownSecret(other.id)), await eu.end(id)]).toEqual([false, true])
 })
 
 describe('counters', () => {
