@@ -1,5 +1,5 @@
 /** Turns a region's startup error into advice for the user. */
-import { isSojournError } from '@sojourn/replica'
+import { isSojournError } from '@sojourn/core'
 import type { RegionSettings } from './settings.js'
 
 /** Explains why a region could not start, and the setting to change. */

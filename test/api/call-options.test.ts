@@ -1,5 +1,7 @@
 /** Invalid options of session calls, and invalid event names, are refused. */
-import { type Duration, openReplica, type Replica, type WriteOptions, webSocketTransport } from '@sojourn/replica'
+import type { Duration, WriteOptions } from '@sojourn/core'
+import { openRegion } from '@sojourn/region'
+import { openReplica, type Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { closeOpened, open, refuses } from '#support/regions/replica.js'
 
@@ -126,33 +128,17 @@ describe('the options of openReplica', () => {
     expect(await messageOf(() => openReplica(options as never))).toContain(says)
   })
 
-  it('openReplica refuses missing options, and invalid options of a transport', async () => {
+  it('openReplica refuses missing options', async () => {
     expect(await messageOf(() => openReplica(undefined as never))).toMatch(/the options of openReplica are undefined/)
-    const clock = {
-      now: () => 0,
-      monotonic: () => 0,
-      after: () => ({ cancel() {}, hold() {}, release() {} }),
-      soon() {},
-      endOfTurn() {},
-    }
-    expect(await messageOf(() => webSocketTransport({} as never))).toMatch(
-      /clock is an object; give an object with now/,
-    )
-    expect(await messageOf(() => webSocketTransport(clock, { creatServer: () => {} } as never))).toMatch(
-      /Did you mean createServer\?/,
-    )
-    expect(await messageOf(() => webSocketTransport(clock, { dialOptions: {} as never }))).toMatch(
-      /dialOptions is an object; give a function/,
-    )
   })
 })
 
 describe('event listeners', () => {
   it('`on` and `off` refuse an unknown event name, and a listener that is not a function', async () => {
-    const eu = await open()
+    await using eu = await openRegion({ region: 'eu', location: ':memory:' })
     for (const method of ['on', 'off'] as const) {
       expect(await messageOf(() => eu[method]('endedd' as never, () => {}))).toBe(
-        `INVALID_OPTION: event is "endedd" (did you mean "ended"?); give one of 'created', 'elevated', 'rotated', 'reused', 'updated', 'conflict', 'ended', 'expired', 'committed', 'refused', 'fenced', 'link', 'fault'`,
+        `INVALID_OPTION: event is "endedd" (did you mean "ended"?); give one of 'created', 'elevated', 'rotated', 'reused', 'updated', 'conflict', 'ended', 'expired', 'committed', 'refused', 'fenced', 'link', 'fault', 'move'`,
       )
       expect(await messageOf(() => eu[method]('ended', undefined as never))).toMatch(/listener is undefined/)
       expect(await messageOf(() => eu[method]('toString' as never, () => {}))).toMatch(/event is "toString"/)

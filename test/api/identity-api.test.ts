@@ -1,6 +1,14 @@
 /** Handles, logins, id rotation and the sessions of a subject, through the session API. */
-import { type EndReason, type SessionHandles, systemClock, withContext } from '@sojourn/core/internal'
-import { type Replica, type SessionApi, type SubjectSession, sessionKey } from '@sojourn/replica'
+import {
+  type EndReason,
+  type SessionApi,
+  type SessionHandles,
+  type SubjectSession,
+  sessionKey,
+  systemClock,
+  withContext,
+} from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isSharded } from '#support/regions/entry-point.js'
 import { openRegions } from '#support/regions/region.js'

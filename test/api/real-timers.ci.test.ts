@@ -1,6 +1,6 @@
 /** Tests of the session API that wait for a real timer: of the collection on LevelDB, or of a peer that is down. */
 import type { Row, Storage, StorageEngine } from '@sojourn/core/internal'
-import { sessionKey } from '@sojourn/replica'
+import { sessionKey } from '@sojourn/core/internal'
 import { levelEngine } from '@sojourn/store'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '#support/free-port.js'

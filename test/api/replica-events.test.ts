@@ -1,4 +1,4 @@
-import { sessionKey } from '@sojourn/replica'
+import { sessionKey } from '@sojourn/core'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { closeOpened, listen, open, refuses } from '#support/regions/replica.js'

@@ -1,7 +1,8 @@
 /** Opening, reopening and closing a replica. */
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { openReplica, type Replica, type ReplicaOptions, sessionKey } from '@sojourn/replica'
+import { sessionKey } from '@sojourn/core'
+import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { isEmbedded } from '#support/regions/entry-point.js'
 import { openRegions, SECRET } from '#support/regions/region.js'

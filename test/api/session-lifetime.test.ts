@@ -1,5 +1,6 @@
 /** Creating, reading, renewing, rotating and ending sessions. */
-import { type Duration, openReplica, sessionKey } from '@sojourn/replica'
+import { type Duration, sessionKey } from '@sojourn/core'
+import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { openRegions } from '#support/regions/api-regions.js'
 import {

@@ -2,7 +2,7 @@
 import type { Server } from 'node:http'
 import fastifyCookie from '@fastify/cookie'
 import fastifySession from '@fastify/session'
-import { parseTokens, Tokens } from '@sojourn/server'
+import { parseTokens, Tokens } from '@sojourn/gateway'
 import express from 'express'
 import expressSession from 'express-session'
 import fastify from 'fastify'

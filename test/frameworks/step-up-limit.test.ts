@@ -1,6 +1,6 @@
 /** A step-up that creates a new session, while the user is at the limit of sessions. */
 import { connect } from '@sojourn/client'
-import { listenForClients } from '@sojourn/server'
+import { listenForClients } from '@sojourn/gateway'
 import { sessionHandler } from 'sojourn/fetch'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'

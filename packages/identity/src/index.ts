@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/identity`: session cookies, CSRF protection and JWTs. */
 
 export { isHttpLocalhost } from './cookie-checks.js'
-export { type CookiePlace, findCookieValues, formatSetCookie, headerOf, type RequestHeaders } from './cookie-header.js'
+export { headerOf, type RequestHeaders } from './cookie-header.js'
 export { type CsrfReason, type CsrfSession, checkCsrf, csrfToken } from './csrf-token.js'
 export {
   FOLLOW_PREFIX,

@@ -88,9 +88,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   async verify(jwt: string, options?: VerifyOptions): Promise<TokenClaims> {
     const claimsOrPromise = this.#verifyClaims(jwt, options)
     const claims = isThenable(claimsOrPromise) ? await claimsOrPromise : claimsOrPromise
-    const { sessions } = this.#settings
-    const isLive = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
-    if (!(typeof isLive === 'boolean' ? isLive : await isLive)) throw tokenError('ended')
+    if (!(await this.#settings.sessions.isLive(claims.sid))) throw tokenError('ended')
     return claims
   }
 

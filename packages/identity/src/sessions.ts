@@ -27,8 +27,6 @@ export interface TokenSessions<S extends TokenSession = TokenSession> {
   rotate(id: string, options: { readonly grace?: Duration }): Promise<S>
   /** Returns true if a session with this handle is live in this region. It does not contact other regions. */
   isLive(handle: string): Promise<boolean>
-  /** Like `isLive`, but returns synchronously if the answer is in memory. */
-  isLiveNow?(handle: string): boolean | Promise<boolean>
   /** Returns the store's time in milliseconds since the epoch. Without it, this machine's clock is used. */
   now?(): number | undefined
 }

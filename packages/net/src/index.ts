@@ -5,7 +5,7 @@ export { Backoff, jitteredDelay } from './backoff.js'
 export { dialStream } from './byte-stream.js'
 export { certificateRefusal, checkIdentityOr, type HostOf, verifiedCertificate } from './certificate.js'
 export { ConnectionBudget, type UnauthenticatedStatus } from './connection-budget.js'
-export { type Fetch, systemFetch } from './fetch.js'
+export type { Fetch } from './fetch.js'
 export { FrameBatch } from './frame-batch.js'
 export {
   BEARER_CHALLENGE,
@@ -32,7 +32,6 @@ export {
   withLookupDelay,
 } from './name-lookup.js'
 export { globalProxy, trustAuthorities, trustedAuthorities, useGlobalProxy } from './network-defaults.js'
-export type { LinkSecrets } from './secret-keys.js'
 export { ownAddress, sourceAddress } from './source-address.js'
 export { readText } from './text-file.js'
 export { type CreateServer, TlsFiles } from './tls.js'
@@ -40,4 +39,4 @@ export type { DialTarget, TlsOptions } from './tls-targets.js'
 export { acceptsTokenKey, checkTokenKey, type ListenerTokens, tokenDialTarget } from './token-keys.js'
 export { dialWebSocket, interceptClose, type SocketConnection, type SocketHandler } from './websocket.js'
 export { tlsFault } from './websocket-faults.js'
-export { listenForWebSockets, type RequestHandler, type WebSocketListener } from './websocket-listener.js'
+export { listenForWebSockets, type RequestHandler } from './websocket-listener.js'

@@ -6,9 +6,9 @@
  * alias, and `keyspace/session-store.ts` turns the command into session calls.
  */
 /// <reference types="node" preserve="true" />
-export { Keyspace, type KeyspaceOptions } from './keyspace/keyspace.js'
+export { Keyspace } from './keyspace/keyspace.js'
 export { type AskKeyOwner, answerAsOwner, type OwnerRequest } from './keyspace/owners.js'
-export { type ListenerOptions, ProtocolListener } from './listener.js'
+export { ProtocolListener } from './listener.js'
 export { MemcachedDialogue } from './memcached/dialogue.js'
 export { KEYSPACE_OPTIONS, PROTOCOL_LIMITS } from './options.js'
 export { RedisDialogue } from './redis/dialogue.js'

@@ -96,12 +96,8 @@ export class DesiredSettings {
       if (ownShard.isOpen) throw error
       return !rekeys.delete(ownShard)
     }
-    if (!rekeys.has(ownShard))
-      rekeys.set(
-        ownShard,
-        ownShard.replica.rekey(this.#encryption).then(() => true, onInterrupted),
-      )
-    return rekeys.get(ownShard)!
+    const start = () => ownShard.replica.rekey(this.#encryption).then(() => true, onInterrupted)
+    return rekeys.getOrInsertComputed(ownShard, start)
   }
 
   /**

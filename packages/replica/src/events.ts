@@ -1,15 +1,6 @@
 /** The events that a replica emits to listeners in its process. Durable events for sinks are in `outbox/`. */
 import { EventEmitter } from 'node:events'
-import {
-  type Clock,
-  type Conflict,
-  checkOption,
-  choiceRule,
-  type EndReason,
-  type ErrorCode,
-  FUNCTION_RULE,
-  type SessionKey,
-} from '@sojourn/core/internal'
+import type { Clock, Conflict, EndReason, ErrorCode, SessionKey } from '@sojourn/core/internal'
 import type { LinkChange } from './peering/connecting/link-history.js'
 
 export interface SessionEvent {
@@ -86,13 +77,6 @@ const EVENT_NAME_SET: { readonly [name in keyof ReplicaEvents]: true } = {
   fault: true,
 }
 export const EVENT_NAMES: readonly string[] = Object.keys(EVENT_NAME_SET)
-const NAME_RULE = choiceRule(EVENT_NAMES)
-
-/** @throws INVALID_OPTION for an unknown event, or a listener that is not a function */
-const checkListener = (name: unknown, listener: unknown): void => {
-  checkOption(name, 'event', NAME_RULE)
-  checkOption(listener, 'listener', FUNCTION_RULE)
-}
 
 /**
  * A typed emitter that protects the replica and the other listeners, such as a region's own, from a listener's error.
@@ -107,12 +91,10 @@ export class Events {
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
-    checkListener(name, listener)
     this.#emitter.on(name, listener as never)
   }
 
   off<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
-    checkListener(name, listener)
     this.#emitter.off(name, listener as never)
   }
 

@@ -2,8 +2,8 @@
  * Runs scenarios: handwritten text files, such as those in packages/sim/test/scenarios, that script one situation on simulated
  * regions. A file holds both the commands and their expected output, so a test plays it and compares the text.
  */
-import { type Duration, parseDuration, type Session } from '@sojourn/core/internal'
-import { isSojournError, type Replica } from '@sojourn/replica'
+import { type Duration, isSojournError, parseDuration, type Session } from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import { waysBetween } from './machine/network.js'
 import type { SimulatedRegion } from './regions/region.js'
 import { RegionWorld } from './regions/world.js'

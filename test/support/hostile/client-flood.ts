@@ -1,5 +1,5 @@
 /** Floods of client messages, in which each token counts as a separate bearer. */
-import type { Bearer, TokenBook } from '@sojourn/server'
+import type { Bearer, TokenBook } from '@sojourn/gateway'
 import type { FromClient, FromServer } from '@sojourn/wire'
 import type { Served } from '../regions/serve.js'
 import { until } from '../until.js'

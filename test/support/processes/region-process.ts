@@ -3,7 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import type { Encryption, Level, ReplicaOptions, ReplicaStatus, StoredSession } from '@sojourn/replica'
+import type { Level, StoredSession } from '@sojourn/core'
+import type { Encryption, ReplicaOptions, ReplicaStatus } from '@sojourn/replica'
 
 const CHILD = fileURLToPath(new URL('./region-child.mjs', import.meta.url))
 const BUILT = fileURLToPath(new URL('../../../packages/replica/dist/index.js', import.meta.url))

@@ -4,8 +4,8 @@
  */
 import { connect } from '@sojourn/client'
 import { CALL_NAMES, type SyncSessionCalls } from '@sojourn/core/internal'
+import { listenForClients, type TokenBook } from '@sojourn/gateway'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
-import { listenForClients, type TokenBook } from '@sojourn/server'
 import { openMember } from './member.js'
 
 /** Accepts every token, with the admin scope. */

@@ -3,8 +3,8 @@
  * time.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, systemClock } from '@sojourn/core/internal'
-import { type Fault, openReplica, type Replica, type ReplicaOptions, type StoredSession } from '@sojourn/replica'
+import { type Clock, type StoredSession, systemClock } from '@sojourn/core/internal'
+import { type Fault, openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
 import { until as untilInRealTime } from '../until.js'
 import { door } from './entry-point.js'

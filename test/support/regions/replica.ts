@@ -2,13 +2,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import {
-  type Replica,
-  type ReplicaEvents,
-  type ReplicaOptions,
-  SojournError,
-  type StoredSession,
-} from '@sojourn/replica'
+import { SojournError, type StoredSession } from '@sojourn/core'
+import type { Replica, ReplicaEvents, ReplicaOptions } from '@sojourn/replica'
 import { expect } from 'vitest'
 import { openDoor } from './entry-point.js'
 import { type SteppedClock, steppedClock } from './region.js'

@@ -1,8 +1,8 @@
 /** Serves a replica to clients in tests, and closes both afterwards. */
 import { type Client, type ClientOptions, connect } from '@sojourn/client'
 import type { SessionApi } from '@sojourn/core/internal'
+import { type ClientListener, type ListenForClientsOptions, listenForClients } from '@sojourn/gateway'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
-import { type ClientListener, type ListenForClientsOptions, listenForClients } from '@sojourn/server'
 import { ANYBODY } from './entry-point.js'
 import { openProxy, type TcpProxy } from './proxy.js'
 

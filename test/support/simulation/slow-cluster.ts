@@ -13,8 +13,8 @@ import {
   sleep,
   systemClock,
 } from '@sojourn/core/internal'
+import { listenForClients } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
-import { listenForClients } from '@sojourn/server'
 import { ANYBODY } from '../regions/entry-point.js'
 import { Opened } from '../regions/serve.js'
 import { openRegions } from './virtual-regions.js'

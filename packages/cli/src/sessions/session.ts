@@ -87,8 +87,7 @@ const subjectSessionsText = (sessions: readonly ListedSession[], { paint }: Outp
 
 /** Lists a subject's sessions in one region, without their ids or data. Exits with 1 if there are none. */
 export const listSessions = async (client: AdminClient, subject: string, out: Output): Promise<number> => {
-  const sessions: ListedSession[] = []
-  for await (const session of client.askLines('sessions', { subject })) sessions.push(session)
+  const sessions = await Array.fromAsync(client.askLines('sessions', { subject }))
   out.result({ sessions }, () => subjectSessionsText(sessions, out))
   await warnOfPartialView(client, out)
   return sessions.length === 0 ? EXIT.negative : EXIT.ok

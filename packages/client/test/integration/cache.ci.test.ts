@@ -1,5 +1,6 @@
 /** When the client's near cache answers a read, and when it is invalidated. */
-import type { ReplicaOptions, Session } from '@sojourn/replica'
+import type { Session } from '@sojourn/core'
+import type { ReplicaOptions } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'
 import { openRegions, steppedClock } from '#support/regions/region.js'

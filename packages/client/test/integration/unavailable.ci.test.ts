@@ -1,8 +1,8 @@
 /** Calls while no server can be reached, and those that wait until one is back. */
 import { type Client, type ConnectionChange, connect } from '@sojourn/client'
+import type { SojournError } from '@sojourn/core/internal'
 import { type Clock, systemClock } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
-import type { SojournError } from '@sojourn/replica'
 import { loadConfig } from '@sojourn/server'
 import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'

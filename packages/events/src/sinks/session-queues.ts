@@ -25,12 +25,8 @@ export class SessionQueues {
     deliver: Deliver,
     concurrency = events.length,
   ): Promise<RejectedEvent[]> {
-    const queues = new Map<string | undefined, CloudEvent[]>()
-    for (const event of events) {
-      if (this.#outcomes.has(event)) continue
-      if (queues.has(event.subject)) queues.get(event.subject)!.push(event)
-      else queues.set(event.subject, [event])
-    }
+    const unsent = events.filter((event) => !this.#outcomes.has(event))
+    const queues = Map.groupBy(unsent, ({ subject }) => subject)
     // All workers share this iterator, so each queue goes to exactly one worker.
     const unclaimedQueues = queues.values()
     const runWorker = async (): Promise<void> => {

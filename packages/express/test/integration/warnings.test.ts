@@ -1,6 +1,7 @@
 /** The warnings with which `SojournStore` reports mistakes that express-session ignores. */
+
+import { sessionKey } from '@sojourn/core'
 import { type SaveFailure, SojournStore } from '@sojourn/express'
-import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import session from 'express-session'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'

@@ -1,6 +1,6 @@
 /** Limits on quorum calls, so that one client that waits for a region cannot starve the others. */
 import type { Client } from '@sojourn/client'
-import type { Bearer, TokenBook } from '@sojourn/server'
+import type { Bearer, TokenBook } from '@sojourn/gateway'
 import { afterEach, describe, expect, it } from 'vitest'
 import { direct, joined, NOTHING } from '#support/hostile/client.js'
 import { codeOf } from '#support/refusal.js'

@@ -1,9 +1,9 @@
 /** The access that a stolen disk, cookie or token gives. These tests back the table in docs/operations/security.md. */
 import { generateKeyPairSync } from 'node:crypto'
 import { cp } from 'node:fs/promises'
-import { resolveId } from '@sojourn/core/internal'
+import { resolveId, type SessionApi } from '@sojourn/core/internal'
 import { checkCsrf, csrfToken, sessionCookie, sessionTokens } from '@sojourn/identity'
-import { openReplica, type SessionApi } from '@sojourn/replica'
+import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { all, closeOpened, listen, open, refuses, temporary } from '#support/regions/replica.js'
 import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'

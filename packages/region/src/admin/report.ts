@@ -43,14 +43,14 @@ export const reportOf = (
 interface RegionMembers {
   readonly shardCount: number
   readonly callers: Region['roster']['members']
-  readonly candidates?: ReadonlyMap<string, string>
+  readonly candidates: ReadonlyMap<string, string>
 }
 
 /** Extends the status of one process to the whole region. @param reports those of all processes, by their ids */
 export const regionStatus = (
   ownStatus: AdminStatus,
   reports: ReadonlyMap<string, ProcessReport>,
-  { shardCount, callers, candidates = new Map() }: RegionMembers,
+  { shardCount, callers, candidates }: RegionMembers,
 ): AdminStatus => {
   const silentCallers = callers.filter(({ id }) => !reports.has(id)).map(({ address }) => address)
   const silentProcesses = [...candidates].flatMap(([id, name]) => (reports.has(id) ? [] : name))

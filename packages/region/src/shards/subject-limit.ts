@@ -125,9 +125,9 @@ export class SubjectLimit {
   }
 
   async #sessionsOf(subject: string): Promise<SubjectSession[]> {
-    const sessions: SubjectSession[] = []
-    for await (const session of this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>)
-      sessions.push(session)
+    const sessions = await Array.fromAsync(
+      this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>,
+    )
     return sessions
   }
 }

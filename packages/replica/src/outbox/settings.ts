@@ -3,7 +3,6 @@ import { defaultsOf, type EventSink, quoted, refuseOption, type SettingsOf } fro
 import { IN_MEMORY } from '@sojourn/store'
 import type { REPLICA_OPTIONS } from '../option-table.js'
 import { EVENTS_TABLE } from './option-table.js'
-import { lazyArchiveSink } from './optional-archive.js'
 
 const MIB = 1024 * 1024
 /** The journal allows 16 named readers, and one of them retains it for replays. */
@@ -27,10 +26,7 @@ export const eventSettings = (options: ParsedOptions, archiveSink: EventSink | u
       'events.retainFor',
       `is ${retainFor} ms, but the journal contains deleted data and is erased after erasureInterval, ${erasureInterval} ms. Raise that option, too`,
     )
-  const archive = options.archive && {
-    sink: archiveSink ?? lazyArchiveSink(options.archive),
-    maxPurgeDelayMs: options.archive.maxPurgeDelay,
-  }
+  const archive = archiveSink && { sink: archiveSink, maxPurgeDelayMs: options.archive!.maxPurgeDelay }
   const sinks = archive ? [...events.sinks, archive.sink] : events.sinks
   if (sinks.length > MAX_SINKS)
     refuseOption('events', `has ${sinks.length} sinks. Give at most ${MAX_SINKS}, including the archive`)

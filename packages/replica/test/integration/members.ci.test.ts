@@ -1,5 +1,6 @@
 /** Tests adding and removing peers while the regions keep running. */
-import { isSojournError, openReplica, type Replica } from '@sojourn/replica'
+import { isSojournError } from '@sojourn/core'
+import { openReplica, type Replica } from '@sojourn/replica'
 import { describe, expect, test } from 'vitest'
 import { contents, openRegions, SECRET, steppedClock } from '#support/regions/region.js'
 import { until } from '#support/until.js'

@@ -2,6 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { archiveSink } from '@sojourn/events'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
@@ -89,6 +90,7 @@ it.each([
     }
     const world = new RegionWorld(calmPlan(['eu'], options))
     onTestFinished(() => world.kill())
+    world.regions.get('eu')!.archive = archiveSink({ to: options.archive.to })
     world.start()
     await world.time.advance(1_000)
     const eu = world.openRegions[0]!.replica!

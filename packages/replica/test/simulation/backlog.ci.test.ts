@@ -1,6 +1,8 @@
 /** Tests in virtual time what a link costs and shows while it is lagging, and what passes its backlog. */
+
+import type { Session } from '@sojourn/core/internal'
 import { eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
-import type { ReplicaOptions, Session } from '@sojourn/replica'
+import type { ReplicaOptions } from '@sojourn/replica'
 import { RegionWorld } from '@sojourn/sim'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { memorySink } from '#support/services/memory-sink.js'

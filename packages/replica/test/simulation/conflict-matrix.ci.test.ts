@@ -1,6 +1,7 @@
 /** The outcome of every pair of concurrent operations in two regions. */
 import { readFile, writeFile } from 'node:fs/promises'
-import { isSojournError, type Replica, type Session, sessionKey } from '@sojourn/replica'
+import { isSojournError, type Session, sessionKey } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import {
   ACT,

@@ -1,5 +1,6 @@
 /** Tests the consistency levels and timeouts that a call can ask for. */
-import { type Duration, openReplica } from '@sojourn/replica'
+import type { Duration } from '@sojourn/core'
+import { openReplica } from '@sojourn/replica'
 import { describe, expect, it } from 'vitest'
 import { consistency, dataIn, longer, THREE, unmetRead, unmetWrite } from '#support/regions/quorum.js'
 import { openRegions, steppedClock } from '#support/simulation/virtual-regions.js'

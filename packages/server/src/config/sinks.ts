@@ -3,7 +3,7 @@
  * be read from a file, and is redacted before it is shown.
  */
 import { checkOption, type EventSink, isAddress, isSojournError, messageOf, refuseOption } from '@sojourn/core/internal'
-import { ARCHIVE_OPTIONS, sinkFromUrl } from '@sojourn/events'
+import { ARCHIVE_OPTIONS, archiveSink, sinkFromUrl } from '@sojourn/events'
 import { readText } from '@sojourn/net'
 import { eventSettings } from '@sojourn/replica'
 import type { ServerSettings } from './schema.js'
@@ -44,7 +44,7 @@ export const eventOptions = (settings: ServerSettings, explicitSettings: Readonl
   const to = readArchiveUrl(settings)
   const archive = to === undefined ? undefined : { ...rest, to: toFile ? () => readArchiveUrl(settings)! : to }
   // Validate now, so that `sojourn config check` rejects everything that the region would.
-  eventSettings({ ...settings, events, archive }, undefined, 1)
+  eventSettings({ ...settings, events, archive }, archive && archiveSink({ to: archive.to }), 1)
   return { events, archive }
 }
 

@@ -116,10 +116,6 @@ const lazySessions = (sessions: () => TokenSessions): TokenSessions => ({
   get: (id, options) => sessions().get(id, options),
   rotate: (id, options) => sessions().rotate(id, options),
   isLive: (handle) => sessions().isLive(handle),
-  isLiveNow: (handle) => {
-    const store = sessions()
-    return store.isLiveNow ? store.isLiveNow(handle) : store.isLive(handle)
-  },
   now: () => sessions().now?.(),
 })
 

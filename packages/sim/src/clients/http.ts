@@ -4,9 +4,9 @@
  */
 import { EventEmitter } from 'node:events'
 import type { Connection, ConnectionHandler } from '@sojourn/core/internal'
+import type { ListenForSockets } from '@sojourn/gateway'
 import type { RequestHandler } from '@sojourn/net'
 import type { Fetch } from '@sojourn/net/edge'
-import type { ListenForSockets } from '@sojourn/server'
 import type { Endpoint, Network } from '../machine/network.js'
 import { type ListeningProcess, simulatedSockets } from './sockets.js'
 

@@ -3,8 +3,8 @@
  * listener runs in virtual time. A hook around each send lets a fault crash the server at an answer.
  */
 import type { Clock, Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
+import type { ListenForSockets } from '@sojourn/gateway'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
-import type { ListenForSockets } from '@sojourn/server'
 
 /** Observes the frames that a server sends, so that a fault can kill it at one of them. */
 export interface SendHook {

@@ -3,8 +3,15 @@
  * they crash, are cut off and are removed; one of them, the victim, may also lose its data. Steps are drawn while the
  * world runs, and checkers.ts tests the received events.
  */
-import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
-import { isSojournError, type Replica } from '@sojourn/replica'
+import {
+  type Clock,
+  type CloudEvent,
+  type EventSink,
+  eventKind,
+  isSojournError,
+  PARTIAL_SUFFIX,
+} from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import { planOfLogins, REGIONS } from '../logins/plan.js'
 import type { UnplannedRunResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'

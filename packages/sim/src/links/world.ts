@@ -8,7 +8,8 @@
  * - A region that wakes from a pause shows no session that has ended meanwhile [CATCH-4].
  * - Records that are merely in flight are not repaired [CATCH-8].
  */
-import { isSojournError, type Replica } from '@sojourn/replica'
+import { isSojournError } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
 import type { UnplannedRunResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'

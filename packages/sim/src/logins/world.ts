@@ -8,7 +8,8 @@
  * Clocks are accurate, so the time of a call determines the expected result.
  */
 import type { Session, SubjectSession } from '@sojourn/core/internal'
-import { isSojournError, type Replica } from '@sojourn/replica'
+import { isSojournError } from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { RegionWorld } from '../regions/world.js'

@@ -3,6 +3,7 @@
  * apps, it also serves clients.
  */
 
+import type { EventSink } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import type { RegionListener } from '../clients/listener.js'
@@ -49,6 +50,8 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
   options: PlannedOptions
   /** Replaces the usual secret at the next start. */
   secrets: Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'subjectKey'> = {}
+  /** The sink of the option `archive`. */
+  archive: EventSink | undefined
   /** The client listener, once the replica is open. */
   listener: RegionListener | undefined
   /** The members that the running process was given. */
@@ -87,15 +90,8 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
   protected override open({ ports }: ReplicaProcess): Promise<Replica> {
     const { name, options } = this
     this.members = [...this.#host.members].sort()
-    return openReplica({
-      memory: FIXED_MEMORY,
-      ...options,
-      region: name,
-      location: name,
-      ...linkOptions(name, this.members),
-      ...this.secrets,
-      ports,
-    })
+    const place = { region: name, location: name, ...linkOptions(name, this.members) }
+    return openReplica({ memory: FIXED_MEMORY, ...options, ...place, ...this.secrets, ports }, this.archive)
   }
 
   protected override get mayFailToOpen(): boolean {

@@ -2,8 +2,15 @@
  * The simulation behind the demo's topic "Expiry": a session that lives for seconds. The world only reads the record
  * in each region's store. The real replicas renew, expire and collect it.
  */
-import { expiresAt, invisibleEverywhereAt, isVisible, lifetimeEndOf, type SessionRecord } from '@sojourn/core/internal'
-import { type Replica, sessionKey } from '@sojourn/replica'
+import {
+  expiresAt,
+  invisibleEverywhereAt,
+  isVisible,
+  lifetimeEndOf,
+  type SessionRecord,
+  sessionKey,
+} from '@sojourn/core/internal'
+import type { Replica } from '@sojourn/replica'
 import { QUIET_MS, REGIONS, type RegionName } from './clicks.js'
 import { DemoWorld } from './demo-world.js'
 

@@ -2,9 +2,8 @@
  * The simulation behind the demo's topic "Quorums": one cart, to which each region adds items at a chosen level. The
  * answers and confirmations are those of the real replicas.
  */
-import { isSojournError } from '@sojourn/core'
+import { isSojournError, sessionKey } from '@sojourn/core'
 import type { QuorumTally } from '@sojourn/core/internal'
-import { sessionKey } from '@sojourn/replica'
 import { decodeMessage } from '@sojourn/wire'
 import type { Cargo } from './cargo.js'
 import { byName, LINKS, type Product, REGIONS, type RegionName } from './clicks.js'

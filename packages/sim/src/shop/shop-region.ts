@@ -4,8 +4,8 @@
  */
 
 import type { SessionApi } from '@sojourn/core'
-import { isSojournError } from '@sojourn/core'
-import { type Replica, sessionKey } from '@sojourn/replica'
+import { isSojournError, sessionKey } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
 import { isDelivery } from './clicks.js'
 import type { DemoMachine } from './demo-machine.js'
 import type { CartLine, Ledger, ShopWrite } from './ledger.js'

@@ -5,8 +5,8 @@
  */
 import type { ClientOptions } from '@sojourn/client'
 import type { Level } from '@sojourn/core/internal'
+import type { ClientLimits } from '@sojourn/gateway'
 import type { ReplicaOptions } from '@sojourn/replica'
-import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from '../machine/disk.js'
 import type { Wire } from '../machine/network.js'
 import type { AccountStep, MovePhase } from '../moves/plan.js'

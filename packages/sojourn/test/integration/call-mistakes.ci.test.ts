@@ -5,9 +5,9 @@ import { connect } from '@sojourn/client'
 import type { AnyData } from '@sojourn/core'
 import { CALLS } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/express'
+import { listenForClients } from '@sojourn/gateway'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
-import { listenForClients } from '@sojourn/server'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const OPTIONS = { region: 'eu', location: ':memory:', subjectKey: 'names the users of this test' }

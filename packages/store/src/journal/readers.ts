@@ -14,7 +14,6 @@ import {
 } from '@sojourn/core/internal'
 import type { StoreContext } from '../context.js'
 import { checkedWrite, READERS_KEY, verifyChecksum } from '../records/row.js'
-import { decodeCommits, type JournalCommit } from './commit.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64
@@ -27,26 +26,13 @@ const DROP_STEPS = 16
 const RELEASE_WAIT_MS = 1_000
 const RELEASE_POLL_MS = 50
 
-/** One entry as a reader receives it, or a gap of several. */
-export interface JournalPart {
-  /** The number of the entry, or of the gap's last entry. */
-  readonly through: number
-  /** Undefined if the entries are corrupt, or were dropped because the reader lagged. */
-  readonly commits: readonly JournalCommit[] | undefined
-}
-
 export interface JournalReader {
-  readonly name: string
   /** The last entry that the reader has marked as done. */
   readonly through: number
   /** Opaque numbers that the reader last passed to {@link done}. They are stored with the position. */
   readonly bookmark: readonly number[]
-  /** Yields the entries after `through`, up to the current end of the journal. */
-  read(): AsyncIterable<JournalPart>
   /** Marks entries as read. After a crash, the latest of them may be delivered again. */
   done(through: number, bookmark?: readonly number[]): void
-  /** Removes the reader and its position. @throws STORE_FAILED */
-  remove(): Promise<void>
 }
 
 export type ReaderPositions = ReadonlyMap<string, Pick<JournalReader, 'through' | 'bookmark'>>
@@ -158,21 +144,15 @@ export class JournalReaders {
     const reader = this.#positions.get(name)!
     reader.isFollowed = true
     return {
-      name,
       get through() {
         return reader.through
       },
       get bookmark() {
         return reader.bookmark
       },
-      read: () => this.#read(reader.through),
       done: (through, bookmark = []) => {
         reader.through = Math.max(reader.through, through)
         reader.bookmark = bookmark
-      },
-      remove: async () => {
-        this.#positions.delete(name)
-        await this.save(true)
       },
     }
   }
@@ -182,12 +162,6 @@ export class JournalReaders {
     const unlisted = [...this.#positions].filter(([name]) => !names.includes(name))
     unlisted.sort(([, a], [, b]) => b.through - a.through)
     for (const [name] of unlisted.slice(MAX_READERS - names.length)) this.#positions.delete(name)
-  }
-
-  async *#read(after: number): AsyncIterable<JournalPart> {
-    const { journal, writer } = this.#context
-    for await (const entries of entriesBetween(journal, after, writer.head))
-      for (const { number, bytes } of entries) yield { through: number, commits: bytes && decodeCommits(bytes) }
   }
 
   get positions(): ReaderPositions {

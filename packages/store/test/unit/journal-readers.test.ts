@@ -1,11 +1,11 @@
 /** Tests named journal readers: which entries are retained for them, and how lost entries are reported. */
-import { type SessionKey, systemClock } from '@sojourn/core/internal'
-import { completeStorage, IN_MEMORY, type JournalPart, type JournalReader, levelEngine } from '@sojourn/store'
+import { type Journal, type SessionKey, systemClock } from '@sojourn/core/internal'
+import { completeStorage, IN_MEMORY, type JournalReader, levelEngine } from '@sojourn/store'
 import { describe, expect, it } from 'vitest'
 import { keyOf, StoreWorld, type StoreWorldOptions } from '#support/stores/store-world.js'
 import type { StoreContext } from '../../src/context.js'
-import { encodeEntry } from '../../src/journal/commit.js'
-import { JournalReaders } from '../../src/journal/readers.js'
+import { decodeCommits, encodeEntry, type JournalCommit } from '../../src/journal/commit.js'
+import { entriesBetween, JournalReaders } from '../../src/journal/readers.js'
 import { READERS_KEY } from '../../src/records/row.js'
 
 const HOUR = 3_600_000
@@ -26,15 +26,19 @@ const create = async (world: StoreWorld, from: number, count: number): Promise<S
   return keys
 }
 
-const read = async (world: StoreWorld, reader: JournalReader): Promise<JournalPart[]> => {
-  const parts: JournalPart[] = []
-  await world.settled(
-    (async () => {
-      for await (const part of reader.read()) parts.push(part)
-    })(),
-  )
-  return parts
+/** One entry as a reader receives it, or a gap of several, which has no commits. */
+interface JournalPart {
+  readonly through: number
+  readonly commits: readonly JournalCommit[] | undefined
 }
+
+const unreadParts = async (journal: Journal, reader: JournalReader): Promise<JournalPart[]> => {
+  const chunks = await Array.fromAsync(entriesBetween(journal, reader.through, journal.head))
+  return chunks.flat().map(({ number, bytes }) => ({ through: number, commits: bytes && decodeCommits(bytes) }))
+}
+
+const read = async (world: StoreWorld, reader: JournalReader): Promise<JournalPart[]> =>
+  (await world.settled(unreadParts(world.store.parts.journal, reader)))!
 
 const keysOf = (parts: readonly JournalPart[]): SessionKey[] =>
   parts.flatMap(({ commits }) => (commits ?? []).map(({ key }) => key))
@@ -120,11 +124,11 @@ describe('named journal readers', () => {
     expect(world.failures).toEqual([])
   })
 
-  it('the number of readers and the length of their names are limited, and removing a reader frees its slot', async () => {
+  it('the number of readers and the length of their names are limited, and forgetting a reader frees its slot', async () => {
     const world = await newWorld()
     for (let count = 0; count < 16; count++) await follow(world, `reader ${count}`)
     await expect(follow(world)).rejects.toMatchObject({ code: 'OVERLOADED' })
-    await world.settled((await follow(world, 'reader 3')).remove())
+    world.store.readers.forgetAbsent(['events'])
     await follow(world)
     await expect(follow(world, 'x'.repeat(65))).rejects.toMatchObject({ code: 'INVALID_OPTION' })
   })
@@ -146,9 +150,7 @@ describe('named journal readers', () => {
       feedLog: { neededAfter: Infinity, dropThrough() {} },
       room: { historyBytes: Infinity },
     })
-    const parts: JournalPart[] = []
-    for await (const part of (await readers.follow('events')).read()) parts.push(part)
-    expect(parts).toEqual([
+    expect(await unreadParts(storage.journal, await readers.follow('events'))).toEqual([
       { through: 2, commits: undefined },
       { through: 3, commits: [] },
       { through: 4, commits: [] },

@@ -1,17 +1,5 @@
 /** The default transport for links between regions: WebSockets, with TLS between machines. */
-import {
-  type Clock,
-  type Connection,
-  type ConnectionHandler,
-  checkOption,
-  checkOptions,
-  FUNCTION_RULE,
-  type OptionRule,
-  optionTable,
-  portRule,
-  type Transport,
-  textRule,
-} from '@sojourn/core/internal'
+import type { Clock, Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
 import {
   type CreateServer,
   certificateRefusal,
@@ -20,8 +8,7 @@ import {
   listenForWebSockets,
   lookUpAddresses,
   type SocketConnection,
-  TlsFiles,
-  type TlsOptions,
+  type TlsFiles,
 } from '@sojourn/net'
 import { LINK_PROTOCOL } from '@sojourn/wire'
 
@@ -35,11 +22,7 @@ export interface WebSocketOptions {
   readonly option?: string
   /** Origins of web pages that may connect. Default: none. */
   readonly allowedOrigins?: readonly string[]
-  /** Returns the options for `tls.connect`. Called for each connection, so that new certificates are used. */
-  readonly dialOptions?: () => TlsOptions
-  /**
-   * @internal The certificates or keys for both directions, unless `createServer` or `dialOptions` is given.
-   */
+  /** The certificates or keys for both directions, unless `createServer` is given. */
   readonly tls?: TlsFiles
   /**
    * Returns the host name that a region's verified certificate must contain as a subject alternative name, or undefined
@@ -48,37 +31,16 @@ export interface WebSocketOptions {
   readonly hostOf?: HostOf | undefined
 }
 
-const ORIGINS_RULE: OptionRule = {
-  allowed: "a list of origins, such as ['https://console.example.net']",
-  takes: (value) => Array.isArray(value) && value.every((origin) => typeof origin === 'string'),
-}
-const CLOCK_RULE = portRule('now', 'monotonic', 'after', 'soon', 'endOfTurn')
-const OPTION_TABLE = optionTable<WebSocketOptions>({
-  createServer: FUNCTION_RULE,
-  name: textRule('a name'),
-  option: textRule('the name of an option'),
-  allowedOrigins: ORIGINS_RULE,
-  dialOptions: FUNCTION_RULE,
-  tls: { allowed: 'certificates from files', takes: (value) => value instanceof TlsFiles },
-  hostOf: FUNCTION_RULE,
-})
-
 /**
  * Creates a transport that uses the ws library.
- * @example
- * const transport = webSocketTransport(systemClock, { createServer: () => https.createServer({ cert, key }) })
- * const ports = { transport }
- * await openReplica({ region: 'eu', location: './data/eu', listen: { port: 7101 }, peers, secret, ports })
- * @throws INVALID_OPTION
+ * @example const transport = webSocketTransport(systemClock, certificatesOf(settings).transport)
  */
 export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {}): Transport => {
-  checkOption(clock, 'clock', CLOCK_RULE)
-  checkOptions(options, OPTION_TABLE, 'webSocketTransport')
   const { tls, hostOf, name = 'listen', option = 'listen', allowedOrigins = [] } = options
-  const { createServer = tls?.createServer, dialOptions } = options
+  const { createServer = tls?.createServer } = options
   return {
     dial: (url, handler, { maxFrameBytes, connectTimeoutMs, address }) => {
-      const target = tls && !dialOptions ? tls.dialTarget(url) : { url, tls: dialOptions?.() }
+      const target = tls?.dialTarget(url) ?? { url, tls: undefined }
       const connection = dialWebSocket(target.url, withTlsErrorCode(handler, tls), {
         protocol: LINK_PROTOCOL,
         maxFrameBytes,
