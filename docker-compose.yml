@@ -13,7 +13,7 @@
 # To give another app a token, add a line to tokens.txt, and run `docker compose up -d`.
 #
 # Everything is published on this machine only, and nothing has a certificate. docker-compose 1.29 works, too.
-# docs/operations/servers.md partitions a region, adds a fourth one, and deploys servers on several machines.
+# docs/operations/servers.md partitions a region, and deploys servers on several machines.
 
 x-after-secrets: &after-secrets
   secrets: { condition: service_completed_successfully }

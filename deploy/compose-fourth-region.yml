@@ -1,5 +1,15 @@
-# Adds the server of a fourth region, sa, to docker-compose.yml. docs/operations/servers.md has the steps.
-# It repeats the settings of the other servers, because YAML's anchors do not reach across files.
+# Adds the server of a fourth region, sa, to docker-compose.yml. Start it, and announce it to the running regions,
+# which send it all sessions. docs/operations/servers.md starts the cluster, and defines the shortcut `on`.
+#
+#   $ echo COMPOSE_FILE=docker-compose.yml:deploy/compose-fourth-region.yml >> .env
+#   $ docker compose up -d server-sa
+#   $ until on eu sojourn region add sa ws://server-sa:7400 --admin-url http://server-sa:7402; do sleep 2; done
+#   $ until on sa sojourn status --check; do sleep 2; done
+#   $ on eu sojourn verify --wait 1m
+#   …
+#   "ap", "eu", "sa", "us" hold the same records
+#
+# This file repeats the settings of the other servers, because YAML's anchors do not reach across files.
 
 services:
   server-sa:

@@ -57,6 +57,11 @@ $ kill $APP
 $ docker compose up -d
 `
 
+/** The indented lines of the comment in the fourth region's file. */
+const FOURTH_REGION_STEPS = readSource('deploy/compose-fourth-region.yml')
+  .text.match(/(?<=^# {3}).*\n/gm)!
+  .join('')
+
 /** The change of a token, as the comment in docker-compose.yml describes it. */
 const TOKEN_STEPS = `$ OLD=$(cat secrets/shop_token)
 $ rm -f secrets/shop_token secrets/tokens.txt
@@ -72,9 +77,8 @@ $ curl -s -X POST localhost:7511/calls -H "Authorization: Bearer $OLD"
 const transcripts = snippetsOfPage(PAGE).flatMap(({ mark, code }) =>
   mark === 'run: transcript of the cluster' ? code : [],
 )
-// The page's last two transcripts add a fourth region, and stop the cluster.
-transcripts.splice(-2, 0, CLIENT_STEPS)
-transcripts.splice(-1, 0, TOKEN_STEPS)
+// The page's last transcript stops the cluster.
+transcripts.splice(-1, 0, CLIENT_STEPS, FOURTH_REGION_STEPS, TOKEN_STEPS)
 const consoleUrl = readSource(PAGE).text.match(/http:\S+:7512\/console\//)![0]
 const steps = transcripts
   .flatMap((code) => code.split(/^\$ /m).slice(1))

@@ -19,6 +19,13 @@ const codeUnder = (title: string) =>
 
 const MIDDLEWARE = 'app.use(session({ store, secret, resave: false, saveUninitialized: false }))\n'
 
+/** The lines that change for a second region. */
+const FOLLOWING = snippetsOfPage('docs/operations/regions.md').find(({ code }) => code.includes('store.follow'))!.code
+const LINKS = `region: process.env.REGION,
+listen: { host: HOST, port: Number(process.env.LINKS_PORT) },
+peers: { [process.env.PEER]: process.env.PEER_URL },
+`
+
 /** The reader's app around the lines that make its `store`, with the page's two calls in its shutdown code. */
 const appWith = (storeLines: string): string => `import express from 'express'
 import session from 'express-session'
@@ -150,9 +157,7 @@ describe.each([
 
     // The previous store plays no part in the last step, so one run of it is enough.
     if (source !== 'redis') return
-    const [links, following] = codeUnder('Add a second region') as [string, string]
-    const linksOnLoopback = links.replace('port: 7400', 'host: HOST, port: Number(process.env.LINKS_PORT)')
-    const linkedApp = apps.sojourn.replace("region: 'eu',", linksOnLoopback).replace(MIDDLEWARE, following)
+    const linkedApp = apps.sojourn.replace("region: 'eu',", LINKS).replace(MIDDLEWARE, FOLLOWING)
     const [euPort, otherEuPort, usPort] = [await freePort(), await freePort(), await freePort()]
     await using second = await startDatabase()
     const eu = { ...env, REGION: 'eu', PEER: 'us', PEER_URL: `ws://127.0.0.1:${usPort}` }
