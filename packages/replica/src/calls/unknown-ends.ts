@@ -50,8 +50,8 @@ export class UnknownEnds {
   readonly #secretCounts: Cache<number>
 
   constructor({ clock, settings }: ReplicaContext) {
-    this.#ids = new TokenBucket(clock, settings.shards ?? 1)
-    this.#secrets = new TokenBucket(clock, settings.shards ?? 1)
+    this.#ids = new TokenBucket(clock, settings.shards)
+    this.#secrets = new TokenBucket(clock, settings.shards)
     this.#secretCounts = new Cache({ maxEntries: MAX_COUNTED_SESSIONS, maxBytes: Infinity }, clock)
   }
 
