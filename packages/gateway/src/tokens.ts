@@ -1,6 +1,6 @@
 /** Parses and checks the access tokens with which clients authenticate. Each token has a name and a scope. */
 import { hash, timingSafeEqual } from 'node:crypto'
-import { SojournError } from '@sojourn/core/internal'
+import { SojournError, tryOrUndefined } from '@sojourn/core/internal'
 
 /** The permissions of a token. Each scope includes the previous one. */
 export type TokenScope = 'read' | 'write' | 'admin'
@@ -74,13 +74,7 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
     })
 }
 
-export const isTokenList = (text: string): boolean => {
-  try {
-    return parseTokens(text).length > 0
-  } catch {
-    return false
-  }
-}
+export const isTokenList = (text: string): boolean => tryOrUndefined(() => parseTokens(text).length > 0) === true
 
 /**
  * The currently valid tokens. Only their hashes are kept in memory.

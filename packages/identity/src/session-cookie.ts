@@ -24,6 +24,7 @@ import {
   sessionKey,
   settingsReader,
   systemClock,
+  tryOrUndefined,
   withContext,
 } from '@sojourn/core/internal'
 import {
@@ -560,10 +561,4 @@ const fromBase64 = (text: string): string | undefined => {
   return isCanonical ? id : undefined
 }
 
-export const tryPercentDecode = (text: string): string | undefined => {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return undefined
-  }
-}
+export const tryPercentDecode = (text: string): string | undefined => tryOrUndefined(() => decodeURIComponent(text))

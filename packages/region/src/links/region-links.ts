@@ -14,7 +14,7 @@ import type {
   Timer,
   Transport,
 } from '@sojourn/core/internal'
-import { asBuffer, blameClockOf } from '@sojourn/core/internal'
+import { asBuffer, blameClockOf, tryOrUndefined } from '@sojourn/core/internal'
 import { interceptClose, tryParseJson } from '@sojourn/net'
 import { MAX_TIMEOUT_FACTOR, type ReplicaOptions, SendWindows, transportTimeoutMs } from '@sojourn/replica'
 import {
@@ -373,10 +373,6 @@ export class IncomingLink implements ConnectionHandler {
 
 /** Returns the region that a link's first frame names. Empty for an invalid frame, which the shard's owner refuses. */
 const regionIn = (firstFrame: Uint8Array): string => {
-  try {
-    const message = decodeMessage(firstFrame, firstFrame.length)
-    return message.type === 'greet' ? message.region : ''
-  } catch {
-    return ''
-  }
+  const message = tryOrUndefined(() => decodeMessage(firstFrame, firstFrame.length))
+  return message?.type === 'greet' ? message.region : ''
 }
