@@ -12,7 +12,7 @@ import type { Store } from 'express-session'
 import { answerCalls } from './child.js'
 import { skipFirstErasure, skipFirstErasureInKeepers } from './first-erasure.js'
 import { renewOnlyOnRequest, TOUCH_GRANULARITY_MS } from './renewals.js'
-import { cartLine, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
+import { cartLine, SECRET, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
 import { until } from './until.js'
 
 export type AppStore =
@@ -37,7 +37,9 @@ let region: Region | undefined
 let sojourn: Pick<Region, 'get'> | undefined
 
 const behindExpressSession = (store: Store): RequestHandler =>
-  expressSession({ secret: 'a secret of the benchmark', store, resave: false, saveUninitialized: false })
+  expressSession({ secret: SECRET, store, resave: false, saveUninitialized: false })
+
+const subject = (data: Partial<SessionData>) => data.user
 
 const redisStore = async (port: number) => {
   const [{ RedisStore }, { createClient }] = await Promise.all([import('connect-redis'), import('redis')])
@@ -70,23 +72,24 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
     const { connect } = await importPackage<typeof import('@sojourn/client')>('@sojourn/client')
     const client = await connect({ url: store.url, token: store.token })
     sojourn = client
-    return behindExpressSession(new SojournStore({ sessions: client }))
+    return behindExpressSession(new SojournStore({ sessions: client, subject }))
   }
   const { openRegion } = await importPackage<typeof import('@sojourn/region')>('@sojourn/region')
   await skipFirstErasure(CHECKOUT)
   skipFirstErasureInKeepers(CHECKOUT)
   const sessions = await openRegion({
     ...store.options,
+    secret: SECRET,
     ...(hasRenewals && { session: { touchGranularity: TOUCH_GRANULARITY_MS } }),
   })
   region = sessions
   sojourn = sessions
-  if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions }))
-  if (store.kind === 'session()') return session({ sessions, follow: store.follow })
+  if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions, subject }))
+  if (store.kind === 'session()') return session({ sessions, subject, follow: store.follow })
   const { registerMetrics } = await importPackage<typeof import('@sojourn/region/admin')>('@sojourn/region/admin')
   const { register }: typeof import('prom-client') = require('prom-client')
   registerMetrics(sessions, register)
-  return session({ sessions, cookie: { keys: sessions.cookieKeys }, subject: (data) => data.user, merge: ['/lines'] })
+  return session({ sessions, cookie: { keys: sessions.cookieKeys }, subject, merge: ['/lines'] })
 }
 
 const dataOf = (req: Request) => req.session as Partial<SessionData>
@@ -137,10 +140,9 @@ const methods = {
       editOneLine((req.session as unknown as (typeof SIZES)['cart of 10']).lines)
       res.json({ views: dataOf(req).views })
     })
-    let logins = 0
     app.get('/login', (req, res) => {
       const more = structuredClone(SIZES[req.query.size as Size])
-      res.json({ views: Object.assign(req.session, sessionData(logins++), more).views })
+      res.json({ views: Object.assign(req.session, sessionData(Number(req.query.user)), more).views })
     })
     app.get('/write/:ms', render, countView)
     app.get('/read/:ms', render, showViews)

@@ -70,6 +70,9 @@ const CLOCK_MARGIN_MS = 5
 
 const newUser = (): User => ({ cookies: new Map(), cookieHeader: '', views: 0, renewalDueAt: 0 })
 
+/** Numbers the users, so that no two share a subject. */
+let logins = 0
+
 /** Sends the requests of one or more users, one at a time. */
 export class Browser {
   readonly #timeoutMs: number
@@ -132,7 +135,7 @@ export class Browser {
   async logIn(port: number, size: Size = 'cart of 10'): Promise<void> {
     this.#user = newUser()
     this.#users.push(this.#user)
-    this.#user.views = await this.#viewsAt(port, `/login?size=${encodeURIComponent(size)}`)
+    this.#user.views = await this.#viewsAt(port, `/login?user=${logins++}&size=${encodeURIComponent(size)}`)
   }
 
   /** Reads the session. False if the answer does not show the latest write. */

@@ -13,7 +13,7 @@ import { Child, own } from './child.js'
 import { ROOT } from './machine.js'
 import type { Run } from './plan.js'
 import { TOUCH_GRANULARITY_MS } from './renewals.js'
-import { IDLE_TIMEOUT_MS, numberedId, sessionData } from './session-data.js'
+import { IDLE_TIMEOUT_MS, numberedId, SECRET, sessionData } from './session-data.js'
 import { until } from './until.js'
 
 export const outputOf = async (program: string, args: readonly string[], env = process.env): Promise<string> =>
@@ -181,7 +181,7 @@ export const startSojourn = async (run: Run, name: string, more: Flags = {}) => 
     'admin-port': 0,
     ...more,
   }
-  const child = serve(run, flags, { SOJOURN_TOKENS: `bench:write:${token}` })
+  const child = serve(run, flags, { SOJOURN_SECRET: SECRET, SOJOURN_TOKENS: `bench:write:${token}` })
   for (const port of [clientsPort, redisPort]) await listening('sojourn serve', child.process, port)
   return { child, url: `ws://127.0.0.1:${clientsPort}`, redisPort, token }
 }

@@ -57,5 +57,8 @@ export const numberedId = (number: number): string => String(number).padStart(43
 /** A new value for the field that updates change, because Sojourn would not store an equal one. */
 export const lastPath = (number: number): string => `/products/${(number % 36 ** 4).toString(36).padStart(4, '0')}`
 
+/** Signs the cookies of every app, whatever its store. */
+export const SECRET = 'a secret of the benchmark, for cookies too'
+
 /** Sojourn's default idle timeout. */
 export const IDLE_TIMEOUT_MS = 30 * 60_000

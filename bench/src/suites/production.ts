@@ -5,6 +5,7 @@ import type { AppStore } from '../app-process.js'
 import { besideRun, type Run } from '../plan.js'
 import { besideOf, CONTROL, type Table } from '../results.js'
 import { RENEWAL_FLAGS, RedisServer, startOwner, startPostgres } from '../servers.js'
+import { SECRET } from '../session-data.js'
 
 const COLUMNS = ['connect-pg-simple', 'connect-redis', 'Sojourn', 'Sojourn with a server']
 const LOADS = ['mixed requests', 'reads', 'writes', 'cart edits', 'reads of 64 users'] as const
@@ -18,8 +19,7 @@ export const newDatabase = async (url: string, name: string): Promise<string> =>
 }
 
 export const productionOn = (location: string, processes?: { readonly runsShards: boolean }) => {
-  const secret = 'a secret of the benchmark, for cookies too'
-  const options = { region: 'eu', location, secret, processes: { host: '127.0.0.1', ...processes } }
+  const options = { region: 'eu', location, secret: SECRET, processes: { host: '127.0.0.1', ...processes } }
   return { kind: 'production', options } satisfies AppStore
 }
 

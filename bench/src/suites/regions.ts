@@ -44,7 +44,7 @@ const sojourn =
       const peers: Record<string, string> = {}
       for (const [other, peer] of REGIONS.entries())
         if (peer !== region) peers[peer] = `ws://127.0.0.1:${await network.route(region, peer, ports[other]!)}`
-      const links = { listen: { port: ports[index]! }, peers, secret: 'the same secret in all regions' }
+      const links = { listen: { port: ports[index]! }, peers }
       const location = join(run.directory, `${follow ?? write}-${region}`)
       return { kind: 'session()', follow, options: { region, location, ...links, consistency: { write } } }
     })
