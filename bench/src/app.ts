@@ -192,6 +192,13 @@ export const compareApps = async (
   return measured
 }
 
+/** Returns the row of the peak memory so far of the app's processes and the store's server together. */
+export const totalMemoryRow = (name: string, apps: ByColumn<App>): Row => ({
+  name,
+  unit: 'B',
+  values: mapColumns(apps, ({ peakBytes }) => peakBytes.workers + peakBytes.servers),
+})
+
 /** Returns the rows of the peak memory so far: of the app's processes, and of Redis or Sojourn's server. */
 export const memoryRows = (title: string, apps: ByColumn<App>): Row[] =>
   (['workers', 'servers'] as const).map((of) => ({

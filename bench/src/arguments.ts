@@ -9,7 +9,7 @@ import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName, USUAL_SUITES } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
-Without options, it measures the README's table and the disk writes, in about ten minutes.
+Without options, it measures the README's tables and the disk writes, in about ten minutes.
 
   npm run bench -- [options]
 

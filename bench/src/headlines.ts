@@ -11,6 +11,16 @@ interface HeadlineGroup {
   readonly rows: { readonly [name: string]: string }
 }
 
+/** The rows of the suite `workers`, by their names in the summary. They have a table with a column for each way in. */
+const WORKER_ROWS = {
+  'mixed requests, of which a fifth write': 'two workers: mixed requests',
+  reads: 'two workers: reads',
+  'reads of only 64 users': 'two workers: reads of 64 users',
+  'writes of a field': 'two workers: writes',
+  'edits of an undeclared cart': 'two workers: cart edits',
+  'peak memory of all processes': 'two workers: peak memory of all processes',
+}
+
 const GROUPS: readonly HeadlineGroup[] = [
   {
     title: 'Express in three regions, 80 ms apart',
@@ -32,17 +42,6 @@ const GROUPS: readonly HeadlineGroup[] = [
     },
   },
   {
-    title: 'Express in one process',
-    suite: 'process',
-    redis: 'Redis',
-    rows: {
-      reads: 'Express: reads',
-      'mixed requests, of which a fifth write': 'Express: mixed requests',
-      'cart edits': 'Express: cart edits',
-      "peak memory, including Redis's server": 'Express: peak memory of both',
-    },
-  },
-  {
     title: 'Disk writes of a mixed request, one region',
     suite: 'disk',
     redis: 'Redis',
@@ -53,23 +52,30 @@ const GROUPS: readonly HeadlineGroup[] = [
   },
 ]
 
-export const HEADLINE_SUITES = GROUPS.map(({ suite }) => suite)
+export const HEADLINE_SUITES: readonly SuiteName[] = ['workers', ...GROUPS.map(({ suite }) => suite)]
 
 /** The README's part of the summary, which has rows that Sojourn wins and rows that it loses. */
 const README_GROUPS = GROUPS.filter(({ suite }) => suite !== 'disk')
 
 /** Shows a dash for a figure that the results lack. */
 const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]): string => {
-  const lines = groups.flatMap(({ title, suite, redis, rows }) => [
-    [`**${title}**`, '', ''],
-    ...Object.entries(rows).map(([name, rowName]) => {
+  const linesOf = (suite: SuiteName, rows: HeadlineGroup['rows'], columns: readonly string[]) =>
+    Object.entries(rows).map(([name, rowName]) => {
       const row = findRow(results, suite, rowName)
-      return [name, ...['Sojourn', redis].map((column) => showValue(row, column))]
-    }),
+      return [name, ...columns.map((column) => showValue(row, column))]
+    })
+  const workerLines = linesOf('workers', WORKER_ROWS, ['`session()`', '`SojournStore`', 'connect-redis'])
+  const groupLines = groups.flatMap(({ title, suite, redis, rows }) => [
+    [`**${title}**`, '', ''],
+    ...linesOf(suite, rows, ['Sojourn', redis]),
   ])
   const { plan, machine } = results[0]!
-  const opening = `Sojourn beside Redis with a replica in each other region, on ${machine.cores} cores and Node.js ${Number.parseInt(machine.node, 10)} (\`npm run bench\`). Sessions have tokens and a cart, 4.5 kB, and the rates are for ${plan.sessions.toLocaleString('en-US')} users.`
-  return `${opening}\n\n${markdown([['', 'Sojourn', 'Redis'], ...lines])}`
+  return [
+    `Express in two workers with signed cookies, on ${machine.cores} cores and Node.js ${Number.parseInt(machine.node, 10)} (\`npm run bench\`). Its ${plan.sessions.toLocaleString('en-US')} users have tokens and a cart, 4.5 kB. \`SojournStore\` and Redis run behind express-session.`,
+    markdown([['', "Sojourn's middleware", '`SojournStore`', 'Redis'], ...workerLines]),
+    'With several regions, Redis has its primary in one, and a replica in each other.',
+    markdown([['', 'Sojourn', 'Redis'], ...groupLines]),
+  ].join('\n\n')
 }
 
 export const showHeadlines = (results: readonly Result[]): string => showGroups(GROUPS, results)

@@ -12,7 +12,7 @@ export const PAGES = ['README.md', 'bench/README.md']
 /** The rows that a page shows of a large suite. The command prints all of them, and bench/results keeps them. */
 const SHOWN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
   process: ({ name, unit }) => name.startsWith('Express') && unit === '/s',
-  workers: ({ name, unit }) => name.startsWith('two workers') && unit === '/s',
+  workers: ({ name, unit }) => name.startsWith('two workers') && (unit === '/s' || name.endsWith('all processes')),
   cluster: ({ name }) => /^[13] regions?, (?:local|majority) [a-z]+: (?:rate|CPU)/.test(name),
   regions: ({ name, unit }) => unit === '%' || (unit === 'ms' && !/cut off|percentile/.test(name)),
   million: ({ name, unit }) => unit === '/s' || name.includes('start'),

@@ -11,6 +11,9 @@ export interface Plan {
   /** The long rounds, in which writes span several of LevelDB's compactions, and Redis's rewrites of its file. */
   readonly longRounds: number
   readonly longRoundMs: number
+  /** The rounds that consist of many short turns. */
+  readonly shortTurnRounds: number
+  readonly shortTurnRoundMs: number
   /** The unit of warming up. */
   readonly warmUpMs: number
   /** The requests of each kind that a new process of an app gets first. The compiler needs as many on any machine. */
@@ -45,6 +48,8 @@ export const FULL: Plan = {
   appRoundMs: 200,
   longRounds: 3,
   longRoundMs: 6_000,
+  shortTurnRounds: 10,
+  shortTurnRoundMs: 1_000,
   warmUpMs: 2_000,
   warmUpRequests: 5_000,
   sessions: 20_000,
@@ -68,6 +73,8 @@ export const QUICK: Plan = {
   appRoundMs: 80,
   longRounds: 2,
   longRoundMs: 80,
+  shortTurnRounds: 1,
+  shortTurnRoundMs: 80,
   warmUpMs: 100,
   warmUpRequests: 20,
   sessions: 500,

@@ -79,6 +79,10 @@ const profile = async (
   for (const [index, summary] of summaries.entries()) run.say(`${paths[index]}.cpuprofile\n${summary}`)
 }
 
+const profileAll = async (run: Run, name: string, contenders: ByColumn<Contender>, roundMs: number): Promise<void> => {
+  if (run.profiles) await eachColumn(contenders, (each, column) => profile(run, `${name} ${column}`, each, roundMs))
+}
+
 export interface Measured {
   /** The mean rates. A median would leave out the rounds with a checkpoint or a compaction. */
   readonly row: Row
@@ -90,13 +94,14 @@ export interface Measured {
 
 type PlayedRound = Round & { readonly cpuMs: number }
 
-/** The longest wait for deferred work, as a multiple of the round. */
-const MAX_DEFERRED_ROUNDS = 10
+/** The longest wait for deferred work, as a multiple of the turn. */
+const MAX_DEFERRED_TURNS = 10
 
-/** Plays a round, and waits for the work that the contender has left for later. */
-const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: number) => {
-  const { count, ms } = await play(roundMs)
-  const deferredMs = await awaitDeferredWork(processes, MAX_DEFERRED_ROUNDS * roundMs)
+/** Plays a turn, and waits for the work that the contender has left for later. */
+const playToEnd = async ({ plan }: Run, { play, afterRound, processes }: Contender, turnMs: number) => {
+  const { count, ms } = await play(turnMs)
+  // A compaction takes no less time after a short turn.
+  const deferredMs = await awaitDeferredWork(processes, MAX_DEFERRED_TURNS * Math.max(turnMs, plan.appRoundMs))
   await afterRound?.()
   return { count, ms, deferredMs }
 }
@@ -107,6 +112,9 @@ const playToEnd = async ({ play, afterRound, processes }: Contender, roundMs: nu
  */
 const MAX_TURN_MS = 750
 
+/** The turns of {@link takeShortTurns}. In shorter ones, the start and the end of the load would weigh too much. */
+const SHORT_TURN_MS = 100
+
 interface Player {
   readonly contender: Contender
   /** The CPU time of its processes at the end of its last round. */
@@ -114,15 +122,24 @@ interface Player {
   readonly rounds: PlayedRound[]
 }
 
-/** Gives each player one round, which includes its deferred work. Their order is reversed after each turn. */
-const playRound = async (order: Player[], roundMs: number): Promise<void> => {
-  const turnCount = Math.ceil(roundMs / MAX_TURN_MS)
-  const sums = new Map(order.map((player) => [player, { count: 0, ms: 0, cpuMs: 0 }]))
+const shuffled = <T>(items: readonly T[]): T[] =>
+  items
+    .map((item) => ({ item, rank: Math.random() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ item }) => item)
+
+/**
+ * Gives each player one round, which includes its deferred work. Their order is drawn anew for each turn, so that none
+ * always follows the same one, or always finds its own data in the CPU's caches.
+ */
+const playRound = async (run: Run, players: readonly Player[], roundMs: number, maxTurnMs: number): Promise<void> => {
+  const turnCount = Math.ceil(roundMs / maxTurnMs)
+  const sums = new Map(players.map((player) => [player, { count: 0, ms: 0, cpuMs: 0 }]))
   const storeOf = ({ contender }: Player) => contender.store ?? contender
-  const deferred = new Map(order.map((player) => [storeOf(player), { count: 0, ms: 0 }]))
-  for (let turn = 1; turn <= turnCount; turn++, order.reverse())
-    for (const player of order) {
-      const { count, ms, deferredMs } = await playToEnd(player.contender, roundMs / turnCount)
+  const deferred = new Map(players.map((player) => [storeOf(player), { count: 0, ms: 0 }]))
+  for (let turn = 1; turn <= turnCount; turn++)
+    for (const player of shuffled(players)) {
+      const { count, ms, deferredMs } = await playToEnd(run, player.contender, roundMs / turnCount)
       const [sum, ofStore] = [sums.get(player)!, deferred.get(storeOf(player))!]
       sum.count += count
       sum.ms += ms
@@ -139,10 +156,16 @@ const playRound = async (order: Player[], roundMs: number): Promise<void> => {
   }
 }
 
-/**
- * Gives each contender a short round to warm up, and then its rounds, in alternating order. While the control
- * shows noise, it adds as many rounds again.
- */
+const playersOf = (contenders: ByColumn<Contender>) =>
+  mapColumns(contenders, (contender): Player => ({ contender, cpuMs: 0, rounds: [] }))
+
+/** Gives each player a turn that does not count. */
+const warmUp = async (run: Run, players: readonly Player[]): Promise<void> => {
+  for (const { contender } of players) await playToEnd(run, contender, run.plan.warmUpMs / 4)
+  for (const player of players) player.cpuMs = await cpuMsOf(player.contender)
+}
+
+/** Warms each contender up, and gives it its rounds. While the control shows noise, it adds as many rounds again. */
 export const takeTurns = async (
   run: Run,
   name: string,
@@ -151,21 +174,16 @@ export const takeTurns = async (
   rounds = run.plan.rounds,
 ): Promise<Measured> => {
   run.say(name)
-  await eachColumn(contenders, (contender) => playToEnd(contender, run.plan.warmUpMs / 4))
-  const played = await eachColumn(contenders, async (contender) => ({
-    contender,
-    cpuMs: await cpuMsOf(contender),
-    rounds: [] as PlayedRound[],
-  }))
-  const order = Object.values(played)
+  const played = playersOf(contenders)
+  await warmUp(run, Object.values(played))
   for (let round = 1; ; round++) {
     if (roundMs > MAX_TURN_MS) run.say(`${name}, round ${round} of ${rounds}`)
-    await playRound(order, roundMs)
+    await playRound(run, Object.values(played), roundMs, MAX_TURN_MS)
     if (round % rounds !== 0) continue
     const measured = summarize(name, played)
     const table = { columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }
     if (round < run.plan.maxRounds && noisyRows(table).length > 0) continue
-    if (run.profiles) await eachColumn(contenders, (each, column) => profile(run, `${name} ${column}`, each, roundMs))
+    await profileAll(run, name, contenders, roundMs)
     return measured
   }
 }
@@ -173,6 +191,46 @@ export const takeTurns = async (
 /** Like {@link takeTurns}, in the plan's long rounds. The control takes no part, because that would take too long. */
 export const takeLongTurns = (run: Run, name: string, contenders: ByColumn<Contender>): Promise<Measured> =>
   takeTurns(run, name, { ...contenders, [CONTROL]: undefined }, run.plan.longRoundMs, run.plan.longRounds)
+
+/** The rounds that a noisy row gets at a time. */
+const ADDED_ROUNDS = 2
+
+/**
+ * Measures the rates of several loads, in rounds of many short turns. Such a round gives every contender nearly the
+ * same stretch of the machine's time, and a single stall or garbage collection cannot decide it.
+ *
+ * Noisy rows get further rounds only after all loads have had theirs. A bad phase of the machine may be over by then,
+ * and the time that is left goes to the rows that need it.
+ *
+ * @param loads the contenders, by the name of their row
+ * @param endAt the time after which no rounds are added, by `performance.now()`
+ */
+export const takeShortTurns = async (
+  run: Run,
+  loads: { readonly [name: string]: ByColumn<Contender> },
+  endAt: number,
+): Promise<Row[]> => {
+  const { shortTurnRounds, shortTurnRoundMs, maxRounds } = run.plan
+  const matches = Object.entries(loads).map(([name, contenders]) => ({ name, played: playersOf(contenders) }))
+  type Match = (typeof matches)[number]
+  const rowOf = ({ name, played }: Match) => summarize(name, played).row
+  const play = async ({ name, played }: Match, rounds: number) => {
+    run.say(name)
+    const players = Object.values(played)
+    await warmUp(run, players)
+    for (let round = 0; round < rounds; round++) await playRound(run, players, shortTurnRoundMs, SHORT_TURN_MS)
+  }
+  const needsRounds = (match: Match) =>
+    performance.now() < endAt &&
+    Object.values(match.played).every(({ rounds }) => rounds.length < maxRounds) &&
+    noisyRows({ columns: Object.keys(match.played), rows: [rowOf(match)] }).length > 0
+
+  // The summary has no control, and is to be quick.
+  for (const match of matches) await play(match, run.isHeadlines ? shortTurnRounds / 2 : shortTurnRounds)
+  while (matches.some(needsRounds)) for (const match of matches) if (needsRounds(match)) await play(match, ADDED_ROUNDS)
+  for (const [name, contenders] of Object.entries(loads)) await profileAll(run, name, contenders, run.plan.appRoundMs)
+  return matches.map(rowOf)
+}
 
 const summarize = (name: string, played: ByColumn<{ readonly rounds: readonly PlayedRound[] }>): Measured => {
   const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))

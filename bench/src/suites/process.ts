@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Caller, compareCalls, openApi, sojournIn } from '../api.js'
 import type { ApiStore } from '../api-process.js'
-import { App, compareApps, type LoadName, memoryRows, redisApps } from '../app.js'
+import { App, compareApps, type LoadName, memoryRows, redisApps, totalMemoryRow } from '../app.js'
 import { directoryBytes, updatesOfCheckpoints } from '../footprint.js'
 import { CALLERS, type Run } from '../plan.js'
 import { BESIDE, type Row, type Table } from '../results.js'
@@ -19,24 +19,20 @@ const WRITE_LOADS: readonly LoadName[] = [
   'writes',
   'cart edits',
 ]
-const HEADLINE_LOADS: readonly LoadName[] = ['reads', 'mixed requests', 'cart edits']
 
 const appRows = async (run: Run): Promise<Row[]> => {
   const apps = {
     ...(await redisApps(run, 'Redis')),
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
-  const isWanted = (load: LoadName) => !run.isHeadlines || HEADLINE_LOADS.includes(load)
   // The reads come first, because their control would cool down during the long rounds.
-  const [reads, writes] = [READ_LOADS.filter(isWanted), WRITE_LOADS.filter(isWanted)]
-  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads: reads })
-  for (const load of writes) {
+  const measured = await compareApps(run, apps, { title: 'Express', workers: 1, loads: READ_LOADS })
+  for (const load of WRITE_LOADS) {
     const contenders = mapColumns(apps, (app) => app.contender(load))
     measured.push(await takeLongTurns(run, `Express: ${load}`, contenders))
   }
-  const loads = [...reads, ...writes]
-  const totalBytes = mapColumns(apps, ({ peakBytes }) => peakBytes.workers + peakBytes.servers)
-  const total: Row = { name: 'Express: peak memory of both', unit: 'B', values: totalBytes }
+  const loads = [...READ_LOADS, ...WRITE_LOADS]
+  const total = totalMemoryRow('Express: peak memory of both', apps)
   const cpuRows = measured.map((each, index) => cpuRow(`Express, CPU per request: ${loads[index]}`, each))
   return [...measured.map(({ row }) => row), ...cpuRows, ...memoryRows('Express', apps), total]
 }
@@ -90,8 +86,6 @@ const apiRows = async (run: Run, redis: RedisServer | undefined): Promise<Row[]>
 }
 
 export const oneProcess = async (run: Run): Promise<Table> => {
-  const columns = ['Redis', 'Sojourn']
-  if (run.isHeadlines) return { columns, rows: await appRows(run) }
   const redis = run.hasRedis ? await RedisServer.start(run) : undefined
-  return { columns, rows: [...(await appRows(run)), ...(await apiRows(run, redis))] }
+  return { columns: ['Redis', 'Sojourn'], rows: [...(await appRows(run)), ...(await apiRows(run, redis))] }
 }

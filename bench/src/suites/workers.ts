@@ -1,22 +1,20 @@
-/** Several workers of one app, which share a directory or a Redis. */
+/** The app as the manual deploys it: two workers, which share a directory or a Redis. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { App, compareApps, type LoadName, memoryRows, redisApps, type Worker } from '../app.js'
+import { App, growApps, type LoadName, memoryRows, redisApps, totalMemoryRow, type Worker } from '../app.js'
 import { browse, flawless } from '../browser.js'
 import { besideRun, type Run } from '../plan.js'
-import { besideOf, CONTROL, type Row, type Table } from '../results.js'
-import { eachColumn } from '../turns.js'
+import { besideOf, CONTROL, type Table } from '../results.js'
+import { eachColumn, mapColumns, takeShortTurns } from '../turns.js'
 
-const HOT_LOADS = ['writes of 64 users', 'cart edits of 64 users'] as const
-const STEPS: Record<string, { readonly workers: number; readonly loads: readonly LoadName[] }> = {
-  'two workers': {
-    workers: 2,
-    loads: ['mixed requests', 'reads', 'reads that renew the session', 'writes', 'reads of 64 users', ...HOT_LOADS],
-  },
-  'four workers': { workers: 4, loads: ['mixed requests', ...HOT_LOADS] },
-}
+const TITLE = 'two workers'
+const COLUMNS = ['connect-redis', '`session()`', '`SojournStore`']
+const LOADS: readonly LoadName[] = ['mixed requests', 'reads', 'reads of 64 users', 'writes', 'cart edits']
 
-/** The slowest write of a user at the other workers, while one that has just read the session is stopped. */
+/** Noisy rows get further rounds until the suite has run for this long. */
+const PATIENCE_MS = 7.5 * 60_000
+
+/** The slowest write of a user at the other worker, while one that has just read the session is stopped. */
 const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number> => {
   const load = app.load('writes of one user')
   load.browsers[0]!.pickUser(1)
@@ -32,6 +30,7 @@ const slowestWrite = async (run: Run, app: App, stopped: Worker): Promise<number
 }
 
 export const workers = async (run: Run): Promise<Table> => {
+  const endAt = performance.now() + PATIENCE_MS
   const other = besideRun(run)
   const appOf = (its: Run, kind: 'session()' | 'SojournStore') =>
     new App(its, {
@@ -45,11 +44,12 @@ export const workers = async (run: Run): Promise<Table> => {
     '`SojournStore`': appOf(run, 'SojournStore'),
     [besideOf('`SojournStore`')]: other && appOf(other, 'SojournStore'),
   }
-  const rows: Row[] = []
-  for (const [title, step] of Object.entries(STEPS)) {
-    const measured = await compareApps(run, apps, { title, ...step })
-    rows.push(...measured.map(({ row }) => row), ...memoryRows(title, apps))
-  }
+  run.say(`${TITLE}: warming up`)
+  await growApps(apps, 2)
+  const loads = LOADS.map((load) => [`${TITLE}: ${load}`, mapColumns(apps, (app) => app.contender(load))] as const)
+  const rows = await takeShortTurns(run, Object.fromEntries(loads), endAt)
+  rows.push(...memoryRows(TITLE, apps), totalMemoryRow(`${TITLE}: peak memory of all processes`, apps))
+  if (run.isHeadlines) return { columns: COLUMNS, rows }
   const stops = {
     'slowest write while a worker without the store is stopped': -1,
     'slowest write while the first worker is stopped': 0,
@@ -60,5 +60,5 @@ export const workers = async (run: Run): Promise<Table> => {
     const values = await eachColumn(stopped, (app) => slowestWrite(run, app, app.workers.at(index)!))
     rows.push({ name, unit: 'ms', values })
   }
-  return { columns: ['connect-redis', '`session()`', '`SojournStore`'], rows }
+  return { columns: COLUMNS, rows }
 }

@@ -28,7 +28,7 @@ const rowsOf = ({ suite, rows }: Result) => rows.map(({ name }) => `${suite}: ${
 
 it("[BENCH-2] without Redis, `npm run bench` prints Sojourn's figure for each headline, and no target", async () => {
   const { code, stdout } = await bench(['--sessions', '500'], { ...process.env, PATH: newDirectory() })
-  expect(stdout.match(/\| +\d[^|]*\| +– \|$/gm)).toHaveLength(11)
+  expect(stdout.match(/\| +\d[^|]*\| +– \|$/gm)).toHaveLength(13)
   expect(stdout).toContain('Redis was skipped')
   expect(stdout).not.toContain('target')
   expect(code).toBe(0)

@@ -130,7 +130,7 @@ describe('the arguments of the benchmarks', () => {
     expect(read()).toMatchObject({
       isHeadlines: true,
       wantsTargets: false,
-      suites: ['regions', 'cluster', 'process', 'disk'],
+      suites: ['workers', 'regions', 'cluster', 'disk'],
     })
     expect(read('--all')).toMatchObject({
       isHeadlines: false,
