@@ -3,6 +3,7 @@
  * the write is not applied twice. The cache is bounded at three levels: per client (`ClientReplies`), per token
  * (`TokenReplies`) and in total (`ReplyCache`).
  */
+import { type Linked, LinkedList } from '@sojourn/core/internal'
 import type { Budget, Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
@@ -19,45 +20,21 @@ export interface ReplyTarget {
 }
 
 /** A client's write, and its answer once it has finished. */
-interface CachedWrite {
+interface CachedWrite extends Linked<CachedWrite> {
   readonly number: number
   /** The client's cache that contains this write. */
   readonly memory: ClientReplies
   answer: Reply | undefined
   target: ReplyTarget
-  /** The neighbors in the linked list of the token's answers. */
-  older: CachedWrite | undefined
-  newer: CachedWrite | undefined
 }
 
-/**
- * The cached answers of one token's clients, oldest first. It is a linked list, because V8 is slow to free the old hash
- * tables of a Map that changes constantly.
- */
-class TokenReplies {
+/** The cached answers of one token's clients, oldest first. */
+class TokenReplies extends LinkedList<CachedWrite> {
   readonly budget: Budget
-  oldest: CachedWrite | undefined
-  #newest: CachedWrite | undefined
 
   constructor(budget: Budget) {
+    super()
     this.budget = budget
-  }
-
-  add(entry: CachedWrite): void {
-    entry.older = this.#newest
-    if (this.#newest) this.#newest.newer = entry
-    else this.oldest = entry
-    this.#newest = entry
-  }
-
-  remove(entry: CachedWrite): void {
-    const { older, newer } = entry
-    if (older) older.newer = newer
-    else if (this.oldest === entry) this.oldest = newer
-    if (newer) newer.older = older
-    else if (this.#newest === entry) this.#newest = older
-    entry.older = undefined
-    entry.newer = undefined
   }
 }
 
@@ -114,7 +91,7 @@ export class ClientReplies {
       return
     }
     entry.answer = answer
-    this.#tokenReplies.add(entry)
+    this.#tokenReplies.push(entry)
   }
 
   #reserve(bytes: number): boolean {

@@ -6,6 +6,7 @@
  * So with more users than fit, the cache keeps some of them, instead of replacing all its entries every few seconds.
  * That would save few reads, and fill V8's old generation with garbage.
  */
+import { LinkedList } from './linked-list.js'
 import type { Clock } from './ports/ports.js'
 
 const MIN_STAY_SECONDS = 10
@@ -41,32 +42,20 @@ export interface Bookmark<V> {
 }
 
 /** A linked list. The order of a `Map` would not do: each search for its oldest entry passes all deleted ones. */
-class Queue<V> {
-  oldest: Slot<V> | undefined
-  #newest: Slot<V> | undefined
-  count = 0
+class Queue<V> extends LinkedList<Slot<V>> {
   bytes = 0
 
-  push(slot: Slot<V>): void {
+  override push(slot: Slot<V>): void {
     slot.queue?.remove(slot)
     slot.queue = this
-    slot.older = this.#newest
-    if (this.#newest) this.#newest.newer = slot
-    else this.oldest = slot
-    this.#newest = slot
-    this.count++
     this.bytes += slot.size
+    super.push(slot)
   }
 
-  remove(slot: Slot<V>): void {
-    const { older, newer } = slot
-    if (older) older.newer = newer
-    else this.oldest = newer
-    if (newer) newer.older = older
-    else this.#newest = older
-    slot.queue = slot.older = slot.newer = undefined
-    this.count--
+  override remove(slot: Slot<V>): boolean {
+    slot.queue = undefined
     this.bytes -= slot.size
+    return super.remove(slot)
   }
 }
 
@@ -188,7 +177,7 @@ export class Cache<V> {
 
   get #hasManyNew(): boolean {
     const { maxEntries, maxBytes } = this.#limits
-    return this.#new.count > Math.min(MAX_NEW_ENTRIES, maxEntries * NEW_SHARE) || this.#new.bytes > maxBytes * NEW_SHARE
+    return this.#new.size > Math.min(MAX_NEW_ENTRIES, maxEntries * NEW_SHARE) || this.#new.bytes > maxBytes * NEW_SHARE
   }
 
   get #isOverLimit(): boolean {

@@ -21,6 +21,8 @@ import {
   isLogout,
   isSojournError,
   isThenable,
+  type Linked,
+  LinkedList,
   pause,
   type SessionKey,
   SojournError,
@@ -46,18 +48,34 @@ type Forwarder = (shard: number, call: Call) => unknown
 type CallTarget = OwnShard | Client | Forwarder | undefined
 
 /** A call that is in the loop of retries, from its start until its answer. */
-interface RoutedCall {
+class RoutedCall implements Linked<RoutedCall> {
   readonly shard: number
   /** Replaced by a copy when the call gets a write id, or is marked as a retry. */
   call: Call
   /** The call's position in the shard's order. Undefined if its order does not matter. */
   readonly position: CallPosition | undefined
+  /** When the loop has begun, on {@link Router.clock}. */
+  startedAt = 0
+  /** Fails the call for its caller. */
+  reject: ((error: unknown) => void) | undefined
   /** True after an attempt that may have been applied. */
-  mayHaveApplied: boolean
+  mayHaveApplied = false
   /** True while an owner has the call. */
-  isSent?: boolean
+  isSent = false
+  /** True once it has had to wait for an owner or an earlier call. */
+  hasWaited = false
   /** True once the caller has its error, so that no further attempt may begin. */
-  isAbandoned?: boolean
+  isAbandoned = false
+  older: RoutedCall | undefined
+  newer: RoutedCall | undefined
+
+  constructor(shard: number, call: Call, isOrdered = true) {
+    this.shard = shard
+    this.call = call
+    this.position = isOrdered
+      ? { call, rank: undefined, mustRetry: false, wake: undefined, older: undefined, newer: undefined }
+      : undefined
+  }
 }
 
 /** How often the watchdog looks for calls that hang on a silent database or owner. */
@@ -77,12 +95,12 @@ export class Router {
   /** Set when the region has moved. All calls then go there, in their order. */
   #forwarder: Forwarder | undefined
   /** The calls in the loop of retries, oldest first. The watchdog fails them through `reject`. */
-  readonly #watched = new Map<RoutedCall, { readonly startedAt: number; readonly reject: (error: unknown) => void }>()
+  readonly #watched = new LinkedList<RoutedCall>()
   /**
-   * The calls that have had to wait for an owner or an earlier call, which `processes.maxWaiting` limits. A call that
-   * was sent at once is not among them, because its client has a limit for it.
+   * The number of calls that have had to wait for an owner or an earlier call, which `processes.maxWaiting` limits. A call
+   * that was sent at once is not among them, because its client has a limit for it.
    */
-  readonly #waiting = new Set<RoutedCall>()
+  waitingCount = 0
   /** One timer for all open calls. It runs only while there are some. */
   readonly #watchdog: Task
   #isClosed = false
@@ -114,11 +132,11 @@ export class Router {
     if (call.name === 'count' || call.name === 'turn') return this.routeUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (!(owner instanceof OwnShard) || !this.#orderByShard[shard]!.canSendNow(owner, call))
-      return this.#startRetries(toOrderedCall(shard, call))
+      return this.#startRetries(new RoutedCall(shard, call))
     const result = owner.perform(call)
     // A lease can expire during an asynchronous call, which must then be retried at the next owner.
     const mayLoseLease = isThenable(result) && this.#shards.hasExpiringLeases
-    return mayLoseLease ? this.#startRetries(toOrderedCall(shard, call), result) : result
+    return mayLoseLease ? this.#startRetries(new RoutedCall(shard, call), result) : result
   }
 
   /**
@@ -128,7 +146,7 @@ export class Router {
    * @param prepared resolves to the call to perform
    */
   async routeLater(shard: number, call: Call, prepared: Promise<Call>): Promise<unknown> {
-    const routed = toOrderedCall(shard, call)
+    const routed = new RoutedCall(shard, call)
     const order = this.#orderByShard[shard]!
     order.reserve(routed.position!)
     try {
@@ -142,7 +160,7 @@ export class Router {
 
   /** Performs a call that neither waits for other calls, nor makes them wait. */
   routeUnordered(shard: number, call: Call): Promise<unknown> {
-    return this.#startRetries({ shard, call, position: undefined, mayHaveApplied: false })
+    return this.#startRetries(new RoutedCall(shard, call, /* isOrdered */ false))
   }
 
   /** Sends all calls to the region's new location from now on. Call `Shards.notify` next, to wake the waiting calls. */
@@ -163,11 +181,6 @@ export class Router {
 
   get isForwarding(): boolean {
     return this.#forwarder !== undefined
-  }
-
-  /** The number of calls that count toward `processes.maxWaiting`. */
-  get waitingCount(): number {
-    return this.#waiting.size
   }
 
   /** True while any call is queued in the order of its shard. */
@@ -209,12 +222,13 @@ export class Router {
    * @param firstAttempt the result of an attempt that has already begun
    */
   #startRetries(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
-    const startedAt = this.clock.monotonic()
+    routed.startedAt = this.clock.monotonic()
     this.calls.enter()
     return new Promise((resolve, reject) => {
-      this.#watched.set(routed, { startedAt, reject })
+      routed.reject = reject
+      this.#watched.push(routed)
       if (!this.#watchdog.timer) this.#watch()
-      this.#retry(routed, startedAt, firstAttempt).then(resolve, reject)
+      this.#retry(routed, firstAttempt).then(resolve, reject)
     })
   }
 
@@ -240,8 +254,8 @@ export class Router {
   #abandonStuckCalls(): void {
     const { timeoutPolicy } = this
     const now = this.clock.monotonic()
-    for (const [routed, { startedAt, reject }] of this.#watched) {
-      const { shard, call } = routed
+    for (const routed of this.#watched.toArray()) {
+      const { shard, call, startedAt, reject } = routed
       if (this.#forwarder || now - startedAt < timeoutPolicy.minMs) break
       timeoutPolicy.checkOwner(shard)
       const isAborted = call.isAborted?.() === true
@@ -250,17 +264,17 @@ export class Router {
       const isHopeless = timeoutPolicy.isStuck(shard, limitMs) || (isAborted && !routed.isSent)
       if (!isHopeless) continue
       const error = timeoutPolicy.errorFor(shard, limitMs)
-      reject(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
+      reject!(routed.mayHaveApplied || (routed.isSent && call.declaration.changes) ? asUncertain(error) : error)
       routed.isAbandoned = true
       routed.position?.wake?.()
-      this.#watched.delete(routed)
+      this.#watched.remove(routed)
       this.calls.leave()
     }
   }
 
   /** Sends a call to its shard's owner, again and again, until one answers or the call's time is up. */
-  async #retry(routed: RoutedCall, startedAt: number, firstAttempt?: Promise<unknown>): Promise<unknown> {
-    const { shard, position } = routed
+  async #retry(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
+    const { shard, position, startedAt } = routed
     const order = this.#orderByShard[shard]!
     try {
       for (let attempt = firstAttempt; !routed.isAbandoned; attempt = undefined) {
@@ -270,7 +284,7 @@ export class Router {
         const owner = this.#ownerOf(shard)
         const goesAlone = !(owner instanceof OwnShard) && typeof owner === 'object' && mayRerun(routed.call)
         if (position && !order.admit(position, owner, goesAlone) && attempt === undefined) {
-          await this.#waitForEarlierCalls(routed, position, startedAt)
+          await this.#waitForEarlierCalls(routed, position)
           continue
         }
         // A call that ends many sessions (a barrier) blocks all later calls until an answer confirms the owner. Its own
@@ -282,7 +296,7 @@ export class Router {
             const result = await (attempt ??
               (isProbe
                 ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count))
-                : this.#send(routed, owner!, startedAt)))
+                : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
             if (isProbe) continue
             // The owner may have refused an earlier write and then taken this call. Unless this call has changed
@@ -308,8 +322,8 @@ export class Router {
     } finally {
       if (position) order.leave(position)
       this.#writesByShard[shard]!.settle(routed.call.context.writeId)
-      this.#watched.delete(routed)
-      this.#waiting.delete(routed)
+      this.#watched.remove(routed)
+      if (routed.hasWaited) this.waitingCount--
       if (!routed.isAbandoned) this.calls.leave()
     }
   }
@@ -319,11 +333,11 @@ export class Router {
    * @throws UNAVAILABLE when the call's time is up. It waits on if all calls ahead go to a confirmed owner and none is
    *   a barrier, because those calls have their own timeouts
    */
-  async #waitForEarlierCalls(routed: RoutedCall, position: CallPosition, startedAt: number): Promise<void> {
+  async #waitForEarlierCalls(routed: RoutedCall, position: CallPosition): Promise<void> {
     const { clock, timeoutMs } = this.#settings
     const order = this.#orderByShard[routed.shard]!
     const limitMs = this.timeoutPolicy.msFor(routed.shard)
-    const remainingMs = startedAt + limitMs - this.clock.monotonic()
+    const remainingMs = routed.startedAt + limitMs - this.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.timeoutPolicy.errorFor(routed.shard, limitMs)
     this.#enterWaiting(routed, isLogout(routed.call.declaration) ? 0 : order.queuedWith(position))
@@ -333,14 +347,14 @@ export class Router {
   }
 
   /** Makes one attempt. A call to another process gets its write id and the name of its batch here. */
-  #send(routed: RoutedCall, owner: NonNullable<CallTarget>, startedAt: number): unknown {
+  #send(routed: RoutedCall, owner: NonNullable<CallTarget>): unknown {
     const { shard } = routed
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
     const writes = this.#writesByShard[shard]!
     routed.call = writes.assignWriteId(routed.call)
     const batch = routed.position && this.#orderByShard[shard]!.batch
-    const waitedMs = this.#waitedMsOf(routed, startedAt)
+    const waitedMs = this.#waitedMsOf(routed)
     if (mayRerun(routed.call) || (routed.call.name === 'update' && routed.call.options?.read)) {
       const onCommitted = mayRerun(routed.call) ? () => this.#letLaterCallsPass(routed, owner) : undefined
       return routed.call.withContext({ batch, onCommitted, waitedMs }).on(owner)
@@ -359,10 +373,9 @@ export class Router {
   }
 
   /** Returns the time for which a change has been held back, here and in its client. Undefined if it has not waited here. */
-  #waitedMsOf(routed: RoutedCall, startedAt: number): number | undefined {
-    const { declaration, context } = routed.call
-    if (!this.#waiting.has(routed) || !('waitedMs' in declaration.fields)) return undefined
-    return (context.waitedMs ?? 0) + Math.floor(this.clock.monotonic() - startedAt)
+  #waitedMsOf({ call, hasWaited, startedAt }: RoutedCall): number | undefined {
+    if (!hasWaited || !('waitedMs' in call.declaration.fields)) return undefined
+    return (call.context.waitedMs ?? 0) + Math.floor(this.clock.monotonic() - startedAt)
   }
 
   /** Ends the wait for an update that has committed. Later calls would otherwise wait for its quorum, too. */
@@ -401,7 +414,7 @@ export class Router {
    */
   #enterWaiting(routed: RoutedCall, queued = 0): void {
     const limit = this.#settings.processes.maxWaiting
-    const placesLeft = this.#waiting.has(routed) || routed.mayHaveApplied ? Infinity : limit - this.#waiting.size
+    const placesLeft = routed.hasWaited || routed.mayHaveApplied ? Infinity : limit - this.waitingCount
     if (placesLeft <= 0)
       throw new SojournError(
         'OVERLOADED',
@@ -409,7 +422,8 @@ export class Router {
         { limit },
       )
     if (placesLeft <= queued) throw sessionQueueError(queued, 'processes.maxWaiting', limit)
-    this.#waiting.add(routed)
+    if (!routed.hasWaited) this.waitingCount++
+    routed.hasWaited = true
   }
 
   /**
@@ -439,13 +453,6 @@ const isUnreachable = (owner: NonNullable<CallTarget>): boolean => 'isUnreachabl
  */
 const mayRerun = ({ name, args }: Call): boolean => name === 'update' && typeof args[1] === 'function'
 
-const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
-  shard,
-  call,
-  position: { call, mustRetry: false },
-  mayHaveApplied: false,
-})
-
 const prefetchIfList = (call: Call, result: unknown): unknown =>
   call.declaration.returns === 'list' ? prefetchFirst(result as AsyncIterable<unknown>) : result
 
@@ -466,14 +473,14 @@ export const prefetchFirst = async <T>(list: AsyncIterable<T>): Promise<AsyncIte
 export type Owner = object | undefined
 
 /** A call's entry in the order, from its first attempt until its answer. */
-export interface CallPosition {
+export interface CallPosition extends Linked<CallPosition> {
   readonly call: Call
   /** The call's place in line, set while it waits. Later calls have higher ranks. */
   rank?: number | undefined
   /** True for a write that has failed, until it is sent again. */
   mustRetry?: boolean
   /** Called when the call may be able to proceed. */
-  wake?: () => void
+  wake?: (() => void) | undefined
 }
 
 /** True for a call that ends many sessions, such as `endSubject` or `endAll`. */
@@ -498,7 +505,7 @@ export class ShardOrder {
   /** The owner that has answered, and has refused nothing since. */
   #confirmedOwner: Owner
   /** The unanswered calls to the confirmed owner, in order. They are not indexed by key, which saves hashing. */
-  readonly #sent = new Set<CallPosition>()
+  readonly #sent = new LinkedList<CallPosition>()
   /** The sent calls that end the sessions of a subject (a user). */
   readonly #sentSubjectEnds = new Set<CallPosition>()
   /** All other unanswered calls, in order: those not sent yet, and those that were sent alone. */
@@ -550,8 +557,9 @@ export class ShardOrder {
   expectRetries(): void {
     this.#confirmedOwner = undefined
     if (this.#sent.size === 0) return
-    const positions = [...this.#sent, ...this.#waiting]
-    for (const collection of [this.#sent, this.#sentSubjectEnds, this.#waiting, this.#queuesByKey]) collection.clear()
+    const positions = [...this.#sent.toArray(), ...this.#waiting]
+    while (this.#sent.oldest) this.#sent.remove(this.#sent.oldest)
+    for (const collection of [this.#sentSubjectEnds, this.#waiting, this.#queuesByKey]) collection.clear()
     this.#barriers.length = 0
     for (const position of positions) this.reserve(position)
   }
@@ -590,7 +598,7 @@ export class ShardOrder {
     position.mustRetry = false
     if (joinsBatch) {
       this.#dequeue(position)
-      this.#sent.add(position)
+      if (!this.#sent.has(position)) this.#sent.push(position)
       if (isBarrier(position.call) && position.call.name !== 'endAll') this.#sentSubjectEnds.add(position)
     }
     return true
@@ -610,7 +618,7 @@ export class ShardOrder {
 
   /** Removes a call that was answered or has failed for good, and wakes the calls that waited for it. */
   leave(position: CallPosition): void {
-    if (!this.#sent.delete(position)) this.#dequeue(position)
+    if (!this.#sent.remove(position)) this.#dequeue(position)
     if (this.#sentSubjectEnds.delete(position)) this.#wakeUnblocked()
   }
 

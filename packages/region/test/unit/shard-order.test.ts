@@ -5,7 +5,8 @@ import { expect, it } from 'vitest'
 import { type CallPosition, ShardOrder } from '../../src/shards/router.js'
 
 const [OLD, NEW] = [{}, {}]
-const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
+const UNLINKED = { older: undefined, newer: undefined }
+const touch = (id: unknown): CallPosition => ({ ...UNLINKED, call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
 it("[NET-16] a shard's owner gets one call per session at a time until it has answered, and then all calls at once", () => {
@@ -32,7 +33,7 @@ it("[NET-16] calls that a shard's previous owner may refuse are retried before l
 it('a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
   const order = new ShardOrder('p 0')
   const woken: string[] = []
-  const named = (name: string, call: Call): CallPosition => ({ call, wake: () => woken.push(name) })
+  const named = (name: string, call: Call): CallPosition => ({ ...UNLINKED, call, wake: () => woken.push(name) })
   const create = named('create', new Call('create', [{}]))
   const end = named('end', new Call('endSubject', ['ada']))
   const later = named('later', get('b'))
