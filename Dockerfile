@@ -48,7 +48,7 @@ RUN sh /app/deploy/docker/trim.sh /app
 FROM build AS shop-files
 RUN rm -r node_modules && npm ci --omit=dev --workspace @sojourn/demo --include-workspace-root=false \
  && mkdir /app && cp -r package.json node_modules /app/ \
- && for name in core wire net store replica console middleware express identity client; do \
+ && for name in core wire net store replica console middleware identity client; do \
       mkdir -p /app/packages/$name && cp -r packages/$name/package.json packages/$name/dist /app/packages/$name/; \
     done \
  && mkdir /app/demo && cp -r demo/package.json demo/dist /app/demo/

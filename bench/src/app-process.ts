@@ -67,7 +67,8 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
     return behindExpressSession(primary)
   }
   if (store.kind === 'connect-pg-simple') return behindExpressSession(await pgSimpleStore(store.url))
-  const { session, SojournStore } = await importPackage<typeof import('@sojourn/express')>('@sojourn/express')
+  const { session, SojournStore } =
+    await importPackage<typeof import('@sojourn/middleware/express')>('@sojourn/sojourn/express')
   if (store.kind === 'server') {
     const { connect } = await importPackage<typeof import('@sojourn/client')>('@sojourn/client')
     const client = await connect({ url: store.url, token: store.token })

@@ -1,6 +1,6 @@
 /** The demo shop, which shows that concurrent changes to a cart merge across regions. */
 import { isSojournError, type SessionApi } from '@sojourn/core'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import express, { type ErrorRequestHandler, type Express, type RequestHandler } from 'express'
 import session from 'express-session'
 import { say } from './say.js'

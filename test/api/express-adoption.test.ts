@@ -1,7 +1,7 @@
 /** Sessions that `SojournStore` adopts from an app's previous store. */
 
 import { sessionKey } from '@sojourn/core'
-import { type LegacyStore, SojournStore } from '@sojourn/express'
+import { type LegacyStore, SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { MemoryStore, type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, vi } from 'vitest'

@@ -1,5 +1,5 @@
 /** The lifetime of a session follows that of its cookie. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'

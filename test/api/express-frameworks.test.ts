@@ -1,5 +1,5 @@
 /** The store with frameworks other than Express, whose sessions are copies of the store's objects. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import {

@@ -1,5 +1,5 @@
 /** Saves under the id of a session that has ended. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, expect, it } from 'vitest'

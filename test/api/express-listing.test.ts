@@ -1,6 +1,6 @@
 /** Apps that end or change the sessions which `store.all()` lists. */
 import type { AnyData } from '@sojourn/core'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'

@@ -1,6 +1,6 @@
 /** Logins to a session that the same request has stored, as `regenerate` does outside express-session. */
 import { newSessionId, systemRandom } from '@sojourn/core/internal'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion } from '@sojourn/region'
 import { afterEach, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'

@@ -1,7 +1,7 @@
 /** What `SojournStore` saves, when its sessions expire, and how it reports failures. */
 
 import type { SessionApi } from '@sojourn/core'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it } from 'vitest'

@@ -1,7 +1,7 @@
 /** The methods of `SojournStore`, called with callbacks and with promises. */
 
 import { isSojournError, sessionKey } from '@sojourn/core'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { closeOpened, MINUTE_MS, regionsOf } from '#support/adapters/express-app.js'

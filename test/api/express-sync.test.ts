@@ -1,5 +1,5 @@
 /** `SojournStore` with `syncWith`, beside instances that have only one of the two stores. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import { Registry } from 'prom-client'
 import { registerSyncMetrics } from 'sojourn/metrics'

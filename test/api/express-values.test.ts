@@ -1,5 +1,5 @@
 /** Values that a session cannot hold unchanged. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import * as fc from 'fast-check'

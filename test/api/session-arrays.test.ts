@@ -2,8 +2,8 @@
 import { connect as connectByFetch } from '@sojourn/client/edge'
 import type { SessionApi } from '@sojourn/core'
 import { SojournError } from '@sojourn/core/internal'
-import { SojournStore } from '@sojourn/express'
 import { SessionMiddleware } from '@sojourn/middleware'
+import { SojournStore } from '@sojourn/middleware/express'
 import { afterEach, describe, expect, it } from 'vitest'
 import { anyHandler, anySession } from '#support/documents/handlers.js'
 import { type Declared, type Draft, listRegions } from '#support/documents/list-world.js'
@@ -201,15 +201,15 @@ describe('array edits within a request', () => {
   it('a request inserts an array element only once, even if the reply to its save is lost', async () => {
     const { replica } = await opened.serve()
     let isLost = true
-    const replace: SessionApi['replace'] = async (...args) => {
-      const made = await replica.replace(...args)
+    const save: typeof replica.save = async (...args) => {
+      const made = await replica.save(...args)
       if (!isLost) return made
       isLost = false
       throw new SojournError('CONNECTION_LOST', 'the server is gone', { mayHaveApplied: true })
     }
     const sessions = new Proxy(replica, {
-      get: (target, name: keyof SessionApi | 'replaceNow') => {
-        if (name === 'replace' || name === 'replaceNow') return name === 'replace' ? replace : undefined
+      get: (target, name: keyof SessionApi | 'save') => {
+        if (name === 'save') return save
         return typeof target[name] === 'function' ? (target[name] as () => unknown).bind(target) : target[name]
       },
     })

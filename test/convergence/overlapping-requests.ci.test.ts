@@ -3,7 +3,7 @@
  * same handlers one after the other, in every order of every subset, on a plain object.
  */
 import { type AnyData, isSojournError, type SessionApi } from '@sojourn/core'
-import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
+import { type MiddlewareCarrier, SessionMiddleware } from '@sojourn/middleware'
 import * as fc from 'fast-check'
 import { afterEach, expect, it } from 'vitest'
 import { closeOpened, open } from '#support/regions/replica.js'
@@ -76,11 +76,11 @@ const ordersOf = <T>(items: readonly T[]): T[][] => [
   ...items.flatMap((first, at) => ordersOf(items.toSpliced(at, 1)).map((rest) => [first, ...rest])),
 ]
 
-const requestAt = async (sessions: SessionApi, id: string, { method }: Handler): Promise<RequestSession> =>
+const requestAt = async (sessions: SessionApi, id: string, { method }: Handler): Promise<MiddlewareCarrier> =>
   new SessionMiddleware({ sessions, ...DECLARED }).open({ method, headers: { cookie: `__Host-sid=${id}` } })
 
 /** Runs a request's handler, and saves. Returns false if the save is refused. */
-const finish = async (request: RequestSession, given: Handler, name: number): Promise<boolean> => {
+const finish = async (request: MiddlewareCarrier, given: Handler, name: number): Promise<boolean> => {
   try {
     await request.close(run(given, name, request.session))
     return true
@@ -103,7 +103,7 @@ it('[ORDER-1] [ORDER-2] [ORDER-4] overlapping requests end as some order of them
     const events = given
       .flatMap(({ moments }, name) => moments.map((moment) => ({ moment, name })))
       .sort((a, b) => a.moment - b.moment)
-    const requests = new Map<number, RequestSession>()
+    const requests = new Map<number, MiddlewareCarrier>()
     const refused: number[] = []
     for (const { name } of events) {
       const request = requests.get(name)

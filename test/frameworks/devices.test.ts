@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { session } from '@sojourn/express'
+import { session } from '@sojourn/middleware/express'
 import type { Replica } from '@sojourn/replica'
 import express from 'express'
 import { type DevicesOptions, devicesHandler, devicesRouter } from 'sojourn/devices'

@@ -1,7 +1,7 @@
 /** The adapter contract for Express and for plain Node.js servers. */
 import { createServer, type RequestListener } from 'node:http'
 import { Readable } from 'node:stream'
-import { session } from '@sojourn/express'
+import { session } from '@sojourn/middleware/express'
 import type { Response } from 'express'
 import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'

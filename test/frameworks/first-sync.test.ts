@@ -1,7 +1,8 @@
 /** A new region whose peer cannot be reached. */
-import { SojournStore } from '@sojourn/express'
+
 import { followCookieName, formatFollowCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
+import { SojournStore } from '@sojourn/middleware/express'
 import { expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '#support/regions/regions.js'
 import { MovingWorld } from '#support/simulation/moving-world.js'

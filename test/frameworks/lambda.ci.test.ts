@@ -1,9 +1,11 @@
 /** The adapter contract behind the real adapters for AWS Lambda, which fake requests and collect responses. */
+
 import { createRequire } from 'node:module'
 import { Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 import { handle } from '@hono/aws-lambda'
 import type { AnyData, SessionApi } from '@sojourn/core'
+import { contextOf } from '@sojourn/core/internal'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
@@ -102,12 +104,11 @@ describe.each([
 
   it('behind a Lambda adapter, a region can ask whether the request has gone', async () => {
     const { sessions } = await regionOfTest()
-    const getNow = vi.spyOn(sessions as AnyData, 'getNow')
+    const open = vi.spyOn(sessions, 'open')
     const app = express().use(onExpress({ sessions }), (req, res) => res.end(req.session.id && 'page'))
     const visit = await visitorOf(wrap(app))
     expect([await visit(), await visit()]).toEqual(['page', 'page'])
-    const isAborted = getNow.mock.calls.find((args) => args[2])![2] as () => boolean
-    expect(isAborted()).toBe(false)
+    expect(contextOf(open.mock.lastCall![1]).isAborted!()).toBe(false)
   })
 })
 

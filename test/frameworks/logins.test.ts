@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
 import { SessionMiddleware } from '@sojourn/middleware'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
@@ -134,13 +134,13 @@ describe('store failures during a request', () => {
   })
 
   it('a logout ends the session even if a failed read made the request treat the user as anonymous', async () => {
-    const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
+    const { sessions, visit } = await opened('open', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
   })
 
   it("[WEB-3] another user's login ends the previous session, even if the request could not read that session", async () => {
-    const { sessions, id, visit } = await opened('get', failing(1), { guestsWhenAway: true })
+    const { sessions, id, visit } = await opened('open', failing(1), { guestsWhenAway: true })
     visit.session.user = 'bob'
     await visit.close()
     expect([await sessions.get(id), await sessions.count()]).toEqual([undefined, 1])
@@ -161,7 +161,7 @@ describe('store failures during a request', () => {
   })
 
   it('a request whose save fails does not renew the cookie, because a login may have replaced it', async () => {
-    const { visit } = await opened('replace', failing(1))
+    const { visit } = await opened('save', failing(1))
     visit.session.views++
     await expect(visit.close()).rejects.toThrow('UNAVAILABLE')
     expect(visit.failureCookies()).toEqual([])
@@ -229,7 +229,7 @@ describe('store failures during a request', () => {
       if (++calls === 1) throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
       return written
     }
-    const { sessions, id, visit } = await opened('replace', lost)
+    const { sessions, id, visit } = await opened('save', lost)
     visit.session.views++
     await expect(visit.session.save()).rejects.toThrow('CONNECTION_LOST')
     visit.session.theme = 'dark'
@@ -244,7 +244,7 @@ describe('store failures during a request', () => {
       if (isWritten) await call()
       throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
     }
-    const { sessions, id, visit } = await opened('replace', lost, { merge: ['/cart'] })
+    const { sessions, id, visit } = await opened('save', lost, { merge: ['/cart'] })
     await sessions.update<{ cart?: string[] }>(id, (data) => void Object.assign(data, { cart: ['theirs'] }))
     Object.assign(visit.session, { cart: ['ours'] })
     await expect(visit.close()).rejects.toThrow('CONNECTION_LOST')
@@ -255,7 +255,7 @@ describe('store failures during a request', () => {
     const unmet = async (call: () => Promise<never>) => {
       throw new SojournError('QUORUM_UNMET', 'one region', { session: await call() })
     }
-    const { sessions, id, visit } = await opened('replace', unmet)
+    const { sessions, id, visit } = await opened('save', unmet)
     visit.session.views++
     await expect(visit.session.save()).rejects.toThrow('QUORUM_UNMET')
     await visit.close()
@@ -284,10 +284,12 @@ describe('the session cookie', () => {
     const middleware = new SessionMiddleware({ sessions, clock })
     const open = () => middleware.open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } })
     clock.advance(20 * MINUTE_MS)
-    const touch = vi.spyOn(sessions, 'touchNow')
+    const position = async () => (await sessions.get(id))!.written
     const sentPairs = async () => (await (await open()).close()).map((line) => line.split(';')[0])
     const renewed = await sentPairs()
-    expect([renewed.length, await sentPairs(), touch.mock.calls.length]).toEqual([1, renewed, 1])
+    const renewedAt = await position()
+    clock.advance(1)
+    expect([renewed.length, await sentPairs(), await position()]).toEqual([1, renewed, renewedAt])
     const slow = await open()
     await sessions.elevate(id, { subject: 'ada' })
     expect(await slow.close()).toEqual([])

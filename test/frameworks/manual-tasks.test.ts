@@ -156,9 +156,9 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     expect([await pay(connected), await pay(connected)]).toEqual([200, 409])
     expect(await data(connected)).toEqual({ order: 1, paid: true })
 
-    const replace = sessions.replaceNow.bind(sessions)
-    vi.spyOn(sessions, 'replaceNow').mockImplementationOnce(async (...args) => {
-      throw new SojournError('QUORUM_UNMET', 'too few regions answered', { session: await replace(...args) })
+    const save = sessions.save.bind(sessions)
+    vi.spyOn(sessions, 'save').mockImplementationOnce(async (...args) => {
+      throw new SojournError('QUORUM_UNMET', 'too few regions answered', { session: await save(...args) })
     })
     expect(await pay(partitioned)).toBe(202)
     expect(await data(partitioned)).toEqual({ order: 1, paid: true })

@@ -71,8 +71,8 @@ describe('the session middleware of every framework', () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, guestsWhenAway: true })
     await browser.visit((session) => Object.assign(session, { name: 'Ada' }))
-    const away = { create: eu.create, get: () => Promise.reject(new SojournError('UNAVAILABLE', 'no server')) }
-    browser.move(Object.assign(Object.create(eu), away, { getNow: undefined }))
+    const away = { create: eu.create, open: () => Promise.reject(new SojournError('UNAVAILABLE', 'no server')) }
+    browser.move(Object.assign(Object.create(eu), away))
     const before = await eu.count()
     expect(await browser.visit((session) => ({ ...session, ...Object.assign(session, { name: 'guest' }) }))).toEqual({
       name: 'guest',
@@ -225,7 +225,7 @@ describe('the session middleware of every framework', () => {
       get(target, name) {
         if (/Now$/.test(String(name))) return undefined
         const value = Reflect.get(target, name, target)
-        if (!/^(create|replace|elevate|end)$/.test(String(name)))
+        if (!/^(create|save|elevate|end)$/.test(String(name)))
           return typeof value === 'function' ? value.bind(target) : value
         return async (...args: unknown[]) => {
           if (!lost.has(name) && isWritten) await value.apply(target, args)
@@ -241,11 +241,11 @@ describe('the session middleware of every framework', () => {
     await browser.visit((session) => Object.assign(session, { views: 2 }))
     await browser.visit((session) => Object.assign(session, { user: 'ada' }))
     expect(await browser.visit(all)).toEqual({ views: 2, user: 'ada' })
-    lost.delete('replace')
+    lost.delete('save')
     await expect(browser.visit((session) => Object.assign(session, { count: 1 }))).rejects.toThrow('CONNECTION_LOST')
     expect(await browser.visit(all)).toEqual({ views: 2, user: 'ada', ...(isWritten && { count: 1 }) })
     await browser.visit((session) => session.destroy())
     expect(await browser.visit(all)).toEqual({})
-    expect([...lost]).toEqual(['create', 'elevate', 'replace', 'end'])
+    expect([...lost]).toEqual(['create', 'elevate', 'save', 'end'])
   })
 })

@@ -1,4 +1,5 @@
 /** The life of a process, for the adapters that run in this one. test/processes restarts those that need a build. */
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -6,7 +7,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { AnyData } from '@sojourn/core'
-import { deferred, printUnsafe } from '@sojourn/core/internal'
+import { contextOf, deferred, printUnsafe } from '@sojourn/core/internal'
 import express from 'express'
 import fastify from 'fastify'
 import { createApp, eventHandler, toNodeListener } from 'h3'
@@ -248,13 +249,13 @@ describe('one region for each process', () => {
   it('the read of a session can tell when its request has gone', async () => {
     const handler = handlerOf((await appOptions()).options)
     const cookie = (await handler(new Request('http://localhost/login?name=ada'))).headers.getSetCookie()[0]!
-    const [getNow, browser] = [vi.spyOn(await handler.sessions(), 'getNow'), new AbortController()]
+    const [open, browser] = [vi.spyOn(await handler.sessions(), 'open'), new AbortController()]
     const request = new Request('http://localhost', {
       headers: { cookie: cookie.split(';')[0]! },
       signal: browser.signal,
     })
     await handler(request)
-    const isAborted = getNow.mock.calls[0]![2]!
+    const isAborted = contextOf(open.mock.calls[0]![1]).isAborted!
     expect(isAborted()).toBe(false)
     browser.abort()
     expect(isAborted()).toBe(true)

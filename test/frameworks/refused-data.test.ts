@@ -1,8 +1,8 @@
 /** Data that the next request would not find as it was stored fails its request, with the remedy. */
 import type { Server } from 'node:http'
 import type { AnyData } from '@sojourn/core'
-import { SojournStore } from '@sojourn/express'
 import type { MiddlewareOptions } from '@sojourn/middleware'
+import { SojournStore } from '@sojourn/middleware/express'
 import express from 'express'
 import fastify from 'fastify'
 import Koa from 'koa'

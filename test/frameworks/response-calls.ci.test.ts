@@ -144,7 +144,7 @@ const slowed = (sessions: SessionApi, delay: { readonly turns: number }): Sessio
   new Proxy(sessions, {
     get(_, name) {
       const member = Reflect.get(sessions, name)?.bind?.(sessions)
-      if (!/^(?:create|replace)/.test(String(name))) return member
+      if (!/^(?:create|save)/.test(String(name))) return member
       return async (...args: unknown[]) => {
         for (let each = 0; each < delay.turns; each++) await turn()
         return member(...args)

@@ -144,7 +144,7 @@ const sharedHandshake = async () => {
   const { id } = await regions.eu.create({ user: 'ada' })
   const get = vi.fn(async () => regions.eu.get(id))
   const sessions = new Proxy(regions.eu as AnyData, {
-    get: (region, name) => (name === 'get' || name === 'getNow' ? get : (region[name]?.bind?.(region) ?? region[name])),
+    get: (region, name) => (name === 'open' ? get : (region[name]?.bind?.(region) ?? region[name])),
   })
   const middleware = session({ sessions })
   const request: AnyData = { method: 'GET', headers: { ...UPGRADE.headers, cookie: `__Host-sid=${id}` } }

@@ -11,7 +11,7 @@ import { type History, histories, IDLE_MS } from '#support/stacks/history.js'
 import { HOSTS, type Middleware } from '#support/stacks/hosts.js'
 import { openSite } from '#support/stacks/site.js'
 
-const WRITES = new Set<unknown>(['create', 'replace', 'touch', 'end', 'elevate'])
+const WRITES = new Set<unknown>(['create', 'save', 'replace', 'touch', 'end', 'elevate'])
 
 /** Time stands still unless a history moves it, also for express-session. */
 const stillClock = () => {

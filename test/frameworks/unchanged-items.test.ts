@@ -21,7 +21,7 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   const session = { cart: [0, 1, 2, 3].map(line) }
   const base = snapshotOf(session)
   change(session.cart)
-  const cart = snapshotOf(session, undefined, base).data.cart as Line[]
+  const cart = snapshotOf(session, base).data.cart as Line[]
   expect(cart).toEqual(JSON.parse(JSON.stringify(session.cart)))
   expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
 })

@@ -1,7 +1,7 @@
 /** A stored object is copied when the app first reads it. The session must still behave like a plain object. */
 import { inspect } from 'node:util'
 import type { AnyData } from '@sojourn/core'
-import { type RequestSession, SessionMiddleware } from '@sojourn/middleware'
+import { type MiddlewareCarrier, SessionMiddleware } from '@sojourn/middleware'
 import { afterEach, describe, expect, it } from 'vitest'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { Opened } from '#support/regions/serve.js'
@@ -30,7 +30,7 @@ describe.each(['the owner', 'a client'])('unread fields in %s', (place) => {
     const sessions = place === 'a client' ? await opened.connect({ url }) : replica
     const middleware = new SessionMiddleware({ sessions, cookie: CONTRACT_OPTIONS.cookie, merge })
     let cookie = ''
-    const request = async (use: (session: AnyData, visit: RequestSession) => unknown) => {
+    const request = async (use: (session: AnyData, visit: MiddlewareCarrier) => unknown) => {
       const visit = await middleware.open({ method: 'GET', headers: { cookie } })
       const result = await use(visit.session, visit)
       cookie =

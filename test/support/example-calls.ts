@@ -5,11 +5,13 @@
 import {
   CALLS,
   type CallName,
+  type FieldChanges,
   type Option,
   type OptionTable,
   type Parameter,
   type SentContext,
 } from '@sojourn/core/internal'
+import { requestOf, saveRequestOf } from '@sojourn/wire'
 
 const HANDLE = 'ab'.repeat(16)
 
@@ -20,12 +22,19 @@ const ARGUMENTS: { readonly [name in Parameter]: unknown } = {
   data: { n: 1 },
   patch: { n: 2 },
   next: { n: { size: 2 } },
+  changes: { edit: ['fields', false, 'n', ['set', 2]], base: {}, replaced: ['n'] },
   path: '/n',
   by: 1,
 }
 
 export const exampleArguments = (name: CallName): unknown[] =>
   CALLS[name].parameters.map((parameter) => ARGUMENTS[parameter])
+
+/** Builds the request that a client sends for a call. */
+export const requestFor = (name: CallName, args: unknown[], options?: object) =>
+  name === 'save'
+    ? saveRequestOf(args[0] as string, args[1] as FieldChanges, options ?? {})
+    : requestOf(CALLS[name], args, options)
 
 /** An option gets the first of these that its rule accepts. Durations are numbers, which arrive as they were sent. */
 const VALUES: readonly unknown[] = [

@@ -6,7 +6,6 @@ import { optionsOfGroup } from '../../packages/core/dist/base/options/option-tab
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
-import { FOLLOW_OPTIONS, LOCK_OPTIONS, STORE_OPTIONS } from '../../packages/express/dist/options.js'
 import { LOGOUT_OPTIONS } from '../../packages/identity/dist/logout-options.js'
 import {
   CHECK_CSRF_OPTIONS,
@@ -27,6 +26,7 @@ import {
   KEY_VALUE_OPTIONS,
   MIDDLEWARE_OPTIONS,
 } from '../../packages/middleware/dist/options.js'
+import { FOLLOW_OPTIONS, LOCK_OPTIONS, STORE_OPTIONS } from '../../packages/middleware/dist/store/options.js'
 import { REGION_OPTIONS } from '../../packages/region/dist/option-table.js'
 import { REPLICA_OPTIONS } from '../../packages/replica/dist/option-table.js'
 import { fallbackOf, textOf } from './option-text.mjs'
@@ -143,12 +143,14 @@ const PACKAGES = [
     tables: SINK_TABLES,
   },
   {
-    path: 'packages/express/src',
+    path: 'packages/middleware/src/store',
     about: 'The options of a `SojournStore`',
     imports: [
       "import type { AnyData, Clock, Duration } from '@sojourn/core/internal'",
-      "import type { SaveFailure } from './store/save-failure.js'",
-      "import type { AuthOf, LegacyStore, SessionsOption, SubjectOf, SyncedStore } from '@sojourn/middleware'",
+      "import type { SaveFailure } from './save-failure.js'",
+      "import type { LegacyStore, SyncedStore } from '../adoption/previous-store.js'",
+      "import type { AuthOf, SubjectOf } from '../logins/logins.js'",
+      "import type { SessionsOption } from '../source/opening.js'",
     ],
     tables: { SojournStoreOptions: STORE_OPTIONS, LockOptions: LOCK_OPTIONS, FollowOptions: FOLLOW_OPTIONS },
   },
@@ -161,8 +163,8 @@ const PACKAGES = [
       "import type { SessionCookie, SessionCookieOptions } from '@sojourn/identity'",
       "import type { FormerSessions } from './adoption/adoption.js'",
       "import type { LegacyStore } from './adoption/previous-store.js'",
-      "import type { SessionsOption } from './store/opening.js'",
-      "import type { AuthOf, SubjectOf } from './saving/logins.js'",
+      "import type { SessionsOption } from './source/opening.js'",
+      "import type { AuthOf, SubjectOf } from './logins/logins.js'",
     ],
     tables: {
       UntypedMiddlewareOptions: MIDDLEWARE_OPTIONS,

@@ -42,6 +42,7 @@ export class SessionSnapshot {
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
   #decoded: View | undefined
+  isAsSaved = false
 
   constructor({ data, objects, createdAt, expiresAt, who: metadata }: AnsweredSession, size = data.length) {
     this.size = size
@@ -60,6 +61,17 @@ export class SessionSnapshot {
     const header = headersByData.get(data)
     const snapshot = header && new SessionSnapshot(header, header.size)
     if (snapshot) snapshot.#decoded = new View(data as Data)
+    return snapshot
+  }
+
+  /** Returns the snapshot for an answer without data, which says that the session has the request's. */
+  static asSaved(
+    { createdAt, expiresAt, who }: Omit<AnsweredSession, 'data' | 'objects'>,
+    data: Data,
+  ): SessionSnapshot {
+    const snapshot = new SessionSnapshot({ data: NO_BYTES, objects: NO_OBJECTS, createdAt, expiresAt, who })
+    snapshot.#decoded = new View(data)
+    snapshot.isAsSaved = true
     return snapshot
   }
 
@@ -149,6 +161,10 @@ class SnapshotSession implements SessionSource {
 
   get lastUsedAt(): number {
     return this.#snapshot.metadata?.lastUsedAt ?? this.#snapshot.createdAt
+  }
+
+  get isAsSaved(): boolean {
+    return this.#snapshot.isAsSaved
   }
 
   get isNamed(): boolean {

@@ -27,7 +27,7 @@ const HANDLE = { ...text("The session's public name"), pattern: '^[0-9a-f]{32}$'
 
 const TEXT_OR_INTEGER = [{ type: 'string' }, INT64]
 
-export const PARAMETER_SCHEMAS: { readonly [name in Parameter]: Schema } = {
+export const PARAMETER_SCHEMAS: { readonly [name in Parameter]?: Schema } = {
   id: ID,
   handle: HANDLE,
   subject: { anyOf: TEXT_OR_INTEGER, description: 'The id of a user' },

@@ -40,7 +40,7 @@ const argumentsSchema = (call: CallDeclaration, more: { readonly [name: string]:
   const optional: typeof required = {}
   for (const name of call.parameters) {
     const fields = OPTIONAL_PARAMETERS.includes(name) ? optional : required
-    fields[name] = PARAMETER_SCHEMAS[name]
+    fields[name] = PARAMETER_SCHEMAS[name]!
   }
   if (hasOptions(call)) {
     const fields = call.options.required.length > 0 ? required : optional

@@ -31,10 +31,10 @@ import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionC
 import type { FormerSessions } from './adoption/adoption.js'
 import type { LegacyStore } from './adoption/previous-store.js'
 import { type DeviceTexts, TEXTS } from './devices/page.js'
+import { type AuthOf, checkLogins, type SubjectOf } from './logins/logins.js'
 import type { UntypedMiddlewareOptions } from './options.generated.js'
-import type { DropReason } from './saving/drops.js'
-import { type AuthOf, checkLogins, type SubjectOf } from './saving/logins.js'
-import { SESSIONS_RULE } from './store/opening.js'
+import type { DropReason } from './request/drops.js'
+import { SESSIONS_RULE } from './source/opening.js'
 
 export type { KeyValueOptions } from './options.generated.js'
 

@@ -10,9 +10,9 @@ import {
   blameClockOf,
   Call,
   checkOptions,
+  type Data,
   DURATION_RULE,
   hasTracer,
-  type IsAssigned,
   type Lifetimes,
   type Limits,
   type MaybePromise,
@@ -245,13 +245,13 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   }
 
   /** @internal Like `get`, but may return synchronously. */
-  getNow<T extends object = AnyData>(
-    id: string,
-    options?: ReadOptions,
-    isAborted?: () => boolean,
-  ): MaybePromise<Session<T> | undefined> {
-    const call = new Call('get', [id, options], undefined, isAborted)
-    return this.#readPacer.read(call) as MaybePromise<Session<T> | undefined>
+  getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
+    return this.#readPacer.read(new Call('get', [id, options])) as MaybePromise<Session<T> | undefined>
+  }
+
+  /** @internal */
+  override open(id: string, options?: ReadOptions): MaybePromise<Session<Data> | undefined> {
+    return this.#readPacer.read(new Call('open', [id, options])) as MaybePromise<Session<Data> | undefined>
   }
 
   /** @internal Like `touch`, but may return synchronously. */
@@ -260,13 +260,8 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
   }
 
   /** @internal Like `replace`, but may return synchronously. */
-  replaceNow<T extends object = AnyData>(
-    id: string,
-    next: T,
-    options?: ReplaceOptions,
-    isAssigned?: IsAssigned,
-  ): MaybePromise<Session<T>> {
-    return this.#observe(new Call('replace', [id, next, options], isAssigned)) as MaybePromise<Session<T>>
+  replaceNow<T extends object = AnyData>(id: string, next: T, options?: ReplaceOptions): MaybePromise<Session<T>> {
+    return this.#observe(new Call('replace', [id, next, options])) as MaybePromise<Session<T>>
   }
 
   override lifetimes(): Lifetimes {

@@ -8,15 +8,15 @@ import {
   BaseSession,
   holdResponse,
   isUpgrade,
+  type MiddlewareCarrier,
   type MiddlewareOptions,
-  type RequestSession,
   SessionMiddleware,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
 import { holdStreamedReply, holdWholeReply, type ReleaseReply, resumeAsSender } from './fastify-reply.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
-export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
+export { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
 export type * from './adapter-types.js'
 
 /** Methods that plugins such as @fastify/passport expect on a session. */
@@ -56,19 +56,19 @@ class FastifySession extends BaseSession {
 
 /** Returns the hook that saves the session before Fastify sends a reply. */
 const createSaveHook = (
-  requestSession: RequestSession,
+  carrier: MiddlewareCarrier,
   request: FastifyRequest,
   reply: FastifyReply,
 ): ((payload: unknown, done: Done) => void) => {
-  const close = (isLate: boolean) => requestSession.close(request.session ?? null, isLate)
+  const close = (isLate: boolean) => carrier.close(request.session ?? null, isLate)
   const report = (error: unknown) => request.log.error(error)
   // Fastify does not handle the errors of a request that the app has hijacked.
   const onError = (error: unknown) => {
     report(error)
     answerFailure(reply.raw, error)
   }
-  const { cacheControl } = requestSession.settings
-  const saveNow = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report, cacheControl)
+  const { cacheControl } = carrier.settings
+  const saveNow = holdResponse(reply.raw, close, onError, () => carrier.failureCookies(), report, cacheControl)
   return (payload, done) => {
     const isStream = typeof payload === 'object' && payload !== null && !types.isUint8Array(payload)
     let release: ReleaseReply = (proceed) => proceed()
@@ -105,9 +105,9 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
   app.addHook('preClose', async () => drain()).addHook('onClose', release)
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return
-    const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
-    if (isUpgrade(request.raw)) requestSession.withoutResponse()
-    Reflect.set(request, saveHook, createSaveHook(requestSession, request, reply))
+    const carrier = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
+    if (isUpgrade(request.raw)) carrier.withoutResponse()
+    Reflect.set(request, saveHook, createSaveHook(carrier, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
   app.addHook('onSend', (request, _reply, payload, done) => {

@@ -5,8 +5,8 @@ import {
   type CacheControl,
   cookiesToSend,
   isPublic,
+  type MiddlewareCarrier,
   makePrivate,
-  type RequestSession,
   respond,
   type SessionMiddleware,
   withCookies,
@@ -112,14 +112,14 @@ export const respondInH3 = async (
   if (next === undefined) {
     const attachSession = (session: object) => Object.assign(event.context, { session })
     const request = { method: event.req.method, headers: Object.fromEntries(event.req.headers) }
-    const requestSession = await middleware.open(request, attachSession, undefined, isExempt)
-    return saveAtResponse(config!, event, () => requestSession.close(finalSession(), /* isLate */ true))
+    const carrier = await middleware.open(request, attachSession, undefined, isExempt)
+    return saveAtResponse(config!, event, () => carrier.close(finalSession(), /* isLate */ true))
   }
   const { cacheControl } = middleware
   let value: unknown
-  let opened: RequestSession | undefined
+  let opened: MiddlewareCarrier | undefined
   const handler = async (session: object) => {
-    opened = BaseSession.ownerOf(session) as RequestSession
+    opened = BaseSession.ownerOf(session) as MiddlewareCarrier
     event.context.session = session
     value = await next()
     return asResponse(value, event)

@@ -40,6 +40,8 @@ export {
   type Transport,
   type TransportOptions,
 } from '@sojourn/core'
+export type { RequestHeaders } from '@sojourn/identity'
+export type { AppSession, MiddlewareOptions, SessionMethods } from '@sojourn/middleware'
 export {
   type AuthOf,
   endSignal,
@@ -52,9 +54,7 @@ export {
   type SojournStoreOptions,
   type SubjectOf,
   withLock,
-} from '@sojourn/express'
-export type { RequestHeaders } from '@sojourn/identity'
-export type { AppSession, MiddlewareOptions, SessionMethods } from '@sojourn/middleware'
+} from '@sojourn/middleware/express'
 export type { WidenedOptions } from '@sojourn/region'
 export type {
   LinkReason,

@@ -6,14 +6,14 @@ import {
   holdResponse,
   inspecting,
   isUpgrade,
+  type MiddlewareCarrier,
   type MiddlewareOptions,
-  type RequestSession,
   SessionMiddleware,
 } from '@sojourn/middleware'
 import type { DefaultState, Middleware } from 'koa'
 import { type RegionAccess, withRegion } from './region-access.js'
 
-export { SojournStore, type SojournStoreOptions } from '@sojourn/express'
+export { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
 export type * from './adapter-types.js'
 
 checkPeer('koa')
@@ -21,7 +21,7 @@ checkPeer('koa')
 const STATE = Symbol('sojourn.session')
 
 interface ContextState {
-  readonly requestSession: RequestSession
+  readonly carrier: MiddlewareCarrier
   /** True after `ctx.session = null`, which logs out. */
   isUnset: boolean
 }
@@ -31,12 +31,12 @@ const SESSION: PropertyDescriptor & ThisType<{ readonly [STATE]: ContextState }>
   configurable: true,
   enumerable: true,
   get() {
-    return this[STATE].isUnset ? null : this[STATE].requestSession.session
+    return this[STATE].isUnset ? null : this[STATE].carrier.session
   },
   set(value: object | null | undefined) {
     const state = this[STATE]
     state.isUnset = !value
-    if (value && value !== state.requestSession.session) state.requestSession.assign(value)
+    if (value && value !== state.carrier.session) state.carrier.assign(value)
   },
 }
 
@@ -47,8 +47,8 @@ const MIN_MAX_AGE_MS = 1_000
  * Applies the field `maxAge` as koa-session does, if the request has set it: as the session's idle timeout.
  * @throws INVALID_DATA
  */
-const applyMaxAge = (requestSession: RequestSession): void => {
-  const { session, found, id, settings } = requestSession
+const applyMaxAge = (carrier: MiddlewareCarrier): void => {
+  const { session, found, id, settings } = carrier
   const maxAge: unknown = inspecting(() => session.maxAge)
   if (maxAge === undefined || settings.fields.includes('maxAge')) return
   if (found && id === found.id && maxAge === found.data.maxAge) return
@@ -57,7 +57,7 @@ const applyMaxAge = (requestSession: RequestSession): void => {
     const message = `session.maxAge sets the session's lifetime. Give at least ${MIN_MAX_AGE_MS} milliseconds, or 'session'. If it is your own data, give the middleware the option fields: ['maxAge']`
     throw new SojournError('INVALID_DATA', message, { path: '/maxAge' })
   }
-  requestSession.remember(maxAge === 'session' ? false : maxAge)
+  carrier.remember(maxAge === 'session' ? false : maxAge)
 }
 
 /**
@@ -74,25 +74,25 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
     let state: ContextState | undefined
-    const requestSession = await middleware.open(ctx.req, () => {
+    const carrier = await middleware.open(ctx.req, () => {
       if (state) state.isUnset = false
     })
-    state = { requestSession, isUnset: false }
+    state = { carrier, isUnset: false }
     Object.defineProperty(Object.assign(ctx, { [STATE]: state }), 'session', SESSION)
-    if (isUpgrade(ctx.req)) requestSession.withoutResponse()
+    if (isUpgrade(ctx.req)) carrier.withoutResponse()
     // koa-websocket makes a context without a response.
     if (!ctx.res) return next()
     // Delays the response until the session is saved. `isLate` is true if the headers have already been sent.
     const save = holdResponse(
       ctx.res,
-      (isLate) => requestSession.close(ctx.session ?? null, isLate),
+      (isLate) => carrier.close(ctx.session ?? null, isLate),
       (error) => ctx.onerror(error as Error),
-      () => requestSession.failureCookies(),
+      () => carrier.failureCookies(),
       (error) => ctx.app.emit('error', error, ctx),
       middleware.cacheControl,
     )
     await next()
-    if (!state.isUnset) applyMaxAge(requestSession)
+    if (!state.isUnset) applyMaxAge(carrier)
     await save()
   })
 }

@@ -2,8 +2,8 @@
 import { ConfigurableModuleBuilder, Inject, type NestModule, type OnApplicationShutdown } from '@nestjs/common'
 import { HttpAdapterHost } from '@nestjs/core'
 import type { SessionApi } from '@sojourn/core'
-import { session as expressMiddleware } from '@sojourn/express'
 import { checkPeer, type MiddlewareOptions, SessionsSource, type ShutdownHooks } from '@sojourn/middleware'
+import { session as expressMiddleware } from '@sojourn/middleware/express'
 import { session as fastifyPlugin } from './fastify.js'
 
 export type * from './adapter-types.js'

@@ -4,7 +4,7 @@
  * Next.js starts all tasks together, so one of ours cannot simply come last, and it has no public hook for their end.
  * This file therefore reads the queue of the request's tasks. If a version of Next.js has none, it says so.
  */
-import { pendingSaves, type RequestSession, warnNoLateSave, warnNoSaveInAfter } from '@sojourn/middleware'
+import { type MiddlewareCarrier, pendingSaves, warnNoLateSave, warnNoSaveInAfter } from '@sojourn/middleware'
 
 /** `after` of `next/server`. */
 export type After = (task: Promise<unknown> | (() => unknown)) => void
@@ -55,16 +55,12 @@ export const followAppTasks = async (): Promise<() => Promise<void>> => {
 }
 
 /** Saves the changes for which the app has not called `save`, and releases the lock. */
-export const saveAfterResponse = (
-  after: After,
-  requestSession: RequestSession,
-  appTasks: () => Promise<void>,
-): void => {
+export const saveAfterResponse = (after: After, carrier: MiddlewareCarrier, appTasks: () => Promise<void>): void => {
   const save = async () => {
     try {
-      await requestSession.close(undefined, true)
+      await carrier.close(undefined, true)
     } finally {
-      await requestSession.leave()
+      await carrier.leave()
     }
   }
   let onSaved!: () => void
@@ -75,7 +71,7 @@ export const saveAfterResponse = (
     after(() => save().finally(onSaved))
   } catch (error) {
     // Version 15.0 has no `after`, and some hosts do not support it.
-    if (requestSession.settings.lock) throw error
+    if (carrier.settings.lock) throw error
     warnNoLateSave(error)
     return
   }

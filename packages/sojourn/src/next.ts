@@ -135,10 +135,10 @@ const createGetSession = (middleware: SessionMiddleware) => {
     }
     const skipsLock = lockingRequests.has(headers)
     lockingRequests.add(headers)
-    const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
-    saveAfterResponse(after, requestSession, appTasks)
+    const carrier = await middleware.open(request, undefined, setCookies, skipsLock)
+    saveAfterResponse(after, carrier, appTasks)
     closeBeforeExit(after, headers)
-    return requestSession.session
+    return carrier.session
   }
 
   return async (): Promise<AppSession> => {

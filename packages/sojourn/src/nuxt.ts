@@ -7,8 +7,8 @@ import {
   answerFailure,
   type CacheControl,
   holdResponse,
+  type MiddlewareCarrier,
   type MiddlewareOptions,
-  type RequestSession,
   refusal,
   SessionMiddleware,
   savingAtEnd,
@@ -65,7 +65,7 @@ const delayUntilSaved = (body: unknown, saved: Promise<void>): ReadableStream =>
  */
 const saveInBackground = (
   response: SocketlessResponse,
-  close: () => ReturnType<RequestSession['closeAhead']>,
+  close: () => ReturnType<MiddlewareCarrier['closeAhead']>,
   closeLate: () => unknown,
   cacheControl: CacheControl,
 ): void => {
@@ -116,7 +116,7 @@ const defineSession = (event: NitroEvent, middleware: SessionMiddleware): (() =>
   const get = () => {
     if (!isCached(event, original, middleware.cookieNames)) return real
     warnCachedRoute()
-    empty ??= (middleware.open({ headers: {} }) as RequestSession).session
+    empty ??= (middleware.open({ headers: {} }) as MiddlewareCarrier).session
     return empty
   }
   const set = (session: object | null) => {
@@ -146,20 +146,20 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
     hasSockets ||= !isSocketless
     const finalSession = defineSession(event, middleware)
     const attachSession = (session: object) => Object.assign(event.context, { session })
-    const requestSession = await middleware.open(req, attachSession, undefined, isSocketless && hasSockets)
+    const carrier = await middleware.open(req, attachSession, undefined, isSocketless && hasSockets)
     // h3 does not handle errors once a handler has responded.
     const report = (error: unknown) => {
       console.error(error)
       event.captureError?.(error as Error, { tags: ['session'] })
     }
-    const close = (isLate: boolean) => requestSession.close(finalSession(), isLate)
+    const close = (isLate: boolean) => carrier.close(finalSession(), isLate)
     if (isSocketless) {
       // The cookie is signed before the save, so its keys must be there. The save reports a failure to open.
       if (middleware.lacksKeys && !req.headers['x-nitro-prerender'])
         await Promise.resolve(middleware.sessions()).catch(() => {})
-      await requestSession.openAhead()
+      await carrier.openAhead()
       const closeAhead = () => {
-        const closed = requestSession.closeAhead(finalSession())
+        const closed = carrier.closeAhead(finalSession())
         if (!closed.saved) return closed
         const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => pendingSaves.delete(pendingSave))
         pendingSaves.add(pendingSave)
@@ -172,7 +172,7 @@ export const session = <T extends object = AnyData>(options: MiddlewareOptions<N
       report(error)
       answerFailure(res, error)
     }
-    holdResponse(res, close, onError, () => requestSession.failureCookies(), report, middleware.cacheControl)
+    holdResponse(res, close, onError, () => carrier.failureCookies(), report, middleware.cacheControl)
   }
   // h3 2 passes `next` only to a function that declares two parameters.
   return withRegion(middleware, (event: NitroEvent, next?: Next): Promise<AnyData> => {

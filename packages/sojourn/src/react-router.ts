@@ -6,8 +6,8 @@ import {
   checkPeer,
   closeWithServer,
   inspecting,
+  type MiddlewareCarrier,
   type MiddlewareOptions,
-  type RequestSession,
   respond,
   SessionMiddleware,
   watchRequests,
@@ -77,9 +77,9 @@ const quorumOf = ({ write, timeout }: CommitSessionOptions): WriteOptions | unde
 const inspectedData = new WeakMap<object, () => object>()
 
 /** Returns React Router's session object. It has a copy of the fields, so its methods report their uses. */
-const routerSessionOf = <Data, FlashData>(requestSession: RequestSession): Session<Data, FlashData> => {
-  const uses = requestSession.watchCopy()
-  const copy = inspecting(() => router.createSession(requestSession.session as SessionData, requestSession.id))
+const routerSessionOf = <Data, FlashData>(carrier: MiddlewareCarrier): Session<Data, FlashData> => {
+  const uses = carrier.watchCopy()
+  const copy = inspecting(() => router.createSession(carrier.session as SessionData, carrier.id))
   const flashKeyOf = (name: string) => `__flash_${name}__`
   const noteRead = (name: string) => {
     uses.read(name)
@@ -133,10 +133,10 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       'lock: a storage does not see the end of a request. Use the middleware `session`',
       { option: 'lock' },
     )
-  const requestSessions = new WeakMap<object, RequestSession>()
-  const requestSessionOf = (session: object): RequestSession => {
+  const requestSessions = new WeakMap<object, MiddlewareCarrier>()
+  const requestSessionOf = (session: object): MiddlewareCarrier => {
     // Without a cookie, `open` reads nothing, and so returns synchronously.
-    return requestSessions.getOrInsertComputed(session, () => middleware.open({ headers: {} }) as RequestSession)
+    return requestSessions.getOrInsertComputed(session, () => middleware.open({ headers: {} }) as MiddlewareCarrier)
   }
   /** A storage returns one header. The main cookie matters more than the removal of another. */
   const oneOf = (cookies: readonly string[]): string =>
@@ -151,32 +151,31 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
   }
   return withRegion(middleware, {
     async getSession(cookie?: string | null): Promise<Session<Data, FlashData>> {
-      const requestSession = await middleware.open({ headers: cookie ? { cookie } : {} })
+      const carrier = await middleware.open({ headers: cookie ? { cookie } : {} })
       // Renew here, because apps commit only when they have changed something.
-      await requestSession.renew()
-      const session = routerSessionOf<Data, FlashData>(requestSession)
-      requestSessions.set(session, requestSession)
+      await carrier.renew()
+      const session = routerSessionOf<Data, FlashData>(carrier)
+      requestSessions.set(session, carrier)
       return session
     },
     /** Returns the value of the `Set-Cookie` header, which is empty for a session without data. */
     async commitSession(session: Session<Data, FlashData>, commit: CommitSessionOptions = {}): Promise<string> {
       const { maxAge, expires } = commit
-      const requestSession = requestSessionOf(session)
+      const carrier = requestSessionOf(session)
       const lifetimeMs =
         maxAge === undefined ? expires && expires.getTime() - (options.clock ?? systemClock).now() : maxAge * 1_000
       if (lifetimeMs !== undefined && lifetimeMs < 1) return destroySession(session, commit)
       const data = inspectedData.get(session)?.() ?? session.data
-      if (maxAge !== undefined) requestSession.remember(maxAge * 1_000)
-      else if (expires) requestSession.endAt(expires.getTime())
+      if (maxAge !== undefined) carrier.remember(maxAge * 1_000)
+      else if (expires) carrier.endAt(expires.getTime())
       // As in React Router, `maxAge: undefined` overrides the app's default. Only a login decides that, so that a helper
       // which commits a flash message in the same way does not end "remember me".
-      else if (('maxAge' in commit || 'expires' in commit) && requestSession.startsWith(data))
-        requestSession.remember(false)
-      requestSession.resendCookie()
-      const cookies = await requestSession.close(data, /* isLate */ false, quorumOf(commit))
+      else if (('maxAge' in commit || 'expires' in commit) && carrier.startsWith(data)) carrier.remember(false)
+      carrier.resendCookie()
+      const cookies = await carrier.close(data, /* isLate */ false, quorumOf(commit))
       // A loader that only reads the session sends no cookie, so one that ends with its session needs the maximum lifetime.
-      const needsFullLifetime = lifetimeMs === undefined && requestSession.id !== undefined
-      return oneOf(needsFullLifetime ? requestSession.lastingCookies() : cookies)
+      const needsFullLifetime = lifetimeMs === undefined && carrier.id !== undefined
+      return oneOf(needsFullLifetime ? carrier.lastingCookies() : cookies)
     },
     destroySession,
   } satisfies SessionStorage<Data, FlashData>)

@@ -57,7 +57,7 @@ describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s
   it('an idle program stays alive until SojournStore times out on a call that never returns', async () => {
     const ran = await runScript(
       kind,
-      { '@sojourn/express': ['SojournStore'] },
+      { '@sojourn/middleware/express': ['SojournStore'] },
       `const never = () => new Promise(() => {})
       const calls = ['create', 'get', 'replace', 'touch', 'end']
       const store = new SojournStore({ sessions: Object.fromEntries(calls.map((name) => [name, never])), timeout: 300 })

@@ -2,7 +2,6 @@
 import { CLIENT_OPTIONS } from '@sojourn/client'
 import { CALL_OPTIONS, type Option, type Options, optionsOfGroup } from '@sojourn/core/internal'
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'
-import { STORE_OPTIONS } from '@sojourn/express'
 import {
   COOKIE_OPTIONS,
   CSRF_TOKEN_OPTIONS,
@@ -14,6 +13,7 @@ import {
   TOKENS_OPTIONS,
 } from '@sojourn/identity'
 import { MIDDLEWARE_OPTIONS } from '@sojourn/middleware'
+import { STORE_OPTIONS } from '@sojourn/middleware/express'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import { REPLICA_OPTIONS } from '@sojourn/replica/options'
 import { SERVER_OPTIONS } from '@sojourn/server'
@@ -77,7 +77,6 @@ const ROOMS = [
   'engines',
   'replica',
   'middleware',
-  'express',
   'identity',
   'client',
   'gateway',
@@ -142,7 +141,7 @@ describe('[ARCH-5] option declarations', () => {
       'packages/replica/src/outbox/option-table.ts',
       'packages/replica/src/tls-options.ts',
       'packages/middleware/src/options.ts',
-      'packages/express/src/options.ts',
+      'packages/middleware/src/store/options.ts',
       'packages/identity/src/logout-options.ts',
       'packages/identity/src/options.ts',
       'packages/identity/src/token-options.ts',

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion } from '@sojourn/region'
 import MongoStore from 'connect-mongo'
 import { RedisStore } from 'connect-redis'

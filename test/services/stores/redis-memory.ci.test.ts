@@ -1,7 +1,7 @@
 /** A move into the Redis of the previous store, which may be too small for both. */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion } from '@sojourn/region'
 import { RedisStore } from 'connect-redis'
 import { createClient } from 'redis'

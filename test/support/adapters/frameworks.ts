@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net'
 // Loads the types of a request's session.
 import type {} from '@fastify/session'
 import type { SessionApi } from '@sojourn/core'
-import { SojournStore, type SojournStoreOptions } from '@sojourn/express'
+import { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import Koa from 'koa'
 import type koaSession from 'koa-session'

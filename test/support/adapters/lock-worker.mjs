@@ -1,6 +1,6 @@
 // A worker of a shop with express-session, run from the build. It reports its port, and each request that hangs.
 
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion } from '@sojourn/region'
 import express from 'express'
 import session from 'express-session'

@@ -11,7 +11,7 @@ import { type History, IDLE_MS, type Plan, type Round } from './history.js'
 const REAL_NOW = Date.now
 const SITE = 'http://localhost/'
 const BROWSERS = ['A', 'B'] as const
-const STORE_CALLS = new Set<unknown>(['create', 'get', 'replace', 'touch', 'end', 'elevate', 'rotate', 'isLive'])
+const STORE_CALLS = new Set<unknown>('create get open save replace touch end elevate rotate isLive'.split(' '))
 /** Turns of the event loop without a call of the store, after which only the world can make something happen. */
 const QUIET_TURNS = 2
 const MAX_IDLE_STEPS = 100
@@ -49,7 +49,7 @@ export interface Exchange extends Plan {
 }
 
 /** The calls that a region or a client repeats by itself when their answer is lost. */
-const REPEATED_CALLS = new Set<unknown>(['get', 'isLive', 'touch'])
+const REPEATED_CALLS = new Set<unknown>(['get', 'open', 'isLive', 'touch'])
 
 const idIn = (value: string): string => /^(?:s%3A)?([\w.-]*)/.exec(value)![1]!.replace(/^([\w-]{32})\..*/, '$1')
 

@@ -18,7 +18,7 @@ if (moment === 'before') replacePromise()
 const { default: express } = await import('express')
 const { default: expressSession } = await import('express-session')
 const { openRegion } = await import('@sojourn/region')
-const { session, SojournStore } = await import('@sojourn/express')
+const { session, SojournStore } = await import('@sojourn/middleware/express')
 
 const secret = 'the secret of this test'
 const open = () => openRegion({ region: 'eu', location, secret, expectEmpty: true, processes: { host: '127.0.0.1' } })

@@ -1,5 +1,5 @@
 /** `sojourn import --finish`, and random moves that end with it. */
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import session, { type SessionData } from 'express-session'
 import { describe, expect, it } from 'vitest'
 import { JsonStore } from '#support/adapters/json-store.js'

@@ -1,7 +1,8 @@
 /** A request's save carries only the new values of its ordered fields, and the owner has the earlier ones. */
-import { type Data, type Session, withContext } from '@sojourn/core/internal'
+import type { Data, Session } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Opened, type ServeOptions } from '#support/regions/serve.js'
+import { saveAsRequest } from '#support/request-save.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())
@@ -12,13 +13,13 @@ const openSession = async (data: Data, options?: ServeOptions) => {
   const { url, listener, replica } = await opened.serve(options)
   const client = await opened.connect({ url })
   const session = await client.create<Data>(data)
-  /** Saves as a request does that has read all fields of `read`. Returns what the server has received for that. */
-  const save = async ({ id, data: base, written: readAt }: Session<Data>, next: Data, counters?: string[]) => {
-    const uses = { readAt, assigns: [], request: 1, isStale: false, prevails: false, mayLogOut: false }
+  /** Returns what a save has cost on the wire. */
+  const save = async (read: Session<Data>, next: Data, counters?: string[]) => {
     const before = listener.status().totals
-    const saved = await client.replace(id, next, withContext({ base, counters }, { uses }))
-    const { requests, bytesIn } = listener.status().totals
-    return { saved, requests: requests - before.requests, bytes: bytesIn - before.bytesIn }
+    const saved = await saveAsRequest(client, read, next, { counters })
+    const { requests, bytesIn, bytesOut } = listener.status().totals
+    const [bytes, replyBytes] = [bytesIn - before.bytesIn, bytesOut - before.bytesOut]
+    return { saved, requests: requests - before.requests, bytes, replyBytes }
   }
   return { replica, session, save }
 }
@@ -30,6 +31,13 @@ describe("a request's save", () => {
     expect(JSON.stringify(saved.data)).toBe('{"draft":{"text":"short"},"theme":"dark","lang":"de"}')
     expect(requests).toBe(1)
     expect(bytes).toBeLessThan(1_000)
+  })
+
+  it('gets a reply without the data that it already has', async () => {
+    const { session, save } = await openSession({ draft: DRAFT, theme: 'dark' })
+    const { saved, replyBytes } = await save(session, { ...session.data, theme: 'light' })
+    expect(saved.data).toEqual({ draft: DRAFT, theme: 'light' })
+    expect(replyBytes).toBeLessThan(1_000)
   })
 
   it('keeps an order of fields that the request has changed', async () => {

@@ -2,7 +2,7 @@
 import { type Client, type ConnectionChange, connect } from '@sojourn/client'
 import type { SojournError } from '@sojourn/core/internal'
 import { type Clock, systemClock } from '@sojourn/core/internal'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import { loadConfig } from '@sojourn/server'
 import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'

@@ -4,7 +4,6 @@
  */
 
 import { type MaybePromise, rejection } from '../base/task.js'
-import type { IsAssigned } from '../crdt/document/identity.js'
 import type { MergeLogCall } from '../crdt/record/merge-log.js'
 import { hasHandleForm, type SessionKey, sessionKey } from '../crdt/record/session-id.js'
 import { addContext, type CallContext, contextOf } from './call-context.js'
@@ -20,6 +19,7 @@ import type {
 import type { DeadIdCall } from './presented-id.js'
 import type { RecentEndsCall } from './recent-ends.js'
 import type { ReplacedIdCall } from './replaced-id.js'
+import type { RequestCalls } from './request-calls.js'
 import type { AnyData, Session, SessionApi } from './session.js'
 import type { LockCalls } from './session-lock.js'
 
@@ -50,17 +50,11 @@ export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
   readonly args: readonly unknown[]
-  /** For `replace`: tells the objects that the caller assigned from those that it edited in place. */
-  readonly isAssigned: IsAssigned | undefined
-  /** For the read of a request's session: returns true once nobody waits for the response. */
-  readonly isAborted: (() => boolean) | undefined
   #key: SessionKey | undefined
 
-  constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned, isAborted?: () => boolean) {
+  constructor(name: CallName, args: readonly unknown[]) {
     this.declaration = CALLS[name]
     this.args = withSubjectText(this.declaration, args)
-    this.isAssigned = isAssigned
-    this.isAborted = isAborted
   }
 
   get name(): CallName {
@@ -103,7 +97,7 @@ export class Call {
     const args = [...this.args]
     const newOptions = Object.assign({}, options, extraOptions)
     args[declaration.parameters.length] = extraContext ? addContext(newOptions, extraContext) : newOptions
-    const call = new Call(this.name, args, this.isAssigned, this.isAborted)
+    const call = new Call(this.name, args)
     call.#key = this.#key
     return call
   }
@@ -132,20 +126,9 @@ export class Call {
  * @internal
  */
 export interface SyncSessionCalls {
-  /** @param isAborted returns true once the caller's request has gone. A read that has waited for long then fails */
-  getNow<T extends object = AnyData>(
-    id: string,
-    options?: ReadOptions,
-    isAborted?: () => boolean,
-  ): MaybePromise<Session<T> | undefined>
+  getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
-  /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
-  replaceNow<T extends object = AnyData>(
-    id: string,
-    next: T,
-    options?: ReplaceOptions,
-    isAssigned?: IsAssigned,
-  ): MaybePromise<Session<T>>
+  replaceNow<T extends object = AnyData>(id: string, next: T, options?: ReplaceOptions): MaybePromise<Session<T>>
 }
 
 /** Executes a call. It may return a value or a promise, and may throw. */
@@ -165,7 +148,7 @@ class ForwardingCalls {
   #dispatch(call: Call): unknown {
     try {
       const result = this.#perform(call)
-      return call.declaration.returns === 'list' ? result : Promise.resolve(result)
+      return call.declaration.returns === 'list' || call.declaration.standsFor ? result : Promise.resolve(result)
     } catch (error) {
       return call.refused(error)
     }
@@ -195,4 +178,4 @@ class ForwardingCalls {
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
-) => SessionApi<D> & LockCalls & RecentEndsCall & DeadIdCall & ReplacedIdCall & MergeLogCall
+) => SessionApi<D> & LockCalls & RecentEndsCall & DeadIdCall & ReplacedIdCall & MergeLogCall & RequestCalls

@@ -2,7 +2,7 @@
  * Refuses the arguments that a method would ignore, as in `count({ subject })`, which would count all sessions.
  *
  * A region, replica or client is wrapped, and not its class, because regions use the same classes for internal
- * calls. The middleware's `getNow` and `replaceNow` are not wrapped, and a correct call pays for a comparison.
+ * calls. The middleware's `open` and `save` are not wrapped, and a correct call pays for a comparison.
  */
 
 import { SojournError } from '../base/errors/errors.js'

@@ -40,6 +40,8 @@ export interface SessionSource {
   /** See {@link LazySession.opensUntil}. */
   opensUntil(): number | undefined
   idleTimeoutMs?(): number | undefined
+  /** See {@link LazySession.isAsSaved}. */
+  readonly isAsSaved?: boolean
 }
 
 /**
@@ -114,6 +116,11 @@ export class LazySession<T extends object> implements Session<T> {
   /** @internal The encoded document, if this process has it. */
   get document(): Uint8Array | undefined {
     return this.#source.document?.()
+  }
+
+  /** @internal For the result of a `save`: true if its request has exactly this data, so that the answer needs none. */
+  get isAsSaved(): boolean {
+    return this.#source.isAsSaved === true
   }
 
   /** @internal The login's session at its identity provider; undefined if the record has only its hash. */

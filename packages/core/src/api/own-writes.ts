@@ -19,7 +19,7 @@ import { formatWritePosition, isAboveLocal, type Level, parseWritePosition, regi
 import type { Session, SessionApi } from './session.js'
 
 /**
- * Marks the options of a `replace`, in place, as those of a user's change.
+ * Marks the options of a `save` or `replace`, in place, as those of a user's change.
  * @param isFollowed true if the request has brought the follow cookie, and its response will carry the new position
  */
 export const asOwnWrite = <O extends object>(options: O, isFollowed: boolean): O =>

@@ -10,7 +10,7 @@ import { node } from '../base/ports/platform.js'
 import { isThenable } from '../base/task.js'
 import { Call } from './call.js'
 import { type DefaultLevels, LOCK_WAIT_LABELS, levelLabel } from './call-labels.js'
-import { CALL_NAMES, CALLS, type CallName } from './calls.js'
+import { CALL_NAMES, CALLS, type CallName, operationOf } from './calls.js'
 
 /** All events of one call share this message. */
 interface TracedCall {
@@ -34,7 +34,7 @@ export const hasTracer = (): boolean => channel?.hasSubscribers === true
 /** Runs and traces a call. Check `hasTracer()` first. */
 export const traceCall = (call: Call, defaults: DefaultLevels | undefined, perform: () => unknown): unknown =>
   TRACED_CALLS.includes(call.name)
-    ? trace({ operation: call.name, level: levelLabel(call, defaults) }, perform)
+    ? trace({ operation: operationOf(call.declaration), level: levelLabel(call, defaults) }, perform)
     : perform()
 
 /** Runs a request's wait for its session's lock, and traces it as one operation. */
@@ -74,12 +74,11 @@ const trace = (message: TracedCall, perform: () => unknown): unknown => {
 /** Traces the calls of one client. It wraps the instance and not its class, which regions use for internal calls. */
 export const withTraces = <T extends object>(sessions: T): T => {
   const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
-  for (const operation of TRACED_CALLS) {
-    // `replace` calls `replaceNow`, so wrapping that traces both.
-    const name = `${operation}Now` in methods ? `${operation}Now` : operation
+  // A client's `open` calls its `get`.
+  for (const name of TRACED_CALLS.filter((name) => name !== 'open')) {
     const value = (...args: unknown[]) =>
       hasTracer()
-        ? traceCall(new Call(operation, args), undefined, () => methods[name]!.apply(sessions, args))
+        ? traceCall(new Call(name, args), undefined, () => methods[name]!.apply(sessions, args))
         : methods[name]!.apply(sessions, args)
     Object.defineProperty(sessions, name, { value, writable: true, configurable: true })
   }

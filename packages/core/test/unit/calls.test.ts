@@ -2,6 +2,7 @@
 import { CALL_NAMES, CALLS, Call, type CallName, type Lifetimes, SessionCalls } from '@sojourn/core/internal'
 import { callFromRequest, callOf, requestOf } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
+import { requestFor } from '#support/example-calls.js'
 
 const HANDLE = 'ab'.repeat(16)
 const ARGUMENTS = {
@@ -11,6 +12,7 @@ const ARGUMENTS = {
   data: { n: 1 },
   patch: { n: null },
   next: { n: 2 },
+  changes: { edit: ['fields', false, 'n', ['set', 2]], base: {}, replaced: ['n'] },
   path: '/n',
   by: 3,
 } as const
@@ -19,6 +21,8 @@ const ARGUMENTS = {
 const OPTIONS: { readonly [name in CallName]?: object } = {
   create: { id: 'mine', subject: 'ada', device: 'Firefox', idleTimeout: 1_000, maxLifetime: 2_000, atomic: ['/user'] },
   get: { read: 'all', after: 'ab.1', timeout: 5 },
+  open: { read: 'all', timeout: 5 },
+  save: { write: 'majority', counters: ['/n'] },
   update: { write: 2, timeout: 5, touch: false, idleTimeout: 1_000, atomic: ['/user'] },
   replace: { write: 'majority', base: { n: 1 }, counters: ['/n'], assigned: ['/user'] },
   increment: { write: 'local', touch: false },
@@ -60,7 +64,7 @@ describe('the table of session calls', () => {
     'a call keeps all its arguments and options when it is converted to a request and back: %s',
     (name) => {
       const options = OPTIONS[name]
-      const request = requestOf(CALLS[name], argumentsFor(name), options)
+      const request = requestFor(name, argumentsFor(name), options)
       expect(callOf(request).name).toBe(name)
       expect(callFromRequest(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
     },

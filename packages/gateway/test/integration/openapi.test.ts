@@ -1,5 +1,5 @@
 /** The OpenAPI description that a server serves, compared with the requests that it takes and the answers that it gives. */
-import { CALLS, type CallName, type OptionRule, SojournError } from '@sojourn/core/internal'
+import { CALLS, type CallName, type OptionRule, type Parameter, SojournError } from '@sojourn/core/internal'
 import { PUBLIC_CALLS } from '@sojourn/wire'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { afterEach, describe, expect, it, vi } from 'vitest'
@@ -80,7 +80,16 @@ describe('GET /openapi.json', () => {
     const { exchange, replica } = await serve()
     for (const name of PUBLIC_CALLS) {
       const { id, handle } = await replica.create({ cart: {} }, LOGIN)
-      const values = { id, handle, subject: 'ada', data: DATA, patch: DATA, next: DATA, path: '/views', by: 2 }
+      const values: Partial<Record<Parameter, unknown>> = {
+        id,
+        handle,
+        subject: 'ada',
+        data: DATA,
+        patch: DATA,
+        next: DATA,
+        path: '/views',
+        by: 2,
+      }
       const { parameters, options } = CALLS[name]
       const args = Object.fromEntries(parameters.map((parameter) => [parameter, values[parameter]]))
       const fields = options.rules.has('device') ? { ...args, options: LOGIN } : args

@@ -11,14 +11,13 @@ import {
   isSojournError,
   type MaybePromise,
   type Session,
-  type SessionApi,
   storeIdleTimeoutMs,
   withContext,
 } from '@sojourn/core/internal'
 import type { RequestHeaders } from '@sojourn/identity'
-import { type LoginOptions, loginIn } from '../saving/logins.js'
-import { type DeviceLogin, endLogin } from '../store/device-logout.js'
-import { endSession, endVisitor, ignoring } from '../store/store-calls.js'
+import { type Ending, endById } from '../logins/device-logout.js'
+import { type LoginOptions, loginIn } from '../logins/logins.js'
+import { ignoring, type Sessions } from '../source/store-calls.js'
 import { createFromEntry, isUnstorable } from './entry-writes.js'
 import { type FormerSession, formerKeyOf, formerSessionOf } from './former-entry.js'
 import { type LegacyStore, PreviousStore } from './previous-store.js'
@@ -43,7 +42,7 @@ export interface FormerSessions {
 
 /** The Sojourn store that receives adopted sessions, and the functions that convert them. */
 export interface Adopter extends LoginOptions {
-  readonly sessions: SessionApi
+  readonly sessions: Sessions
   readonly clock: Clock
   /** Converts a session of the previous store to the form that the adapter stores. */
   readonly dataOf: (legacy: object) => Data
@@ -93,12 +92,9 @@ export class Adoption {
   /**
    * Ends a session even if it has not been adopted yet, so that no later request or import can revive it. Sojourn only
    * records the end of a session that it has, so an empty session is created with the id first.
-   * @param login the session as a request has read it. The logout then follows it through a step-up
-   * @param isVisitor true if nobody is logged in to it
    */
-  async end(sid: string, sessions: SessionApi, login?: DeviceLogin, isVisitor = false): Promise<void> {
-    if (login) await endLogin(sessions, sid, login)
-    else await (isVisitor ? endVisitor(sessions, sid) : endSession(sessions, sid, 'logout'))
+  async end(sid: string, sessions: Sessions, ending?: Ending): Promise<void> {
+    await endById(sessions, sid, ending)
     if (!this.from) return
     try {
       await sessions.create({}, { id: sid, write: 'local' })
@@ -107,7 +103,7 @@ export class Adoption {
       // If the session is live, a request has just adopted it, and it must still be ended.
       if (error.state !== 'live') return
     }
-    await endSession(sessions, sid, 'logout')
+    await endById(sessions, sid)
   }
 
   /** Reads a session from the previous store, and stores it here unless another process or region already has. */
@@ -139,15 +135,15 @@ const storeAdopted = async (
   former: FormerSession,
   { sessions, clock, dataOf, ...loginOptions }: Adopter,
 ): Promise<Session | undefined> => {
-  const lifetimes = sessions.lifetimes?.()
-  const untimedMs = lifetimes?.hasDefaultIdleTimeout && storeIdleTimeoutMs(lifetimes)
+  const lifetimes = sessions.lifetimes()
+  const untimedMs = lifetimes.hasDefaultIdleTimeout && storeIdleTimeoutMs(lifetimes)
   const idleTimeout = idleTimeoutOf(former, clock.now()) ?? untimedMs
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
   const data = dataOf(former.data)
   const options = { id: former.id, idleTimeout, ...loginIn(data, { ...loginOptions, clock }) }
   // The entry stays in the previous store for an unknown time. Keep our record for at least the maximum lifetime, so
   // that the entry is not adopted again after the session has ended or expired here.
-  const keptForMs = Math.max(idleTimeout ?? 0, lifetimes?.maxLifetimeMs ?? 0)
+  const keptForMs = Math.max(idleTimeout ?? 0, lifetimes.maxLifetimeMs)
   return createFromEntry(sessions, data, withContext(options, { keptForMs }))
 }
 

@@ -13,8 +13,8 @@ import {
 import { type RequestHeaders, signedIdIn } from '@sojourn/identity'
 import type { FormerSessionsOptions } from '../options.generated.js'
 import { FORMER_OPTIONS } from '../options.js'
-import { RecentIds } from '../store/recent-ids.js'
-import { getSession, ignoring } from '../store/store-calls.js'
+import { RecentIds } from '../source/recent-ids.js'
+import { getSession, ignoring } from '../source/store-calls.js'
 import { type Adopter, Adoption, type FormerSessions, idleTimeoutOf } from './adoption.js'
 import { formerSessionOf } from './former-entry.js'
 

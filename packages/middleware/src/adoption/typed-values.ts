@@ -7,7 +7,7 @@
  */
 import { types } from 'node:util'
 import { childOf, isPlainObject } from '@sojourn/core/internal'
-import { asJson, toPlain } from '../snapshots/plain.js'
+import { toPlain } from '../drafts/plain.js'
 
 export interface TypedValue {
   /** Its JSON pointer, with `*` for an index, because a request may reorder an array. */
@@ -54,7 +54,7 @@ export const describeTypedValue = ({ pointer, type }: TypedValue): string => `${
 export const withTypesRestored = (data: object, typedValues: readonly TypedValue[]): object => {
   const pointers = new Set(typedValues.map(({ pointer }) => pointer))
   const originals = new Map(
-    typedValues.map(({ pointer, value }) => [JSON.stringify([pointer, asJson(() => toPlain(value))]), value]),
+    typedValues.map(({ pointer, value }) => [JSON.stringify([pointer, toPlain(value, { isJson: true })]), value]),
   )
   const copy = (value: unknown, pointer: string): unknown => {
     const original = pointers.has(pointer) && originals.get(JSON.stringify([pointer, value]))

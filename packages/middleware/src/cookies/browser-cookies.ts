@@ -18,7 +18,6 @@ import {
   lifetimeMsFor,
   positionOfComingWrite,
   type Session,
-  type SessionApi,
   sessionKey,
   warnOnce,
 } from '@sojourn/core/internal'
@@ -35,9 +34,9 @@ import {
   standInMarker,
 } from '@sojourn/identity'
 import type { MiddlewareSettings } from '../options.js'
-import { reportDrop } from '../saving/drops.js'
-import type { RequestSessionState } from '../saving/session-state.js'
-import { mayHavePeers } from '../store/store-calls.js'
+import { reportDrop } from '../request/drops.js'
+import type { RequestSessionState } from '../request/session-state.js'
+import { mayHavePeers, type Sessions } from '../source/store-calls.js'
 import { bringsFollowCookie, takesFollowCookie } from './follow.js'
 import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 import { setPurpose } from './shared-caches.js'
@@ -67,9 +66,11 @@ const endIn = (issuedAt: number): CookieEnd | undefined => {
   return issuedAt >= DEADLINE_OFFSET ? issuedAt - DEADLINE_OFFSET : 'session'
 }
 
+export const hasDeadline = ({ issuedAt }: CookieValue): boolean => issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
+
 /** Returns true if the cookie's deadline has passed. The store may still have its session, by `touchGranularity`. */
-export const isPastDeadline = ({ issuedAt }: CookieValue, clock: Pick<Clock, 'now'>): boolean =>
-  issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET && issuedAt - DEADLINE_OFFSET <= clock.now()
+export const isPastDeadline = (cookie: CookieValue, clock: Pick<Clock, 'now'>): boolean =>
+  hasDeadline(cookie) && cookie.issuedAt! - DEADLINE_OFFSET <= clock.now()
 
 /** The session fields that a cookie is made from. `written` identifies its last write, for the option `follow`. */
 export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'> & {
@@ -90,12 +91,14 @@ export interface SentCookies {
   /** True if the store has confirmed that none of them can stand for a login. */
   readonly areDead?: boolean | undefined
   /** Provides the store, once it is open. */
-  readonly source: { readonly store: SessionApi | undefined }
+  readonly source: { readonly store: Sessions | undefined }
   /** True if a cookie that ends with its session is a lasting one. */
   readonly isLasting?: boolean | undefined
 }
 
 export class BrowserCookies {
+  /** The time of issue of the latest old cookie. One is enough, because it only causes a warning. */
+  static #lastOldCookie: number | undefined
   readonly #settings: MiddlewareSettings
   readonly #isLasting: boolean
   readonly #source: SentCookies['source']
@@ -174,7 +177,7 @@ export class BrowserCookies {
   get end(): CookieEnd {
     if (this.#end !== undefined) return this.#end
     const { store } = this.#source
-    return store === undefined || store.lifetimes?.().hasDefaultIdleTimeout ? 'browser' : 'session'
+    return store === undefined || store.lifetimes().hasDefaultIdleTimeout ? 'browser' : 'session'
   }
 
   chooseEnd(end: CookieEnd): void {
@@ -190,7 +193,7 @@ export class BrowserCookies {
 
   /** Returns the lifetime of a lasting cookie. Undefined while the store is being opened. */
   lastingMs({ idleTimeoutMs }: CookieFields): number | undefined {
-    const lifetimes = this.#source.store?.lifetimes?.()
+    const lifetimes = this.#source.store?.lifetimes()
     return lifetimes && lifetimeMsFor(lifetimes, idleTimeoutMs)
   }
 
@@ -244,10 +247,16 @@ export class BrowserCookies {
     return { id, written, idleTimeoutMs, expiresAt: now + livesForMs, livesForMs, lastUsedAt }
   }
 
-  /** True if the session has been in use for half its idle timeout since the browser's cookie was set. */
-  get #isRenewalOverdue(): boolean {
+  /**
+   * Returns true if the browser's cookie is older than half the idle timeout, and has already missed a renewal. The first
+   * request after a pause has such a cookie, too.
+   */
+  #isRenewalOverdue(): boolean {
     const { lastUsedAt, expiresAt } = this.#lastSent!
-    return lastUsedAt - this.#renewedAt > (expiresAt - lastUsedAt) / 2
+    if (lastUsedAt - this.#renewedAt <= (expiresAt - lastUsedAt) / 2) return false
+    const hasMissed = BrowserCookies.#lastOldCookie === this.#renewedAt
+    BrowserCookies.#lastOldCookie = this.#renewedAt
+    return hasMissed
   }
 
   /** Returns true if the browser lacks this session's cookie, would expire it too early, or has a stale spare one. */
@@ -324,7 +333,7 @@ export class BrowserCookies {
     // The session's cookie comes first, because some clients keep only one.
     const cookies = spare ? sessionCookies : [...sessionCookies, ...this.#clearSpare()]
     if (!hasChanged)
-      setPurpose(cookies, this.end === 'session' && this.#isRenewalOverdue ? 'overdue-renewal' : 'renewal')
+      setPurpose(cookies, this.end === 'session' && this.#isRenewalOverdue() ? 'overdue-renewal' : 'renewal')
     if (spare) this.#spareId = session.id
     else this.#hasMainCookie = true
     this.#lastSent = session

@@ -4,13 +4,13 @@
  */
 import { isProduction, SojournError } from '@sojourn/core/internal'
 import { withStatus } from '../error-status.js'
-import type { ResilientSessions } from '../store/store-calls.js'
+import type { Sessions } from '../source/store-calls.js'
 
 const OWN_KEY = 'Give each app its own, as cookie: { keys: [process.env.COOKIE_KEY] }'
 const WAYS_OUT =
   'To keep users with unsigned cookies logged in, also set cookie.acceptUnsigned. To do without a signature, set signed: false'
 
-const remedyFor = (sessions: ResilientSessions): string => {
+const remedyFor = (sessions: Sessions): string => {
   if ('isClient' in sessions) return `a client has no key to sign cookies. ${OWN_KEY}`
   if (!('cookieKeys' in sessions) || sessions.cookieKeys !== undefined) return `the cookie has no key. ${OWN_KEY}`
   return "the cookie's key comes from the region's `secret`, but `secret` is undefined. If it is in a .env file, check that the file is loaded into process.env"
@@ -21,7 +21,7 @@ const remedyFor = (sessions: ResilientSessions): string => {
  * @param isRequired true if the app has set `signed: true`
  * @throws INVALID_OPTION
  */
-export const checkUnsigned = (sessions: ResilientSessions, isRequired = false): ResilientSessions => {
+export const checkUnsigned = (sessions: Sessions, isRequired = false): Sessions => {
   if (!isRequired && !isProduction() && !('isClient' in sessions)) return sessions
   const message = `signed: ${remedyFor(sessions)}. ${WAYS_OUT}`
   throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'signed' }), 500)

@@ -3,7 +3,7 @@
  * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
  */
 import { type Clock, captureContext, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
-import type { OpenSessions } from '../store/store-calls.js'
+import type { OpenSessions } from '../source/store-calls.js'
 import { EndWatch } from './end-watch.js'
 
 /** The session to watch, whether it comes from Sojourn's middleware or from `SojournStore`. */

@@ -13,7 +13,7 @@ import {
   longestLifetimeMs,
   SojournError,
 } from '@sojourn/core/internal'
-import { ignoring, mayHavePeers } from '../store/store-calls.js'
+import { ignoring, mayHavePeers } from '../source/store-calls.js'
 import { isFromEarlierVersion, LIFETIME_TOLERANCE_MS, type SessionsOfKey } from './key-sessions.js'
 import type { ValueSession } from './stored-value.js'
 

@@ -13,8 +13,8 @@ import {
   unitWarning,
 } from '@sojourn/core/internal'
 import { type KeyValueOptions, readKeyValueOptions } from '../options.js'
-import { SessionsSource } from '../store/opening.js'
-import { mayHavePeers, type ResilientSessions } from '../store/store-calls.js'
+import { SessionsSource } from '../source/opening.js'
+import { mayHavePeers, type Sessions } from '../source/store-calls.js'
 import { type Entries, ExpiryList, type IsRemoved } from './expiry-list.js'
 import { currentTime, MAX_PARALLEL_CALLS, SessionsOfKey } from './key-sessions.js'
 import { type KeyContent, KeyValue, type OnMiss } from './key-value.js'
@@ -27,7 +27,7 @@ const MAX_LISTED_KEYS = 10_000
  * @param ttl in seconds. Without one, the value expires like an unused session
  * @throws INVALID_OPTION if no session can last that long
  */
-const lifeMsOf = (sessions: ResilientSessions, ttl: number | undefined): number => {
+const lifeMsOf = (sessions: Sessions, ttl: number | undefined): number => {
   const lifetimes = sessions.lifetimes()
   if (ttl === undefined) return Math.min(lifetimes.idleTimeoutMs, lifetimes.maxLifetimeMs)
   if (!(ttl > 0)) refuseOption('ttl', `is ${ttl}. Give a positive number of seconds`)
@@ -73,7 +73,7 @@ export class KeyValues {
     return `${this.#settings.base}:${key}`
   }
 
-  #valueOf(sessions: ResilientSessions, key: string, atomic?: readonly string[]): KeyValue {
+  #valueOf(sessions: Sessions, key: string, atomic?: readonly string[]): KeyValue {
     return new KeyValue(new SessionsOfKey(sessions, this.#nameOf(key)), atomic)
   }
 

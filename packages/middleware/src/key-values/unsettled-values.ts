@@ -7,7 +7,7 @@
  * value. Without this, a login that has ended would open again.
  */
 import type { SessionApi } from '@sojourn/core/internal'
-import { ignoreRefusal } from '../store/store-calls.js'
+import { ignoreRefusal } from '../source/store-calls.js'
 import type { ValueSession } from './stored-value.js'
 
 export const UNSETTLED_UNTIL_KEY = 'sojourn:sojourn-earlier-writers'

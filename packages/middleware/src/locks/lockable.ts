@@ -7,10 +7,13 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { allSettled, isSojournError, type MaybePromise, SojournError, warnOnce } from '@sojourn/core/internal'
-import { type OpenSessions, writesAllFields } from '../store/store-calls.js'
-import { lockTimeoutError, type RequestLock, type RequestLockSettings } from './request-lock.js'
+import type { Fields } from '../drafts/watched-fields.js'
+import type { SessionRequest } from '../request/session-request.js'
+import { idIn } from '../request/session-state.js'
+import { type OpenSessions, writesAllFields } from '../source/store-calls.js'
+import { lockTimeoutError, RequestLock, type RequestLockSettings } from './request-lock.js'
 
-/** The operations that `withLock` needs on a request's session. The middleware and `SojournStore` each provide them. */
+/** A request as `withLock` sees it. The middleware and `SojournStore` each provide that. */
 export interface Lockable {
   /** Identifies the request: all its calls see the same object. */
   readonly request: object
@@ -18,20 +21,38 @@ export interface Lockable {
   readonly settings: RequestLockSettings & { readonly atomic: readonly string[] }
   /** The lock that the whole request took because of the option `lock`. It may have been released or lost since. */
   readonly requestLock: RequestLock | undefined
-  /** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
-  newLock(): MaybePromise<RequestLock | undefined>
-  /** Returns true if the session object has changes that are not saved. */
-  hasEdits(): boolean
+  /** Returns the request's session, if it has one, and the app's object for it. A login or logout may replace both. */
+  current(): { readonly sessionRequest: SessionRequest; readonly session: Fields } | undefined
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
   hasEnded(): MaybePromise<boolean>
-  /**
-   * Applies the changes of other requests to the session object, and keeps its unsaved edits unless `dropsEdits` is
-   * set.
-   * @returns false if a field that the request has edited was changed by another one, too
-   * @throws SESSION_NOT_FOUND
-   */
-  refresh(dropsEdits: boolean): MaybePromise<boolean>
+  /** Called with an id that has turned out to open nothing. */
+  onEnded?(id: string): void
+}
+
+/** Creates a lock for one `withLock` call, without acquiring it. Undefined if the session is not stored. */
+const newLock = async ({ current, sessions, settings }: Lockable): Promise<RequestLock | undefined> => {
+  await current()?.sessionRequest.queue.saving
+  const found = current()?.sessionRequest.live
+  return found && new RequestLock(await sessions(), found.handle, settings, {})
+}
+
+const hasEdits = (lockable: Lockable): boolean => {
+  const current = lockable.current()
+  return current?.sessionRequest.draft.hasChanges(current.session) === true
+}
+
+/** Reads the session again, after the earlier saves. See `Draft.refresh`. @throws SESSION_NOT_FOUND */
+const refresh = async (lockable: Lockable, dropsEdits: boolean): Promise<boolean> => {
+  const { sessionRequest, session } = lockable.current() ?? {}
+  if (!sessionRequest || !session) throw sessionEnded()
+  return sessionRequest.queue.run(async () => {
+    const found = await sessionRequest.readAgain()
+    const id = idIn(sessionRequest.state)
+    if (!found && id) lockable.onEnded?.(id)
+    if (!found || lockable.current()?.sessionRequest !== sessionRequest) throw sessionEnded()
+    return sessionRequest.draft.refresh(session, found, dropsEdits)
+  })
 }
 
 /**
@@ -46,7 +67,7 @@ const ATOMIC_WARNING =
   "withLock cannot protect a session with atomic: ['']. A request without the lock writes all fields, and so can bring back a token that was just refreshed. Name only the dependent fields in atomic, or set lock"
 
 /** Returns the error for a `withLock` whose session is gone. */
-export const sessionEnded = (): SojournError =>
+const sessionEnded = (): SojournError =>
   new SojournError('SESSION_NOT_FOUND', 'withLock: the session has ended, or a login has changed its id')
 
 /** One running function that the app passed to `withLock`. */
@@ -105,7 +126,7 @@ const waitFor = (earlierCalls: Promise<unknown> | undefined, { clock, lockTimeou
 /** Takes the lock of the request's session, and runs `work` on its current data. */
 const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt: number): Promise<T> => {
   // No other request can have changed a session that is not stored yet, so its first save needs no lock.
-  const lock = (await session.newLock()) ?? (await session.save().then(() => session.newLock()))
+  const lock = (await newLock(session)) ?? (await session.save().then(() => newLock(session)))
   if (lock === undefined) {
     if (await session.hasEnded()) throw sessionEnded()
     return runAndSave(session, work)
@@ -122,10 +143,10 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
   try {
     // The request's earlier edits depend on what it has read, so they take their place before it gets newer data.
     // An atomic session has no order, and its save would bring back the old values.
-    if (lastLock === undefined && !writesAll && session.hasEdits()) await session.save()
+    if (lastLock === undefined && !writesAll && hasEdits(session)) await session.save()
     // After a lost lock, the rejected changes are dropped, so that the call begins afresh.
     const dropsEdits = lastLock?.wasWriteRejected === true
-    const hasConflict = !(await session.refresh(dropsEdits))
+    const hasConflict = !(await refresh(session, dropsEdits))
     requestLock?.forgetRejection()
     sectionLocks.delete(request)
     // If the whole request had the lock and has lost it, reject edits that would overwrite those of another request.
@@ -133,10 +154,10 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
     if (!usesRequestLock) sectionLocks.set(request, lock)
     // Any remaining edits are saved now. They may contain a login, which can lead to another session.
     await session.save()
-    const isSameSession = (await session.newLock())?.handle === lock.handle
+    const isSameSession = (await newLock(session))?.handle === lock.handle
     if (isSameSession) {
       // The save has merged the conflicting fields, and `work` must see the result.
-      if (hasConflict) await session.refresh(/* dropsEdits */ false)
+      if (hasConflict) await refresh(session, /* dropsEdits */ false)
       const result = await runAndSave(session, work)
       if (await session.hasEnded()) throw sessionEnded()
       return result

@@ -18,7 +18,7 @@ import {
   type MaybePromise,
   type Random,
   REASSERTED,
-  refuseOption,
+  type Session,
   type SessionKey,
   SojournError,
   Task,
@@ -26,7 +26,8 @@ import {
   traceLockWait,
   WorkCounter,
 } from '@sojourn/core/internal'
-import type { ResilientSessions } from '../store/store-calls.js'
+import type { RequestSessionState } from '../request/session-state.js'
+import type { Sessions } from '../source/store-calls.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
 
 /** The interval between renewals, and the longest wait of one poll. It must be well below {@link LOCK_GRACE_MS}. */
@@ -68,7 +69,7 @@ interface Acquisition {
 
 export class RequestLock {
   readonly handle: SessionKey
-  readonly #sessions: ResilientSessions & Partial<LockMetrics>
+  readonly #sessions: Sessions & Partial<LockMetrics>
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
   readonly #hasSentHeaders: () => boolean
@@ -84,18 +85,14 @@ export class RequestLock {
   /** True if this request, or an earlier holder of the lock, has logged the session out. */
   #isDestroyed = false
 
-  /**
-   * @param hasSentHeaders returns true once the headers have been sent, if that can happen before the save
-   * @throws INVALID_OPTION
-   */
+  /** @param hasSentHeaders returns true once the headers have been sent, if that can happen before the save */
   constructor(
-    sessions: ResilientSessions,
+    sessions: Sessions,
     handle: SessionKey,
     settings: RequestLockSettings,
     request: object,
     hasSentHeaders = () => false,
   ) {
-    if (sessions.turn === undefined) refuseOption('lock', 'needs a region or a client of this version as `sessions`')
     this.handle = handle
     this.#sessions = sessions
     this.#settings = settings
@@ -119,14 +116,18 @@ export class RequestLock {
   }
 
   /**
-   * For a request whose session ended while it waited: returns true if it may continue with the data that it first
-   * read. That is right for a double click on "log in". It is wrong after a `destroy`, where a double click on "pay,
-   * then log out" would pay twice.
+   * Waits for the lock, and reads the session again, because the request before this one may have changed or ended it.
+   *
+   * If it has ended, the handler still runs, but its changes are dropped unless it logs a user in. It sees the data of
+   * the first read, which is right for a double click on "log in". After a `destroy`, it sees none, because a double
+   * click on "pay, then log out" would pay twice.
    */
-  async mayUseFirstRead(): Promise<boolean> {
-    if (!this.#acquisition) return false
-    await this.#confirm(this.#acquisition).catch(() => this.destroyed())
-    return !this.#isDestroyed
+  async takeAndRead(firstRead: Session, read: () => MaybePromise<Session | undefined>): Promise<RequestSessionState> {
+    const stored = await this.take(read)
+    if (stored) return { name: 'live', stored }
+    const acquisition = this.#acquisition
+    if (acquisition) await this.#confirm(acquisition).catch(() => this.destroyed())
+    return { name: 'displaced', id: firstRead.id, ...(acquisition && !this.#isDestroyed && { last: firstRead }) }
   }
 
   /** Records that this request destroyed the session. Waiting requests learn that when the lock is released. */
@@ -170,7 +171,7 @@ export class RequestLock {
 
   /** Calls the shard's owner. On the wire, the lock call is named `turn`, and a queue position `place`. */
   async #callOwner(options: TurnOptions): Promise<number> {
-    return this.#sessions.turn!(this.handle, options)
+    return this.#sessions.turn(this.handle, options)
   }
 
   /** Takes a ticket out of the queue. If this call fails, the ticket simply expires. */

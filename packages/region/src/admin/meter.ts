@@ -6,6 +6,7 @@ import {
   LOCK_WAIT_LABELS,
   levelLabel,
   oldKeyCookies,
+  operationOf,
   rejectedCookies,
   VERSION,
 } from '@sojourn/core/internal'
@@ -104,13 +105,14 @@ export class Meter {
   #record(call: Call, startedAt: number, outcome: string): void {
     const seconds = (this.region.settings.clock.monotonic() - startedAt) / 1_000
     const level = levelLabel(call, this.region.levels, this.#countRegions)
-    this.requests.observe({ operation: call.name, level, outcome }, seconds)
+    const operation = operationOf(call.declaration)
+    this.requests.observe({ operation, level, outcome }, seconds)
     this.totals.requests++
     this.totals.seconds += seconds
     if (outcome === 'ok' || outcome === 'absent') return
     this.totals.errors++
-    this.#errors.inc({ operation: call.name, code: outcome })
-    if (outcome === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
+    this.#errors.inc({ operation, code: outcome })
+    if (outcome === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: operation === 'get' ? 'read' : 'write' })
   }
 
   /** Times a wait for a lock. The totals and errors of calls leave it out, because the app's own requests cause it. */

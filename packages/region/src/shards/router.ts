@@ -258,7 +258,7 @@ export class Router {
       const { shard, call, startedAt, reject } = routed
       if (this.#forwarder || now - startedAt < timeoutPolicy.minMs) break
       timeoutPolicy.checkOwner(shard)
-      const isAborted = call.isAborted?.() === true
+      const isAborted = call.context.isAborted?.() === true
       const limitMs = isAborted ? timeoutPolicy.minMs : timeoutPolicy.msFor(shard)
       if (now - startedAt < limitMs) continue
       const isHopeless = timeoutPolicy.isStuck(shard, limitMs) || (isAborted && !routed.isSent)
@@ -294,9 +294,7 @@ export class Router {
           if (attempt || (owner && !isUnreachable(owner))) {
             routed.isSent = !isProbe
             const result = await (attempt ??
-              (isProbe
-                ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count))
-                : this.#send(routed, owner!)))
+              (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
             if (isProbe) continue
             // The owner may have refused an earlier write and then taken this call. Unless this call has changed
@@ -362,9 +360,6 @@ export class Router {
     let { call } = routed
     if (waitedMs !== undefined) call = call.withContext({ batch, waitedMs })
     else if (batch && call.declaration.options.rules.size > 0) call = call.withContext({ batch })
-    // Only `replaceNow` takes the caller's knowledge of the objects that it has assigned.
-    if (call.name === 'replace')
-      return owner.replaceNow(call.args[0] as string, call.args[1] as object, call.options, call.isAssigned)
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.on(owner))
     // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.

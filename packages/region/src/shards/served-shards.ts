@@ -3,7 +3,14 @@
  * here. A call for any other shard fails with SHARD_MOVED, and its caller looks for the new owner. Passing the call on
  * instead could send it in circles, because two processes can disagree about the owner.
  */
-import { type Call, type Lifetimes, type SessionApi, SessionCalls, type SessionKey } from '@sojourn/core/internal'
+import {
+  type Call,
+  type Lifetimes,
+  operationOf,
+  type SessionApi,
+  SessionCalls,
+  type SessionKey,
+} from '@sojourn/core/internal'
 import type { ServedSessions } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
@@ -48,7 +55,7 @@ export class ServedShards extends SessionCalls implements ServedSessions {
    * @throws SHARD_MOVED
    */
   #perform(call: Call, shard = call.context.shard ?? this.#shardOf(call)): unknown {
-    const waits = call.name === 'get' && this.#shards()?.isOpening(shard)
+    const waits = operationOf(call.declaration) === 'get' && this.#shards()?.isOpening(shard)
     return waits ? this.#readOnceOpen(call, shard) : this.#performNow(call, shard)
   }
 

@@ -69,7 +69,7 @@ describe('the metrics of an app', () => {
 
   it('an app has every metric that the dashboard and the alerts use, except those documented as server-only', async () => {
     const { registry } = await measured()
-    const stated = /Only servers have ([^\n]*?)\. /.exec(readSource('docs/operations/monitoring.md').text)![1]!
+    const stated = /Only servers have ([^\n]*?)\.\s/.exec(readSource('docs/operations/monitoring.md').text)![1]!
     const prefixes = [...stated.matchAll(/`(\w+)…`/g)].map(([, prefix]) => `sojourn_${prefix}`)
     const isStated = (name: string) => prefixes.some((prefix) => name.startsWith(prefix))
     const files = ['alerts.yml', 'grafana/dashboards/sojourn.json']

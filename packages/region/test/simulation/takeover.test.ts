@@ -2,6 +2,7 @@
 import { isSojournError, type Session } from '@sojourn/core'
 import type { Region } from '@sojourn/region'
 import { afterEach, describe, expect, it } from 'vitest'
+import { saveAsRequest } from '#support/request-save.js'
 import { runs } from '#support/runs.js'
 import { VirtualProcesses } from '#support/simulation/virtual-processes.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
@@ -42,6 +43,11 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
     ['increment', (region, id) => region.increment(id, '/n')],
     ['update', (region, id) => region.update<Counted>(id, (draft) => void draft.n++)],
     ['replace', (region, id) => region.replace(id, { n: 6 }, { base: { n: 5 }, counters: ['/n'] })],
+    ['save', async (region, id) => saveAsRequest(region, (await region.get<Counted>(id))!, { n: 6 })],
+    [
+      'save of a counter',
+      async (region, id) => saveAsRequest(region, (await region.get<Counted>(id))!, { n: 6 }, { counters: ['/n'] }),
+    ],
   ])(
     'a write whose answer is lost with its owner is retried at the next owner and applied once: %s',
     async (_, write) => {
@@ -98,9 +104,18 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
       const { region } = await world.open('caller')
       const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))
       let [made, isOver] = [0, false]
+      const saveIncrement = async (id: string) => {
+        const read = (await region.get<Counted>(id))!
+        return saveAsRequest(region, read, { n: read.data.n + 1 }, { counters: ['/n'] })
+      }
+      const writes = [
+        (id: string) => region.increment(id, '/n'),
+        (id: string) => region.update<Counted>(id, (draft) => void draft.n++),
+        saveIncrement,
+      ]
       const count = async (id: string, lane: number) => {
         for (; !isOver; made++) {
-          await (lane % 2 ? region.increment(id, '/n') : region.update<Counted>(id, (draft) => void draft.n++))
+          await writes[lane % writes.length]!(id)
           await world.after(random.between(0, 10))
         }
       }

@@ -1,4 +1,5 @@
 /** How long calls wait for another process, and what the health check says meanwhile. */
+import { withContext } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { describe, expect, it, vi } from 'vitest'
 import { SHARDS, startSharedRegion } from '#support/simulation/shared-region.js'
@@ -91,7 +92,7 @@ describe('an owner that is blocked', () => {
     const { world, first, other, ids, elapsedMs } = await blockOwner()
     await world.after(1_000)
     const [aborted, awaited] = [true, false].map((isAborted) =>
-      other.region.getNow(ids[0]!, undefined, () => isAborted),
+      other.region.open(ids[0]!, withContext({}, { isAborted: () => isAborted })),
     )
     await expect(aborted).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     expect(Math.floor(elapsedMs() / 1_000)).toBe(6)

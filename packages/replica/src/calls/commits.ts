@@ -401,9 +401,9 @@ export class Commits {
     return endSession(record, now, { key, reason, author: store.actor, maxLifetimeMs })
   }
 
-  /** Wraps a stored entry in the session object that callers receive. */
-  toSession<T extends object>(id: string, handle: SessionKey, entry: Entry): Session<T> {
-    return new LazySession<T>(new StoredSession(id, handle, entry, this.#runtime))
+  /** Wraps a stored entry in the session object that callers receive. @param isAsSaved see `LazySession` */
+  toSession<T extends object>(id: string, handle: SessionKey, entry: Entry, isAsSaved = false): Session<T> {
+    return new LazySession<T>(new StoredSession(id, handle, entry, this.#runtime, isAsSaved))
   }
 }
 
@@ -432,11 +432,13 @@ const resultOnceJournaled = <T>(committed: CommitResult, toResult: (committed: C
 class StoredSession implements SessionSource {
   readonly id: string
   readonly handle: SessionKey
+  readonly isAsSaved: boolean
   readonly #entry: Entry
   readonly #runtime: Runtime
 
   /** @param entry holds a live record */
-  constructor(id: string, handle: SessionKey, entry: Entry, runtime: Runtime) {
+  constructor(id: string, handle: SessionKey, entry: Entry, runtime: Runtime, isAsSaved: boolean) {
+    this.isAsSaved = isAsSaved
     this.id = id
     this.handle = handle
     this.#entry = entry

@@ -1,6 +1,6 @@
 /** `endAll` may run as long as it makes progress, even beyond the timeout of a call. */
 import { type Clock, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
-import { SojournStore } from '@sojourn/express'
+import { SojournStore } from '@sojourn/middleware/express'
 import type { Replica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { codeOf } from '#support/refusal.js'

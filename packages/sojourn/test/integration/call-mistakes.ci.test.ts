@@ -4,8 +4,8 @@ import { promisify } from 'node:util'
 import { connect } from '@sojourn/client'
 import type { AnyData } from '@sojourn/core'
 import { CALLS } from '@sojourn/core/internal'
-import { SojournStore } from '@sojourn/express'
 import { listenForClients } from '@sojourn/gateway'
+import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion } from '@sojourn/region'
 import { openReplica } from '@sojourn/replica'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -40,10 +40,12 @@ describe.each([
 ])('%s', (_, open) => {
   it('refuses a surplus, missing or mistaken argument of each call', async () => {
     const sessions = await open()
-    for (const { name, parameters, options } of Object.values(CALLS).filter(({ name }) => name !== 'turn')) {
+    for (const { name, parameters, options } of Object.values(CALLS).filter(
+      (call) => call.name !== 'turn' && !call.standsFor,
+    )) {
       const call = async (change: (args: unknown[]) => unknown[]) => {
         const { id, handle } = await sessions.create({}, { subject: 'ada' })
-        const values = { id, handle, subject: 'ada', data: {}, patch: {}, next: {}, path: '/n', by: 1 }
+        const values = { id, handle, subject: 'ada', data: {}, patch: {}, next: {}, changes: {}, path: '/n', by: 1 }
         const last = options.rules.size > 0 ? [name === 'elevate' ? { subject: 'ada' } : {}] : []
         await finish(sessions[name](...change([...parameters.map((parameter) => values[parameter]), ...last])))
       }

@@ -18,10 +18,12 @@ export const dataBytes = (request: ClientRequest): number => {
     case 'replace':
       return (request.base?.length ?? 0) + request.next.length + replaceOptionBytes(request)
     case 'edits':
+    case 'save':
       return (
         (request.base?.length ?? 0) +
         request.edit.length +
         TOKEN_BYTES * request.objects.length +
+        (request.type === 'save' ? textBytes(request.replaced) : 0) +
         replaceOptionBytes(request)
       )
     case 'increment':

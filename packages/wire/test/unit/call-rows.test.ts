@@ -1,8 +1,8 @@
 /** The rows of calls keep the layout that the previous release reads. */
 import { ByteWriter, CALL_NAMES, CALLS, type CallFields, type CallName, withContext } from '@sojourn/core/internal'
-import { type ClientRequest, callFromRequest, readFromClient, requestOf, writeFromClient } from '@sojourn/wire'
+import { type ClientRequest, callFromRequest, readFromClient, writeFromClient } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
-import { EXAMPLE_CONTEXT, exampleArguments, exampleOptions } from '#support/example-calls.js'
+import { EXAMPLE_CONTEXT, exampleArguments, exampleOptions, requestFor } from '#support/example-calls.js'
 
 const END = 'write timeout reason shard batch'
 
@@ -54,7 +54,7 @@ describe('the rows of calls', () => {
       const parts = Object.keys(CALLS[name].fields).filter((field) => CALLS[name].fields[field]!.role === 'context')
       if (parts.length === 0) continue
       const context = Object.fromEntries(Object.entries(EXAMPLE_CONTEXT).filter(([part]) => parts.includes(part)))
-      const request = requestOf(CALLS[name], exampleArguments(name), withContext(exampleOptions(name), context))
+      const request = requestFor(name, exampleArguments(name), withContext(exampleOptions(name), context))
       // A client adds `watch` to a `get`.
       expect(callFromRequest(throughFrame(Object.assign(request, { watch: false })), undefined).context, name).toEqual(
         context,

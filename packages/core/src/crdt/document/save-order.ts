@@ -34,7 +34,7 @@ import { type Data, isPlainObject, sameValue } from './value.js'
 // leads into, always merges, and so do the fields of session middleware. All others are *ordered*: the order decides
 // whose value they get, and each is written as one value.
 
-type IsOrdered = (key: string) => boolean
+export type IsOrdered = (key: string) => boolean
 
 /** True for the fields that middleware maintains for the app, such as the cookie. */
 const isBookkeeping = (key: string): boolean => MIDDLEWARE_KEYS.includes(key)
@@ -76,13 +76,6 @@ export interface FieldUses {
    * because the user may not be the one who has sent it.
    */
   readonly precedesLogin?: boolean | undefined
-  /**
-   * Set if the save has come without the earlier values of its ordered fields: those of them that it changes. Unless an
-   * overlapping write has used them, the owner still has these values.
-   */
-  readonly byValue?: readonly string[] | undefined
-  /** With `byValue`: the fields whose object the request has replaced, and not just edited. */
-  readonly replaced?: readonly string[] | undefined
 }
 
 /** A save as the owner remembers it. */
@@ -114,6 +107,8 @@ interface RequestSave {
   readonly uses: FieldUses
   readonly isAssigned: IsAssigned
   readonly isOrdered: IsOrdered
+  /** Set if the request has sent only its changes: the fields that it has changed, and those whose object it has replaced. */
+  readonly compared?: { readonly changed: readonly string[]; readonly replaced: readonly string[] } | undefined
 }
 
 /** The write that a save becomes: the differences between `base` and `next`. */
@@ -177,9 +172,8 @@ export class OverlappingSave {
   readonly #reads: readonly string[] | undefined
 
   constructor(request: RequestSave, since: CommitsSinceRead) {
-    const { base, next, uses, isOrdered } = request
-    // The base has the stored values of `byValue`, which an overlapping save may have made equal to the new ones.
-    const changed = union(changedFields(base, next), uses.byValue ?? [])
+    const { base, next, uses, isOrdered, compared } = request
+    const changed = compared?.changed ?? changedFields(base, next)
     // A request that has changed nothing has no place in the order, even if its middleware saves it.
     const isIdle = !uses.prevails && changed.every(isBookkeeping)
     this.#request = request
@@ -341,9 +335,9 @@ export class OverlappingSave {
 
   /** True if the request has put another value in place of the field's object. */
   #replaces(key: string): boolean {
-    const { base, next, uses, isAssigned } = this.#request
+    const { base, next, isAssigned, compared } = this.#request
     if (!this.#edited.includes(key)) return false
-    if (uses.replaced) return uses.replaced.includes(key)
+    if (compared) return compared.replaced.includes(key)
     return replacesObject(key, fieldIn(base, key), fieldIn(next, key), isAssigned)
   }
 

@@ -5,7 +5,7 @@ import { CALL_NAMES, CALLS, type CallName, ERROR_CODES, type ErrorCode } from '@
 export const isTimed = (name: CallName): boolean =>
   name !== 'turn' && (CALLS[name].about === 'one' || CALLS[name].changes)
 
-export const OPERATIONS = CALL_NAMES.filter(isTimed)
+export const OPERATIONS = CALL_NAMES.filter((name) => isTimed(name) && !CALLS[name].standsFor)
 
 export const codesMatching = (pattern: RegExp) =>
   (Object.keys(ERROR_CODES) as ErrorCode[]).filter((code) => pattern.test(code))

@@ -1,0 +1,183 @@
+/** Notes which fields a request uses, so that the owner can put its saves in an order with those of others (ADR 143). */
+import {
+  canNameFields,
+  type FieldUses,
+  isUsedFieldName,
+  MAX_USED_FIELDS,
+  type Random,
+  type Session,
+} from '@sojourn/core/internal'
+
+const NONE: readonly string[] = []
+
+/** A request that saves on outdated data more often than this is like a socket (see `detach`). */
+const MAX_STALE_SAVES = 8
+
+/**
+ * True for the handshake of a socket, for a long poll of Socket.IO, and for that library's `handshake` object, which
+ * has `xdomain`. It looks at no header, because a customer must not be able to take a request out of the order.
+ */
+export const keepsSessionOpen = (request: object): boolean =>
+  (request as { readonly upgrade?: boolean }).upgrade === true || '_query' in request || 'xdomain' in request
+
+/** The flags that decide the outcome of a save which has no order with the others. */
+export type SaveRank = Pick<FieldUses, 'prevails' | 'mayLogOut' | 'isPageView'>
+
+/**
+ * Collects the top-level fields that a request reads and assigns, and describes them for each of its saves (ADR 143).
+ *
+ * The saves of one request count as one: a later save still depends on all that the request has read, and it is ordered
+ * from the position at which the request last had the same data as the store.
+ */
+export class RequestUses {
+  /** False if the request may have used any field, as when the app has replaced its session object. */
+  isWatched = false
+  readonly #random: Random
+  #request: number | undefined
+  /** The session as the request has read it. Its position is formatted only for a save. */
+  #read: Pick<Session, 'written'> | undefined
+  #isStale = false
+  #isDetached = false
+  #reads: Set<string> | undefined
+  #assigns: Set<string> | undefined
+  /** The assignments that the latest save has carried. */
+  #sentAssigns = NONE
+  /** The number of saves since `#read`, and the fields that they have written. */
+  #staleSaves = 0
+  #ownWrites = NONE
+  /** The fields that a serialization is about to visit. Those that it has visited come first. */
+  #toShow: string[] = []
+  #shownCount = 0
+  /** True from the announcement of a serialization until it lists the fields. */
+  #willList = false
+  /** Set once the app has listed the fields, and so may know which are missing: those that the listing has yet to test. */
+  #listed: Set<string | symbol> | undefined
+
+  constructor(random: Random, read?: Pick<Session, 'written'>) {
+    this.#random = random
+    this.#read = read
+  }
+
+  #addRead(key: string): void {
+    this.#reads = (this.#reads ?? new Set<string>()).add(key)
+  }
+
+  #isUsed(key: string): boolean {
+    return this.#reads?.has(key) === true || this.#assigns?.has(key) === true
+  }
+
+  /** Notes a read, unless it belongs to a serialization. */
+  read(key: string): void {
+    this.#willList = false
+    if (this.#isUsed(key)) return
+    const at = this.#toShow.indexOf(key, this.#shownCount)
+    if (at < 0) this.#addRead(key)
+    else {
+      this.#toShow[at] = this.#toShow[this.#shownCount]!
+      this.#toShow[this.#shownCount++] = key
+    }
+  }
+
+  /** Notes a test such as `Object.hasOwn`. A listing makes one for each field that it finds, which is no use of it. */
+  test(key: string): void {
+    if (!this.#toShow.includes(key, this.#shownCount) && !this.#listed?.delete(key)) this.read(key)
+  }
+
+  /**
+   * Notes that the fields are listed, as by `Object.keys` or a spread. Loggers do that in every request, so it does not
+   * count as a read of all missing fields. It only changes what later assignments and deletions depend on.
+   */
+  list(keys: readonly (string | symbol)[]): void {
+    if (!this.#willList) this.#listed = new Set(keys)
+    this.#willList = false
+  }
+
+  /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
+  assign(key: string, isNew = false): void {
+    if (isNew && this.#listed) this.#addRead(key)
+    if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
+  }
+
+  /** Notes a deletion. After a listing, the app may be emptying the session, and would delete any other field, too. */
+  delete(key: string): void {
+    if (this.#listed) this.isWatched = false
+    this.assign(key)
+  }
+
+  /**
+   * Announces a serialization of these fields, which visits each of them once. Counting that as reading would
+   * make every overlap a conflict, because loggers and express-session serialize each session.
+   */
+  willShow(keys: readonly string[]): void {
+    this.#endShowing()
+    this.#willList = true
+    this.#toShow = keys.filter((key) => !this.#isUsed(key))
+  }
+
+  /** If the announced serialization has not visited all fields, there was none, and the app has read them. */
+  #endShowing(): void {
+    if (this.#toShow.length === 0) return
+    if (this.#shownCount < this.#toShow.length)
+      for (const key of this.#toShow.slice(0, this.#shownCount)) this.#addRead(key)
+    this.#toShow = []
+    this.#shownCount = 0
+  }
+
+  /**
+   * Takes the session out of the order of requests, so that its saves merge like those of the session API. This
+   * is for a socket, which keeps its session for hours: it would overlap every request of its user.
+   */
+  detach(): void {
+    this.#isDetached = true
+  }
+
+  /** Says that the base differs from the data at the position of the read. */
+  markStale(): void {
+    this.#isStale = true
+  }
+
+  /** Says that the next save goes to a copy of the session, which has the changes of other requests. */
+  moveToCopy(): void {
+    this.#read = undefined
+  }
+
+  /**
+   * Takes in the previous write, before the next save.
+   * @param edited the fields that it has changed
+   * @param isInSync true if it has left the store with exactly the request's data
+   */
+  afterWrite(position: string | undefined, edited: readonly string[], isInSync: boolean): void {
+    const written = [...edited, ...this.#sentAssigns]
+    // The app may still hold these values, and use them without another read.
+    for (const key of written) this.#addRead(key)
+    for (const key of this.#sentAssigns) this.#assigns?.delete(key)
+    this.#sentAssigns = NONE
+    this.#isStale = !isInSync
+    if (isInSync) this.#read = { written: position }
+    this.#staleSaves = isInSync ? 0 : this.#staleSaves + 1
+    if (this.#staleSaves > MAX_STALE_SAVES) this.detach()
+    this.#ownWrites = isInSync || this.#isDetached ? NONE : [...new Set([...this.#ownWrites, ...written])]
+  }
+
+  /** Returns the uses for a save, unless that has no place in the order. */
+  forSave({ prevails, mayLogOut, isPageView }: SaveRank): FieldUses | undefined {
+    this.#endShowing()
+    this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
+    if (this.#isDetached) return undefined
+    // Thirty bits, which V8 keeps as a small integer.
+    this.#request ??= this.#random.bytes(4).reduce((number, byte) => (number << 8) | byte) >>> 2
+    const reads = this.#reads ? [...this.#reads] : NONE
+    const assigns = this.#ownWrites === NONE ? this.#sentAssigns : [...this.#sentAssigns, ...this.#ownWrites]
+    const namesAll = this.isWatched && canNameFields(reads) && canNameFields(assigns)
+    return {
+      readAt: this.#read?.written,
+      reads: namesAll ? reads : undefined,
+      assigns: namesAll ? assigns : assigns.filter(isUsedFieldName).slice(0, MAX_USED_FIELDS),
+      request: this.#request,
+      isStale: this.#isStale,
+      prevails,
+      mayLogOut,
+      isPageView,
+    }
+  }
+}
