@@ -7,7 +7,7 @@ const ADVICE = /^SOJOURN_(?!FAULT$)/
 /** A fault of a region, or a warning of Node.js, is expected only in the file that causes it. */
 const CODES_BY_FILE: { readonly [file: string]: readonly string[] } = {
   // connect-flash calls `util.isArray`. Apps promisify the session's methods, which also return a promise.
-  'express-members.test.ts': ['DEP0044', 'DEP0174'],
+  'express-session-members.test.ts': ['DEP0044', 'DEP0174'],
   // Signs with a CryptoKey that is not extractable.
   'token-keys.test.ts': ['DEP0204'],
   // These make a storage or a process fail.

@@ -1,4 +1,4 @@
-/** Hono 4, and the example on the newest Hono. test/frameworks runs the newest and the oldest. */
+/** Hono 4, and the example on the newest Hono. test/middleware runs the newest and the oldest. */
 
 import { buildProject, describeProject } from '#support/adapters/project.js'
 import { describeRestart, withCloseReport } from '#support/adapters/restart.js'
@@ -7,6 +7,6 @@ import { EVERYTHING } from '#support/runs.js'
 await describeProject('Hono 4', 'hono', { hono: '4.13.27' }, { endings: {} })
 
 if (EVERYTHING) {
-  const shop = 'test/frameworks/hono-shop'
+  const shop = 'test/support/apps/hono-shop'
   describeRestart(shop, await buildProject(shop, { hono: '5.0.9', pg: '8.23.1' }, withCloseReport(shop)))
 }

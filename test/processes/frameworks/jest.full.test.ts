@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { buildProject } from '#support/adapters/project.js'
 import { run } from '#support/processes/program.js'
 
-const project = await buildProject('test/frameworks/jest', { jest: '30.5.2', supertest: '^7.0.0', express: '5.3.0' })
+const project = await buildProject('test/support/apps/jest', { jest: '30.5.2', supertest: '^7.0.0', express: '5.3.0' })
 
 it.skipIf(!project)(
   'Jest runs the tests of an app that uses Sojourn without extra configuration, and exits',

@@ -1,4 +1,4 @@
-/** Nest in the oldest major version that `sojourn/nest` supports, and on Fastify. test/frameworks runs it on Express. */
+/** Nest in the oldest major version that `sojourn/nest` supports, and on Fastify. test/middleware runs it on Express. */
 
 import { describeProject } from '#support/adapters/project.js'
 import { EVERYTHING } from '#support/runs.js'

@@ -1,4 +1,4 @@
-/** Nitro, which serves Nuxt, and h3 2 without Node.js objects. test/frameworks runs h3 1. */
+/** Nitro, which serves Nuxt, and h3 2 without Node.js objects. test/middleware runs h3 1. */
 
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'

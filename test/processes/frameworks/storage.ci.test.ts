@@ -78,7 +78,7 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
   })
 })
 
-const astro = await buildProject('test/frameworks/astro', { astro: '7.5.8' })
+const astro = await buildProject('test/support/apps/astro', { astro: '7.5.8' })
 
 it.skipIf(!astro)('Astro shows on the next page what a form has put into the session', async () => {
   const { url, stop } = await startProject(astro!)

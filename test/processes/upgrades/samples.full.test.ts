@@ -20,7 +20,10 @@ const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {
   'with a server in each region, a session survives a failover': 'give it a key, or it does not start',
 }
 
-/** The previous release's tests of its samples. Those that need Docker or a cluster of databases are left out. */
+/**
+ * The previous release's tests of its samples, by their paths in that release. Those that need Docker or a cluster of
+ * databases are left out.
+ */
 const TESTS = [
   ...[
     'docs-snippets.ci',

@@ -76,9 +76,9 @@ describe('[CI-2] the tests', () => {
     expect(relativeImports, 'import it as #support/…').toEqual([])
   })
 
-  it('every test file that a page or a comment names exists', () => {
+  it('every test file that a page, a comment or vitest.config.ts names exists', () => {
     const pages = ['README.md', 'CONTRIBUTING.md', 'SPEC.md', ...filesBelow('docs', '.md')]
-    const stale = [...pages, ...filesBelow('packages', '.md'), ...sourceFiles()].flatMap((path) =>
+    const stale = [...pages, ...filesBelow('packages', '.md'), ...sourceFiles(), 'vitest.config.ts'].flatMap((path) =>
       [...readSource(path).text.matchAll(/(?<![\w/])(?:packages|test)\/[\w/-]+(?:\.ci|\.full)?\.test\.ts/g)]
         .filter(([named]) => !existsSync(join(ROOT, named)))
         .map(([named]) => `${path}: ${named}`),

@@ -16,7 +16,7 @@ export const CONTRACT_OPTIONS = {
 }
 
 /**
- * Starts an app with the framework that answers every path by `answer(url, session)` of `test/frameworks/routes.mjs`,
+ * Starts an app with the framework that answers every path by `answer(url, session)` of `test/support/apps/routes.mjs`,
  * as JSON, and errors with their status.
  * @returns its address, and a function that stops it
  */

@@ -8,7 +8,7 @@ import type { StartApp } from './contract.js'
 /** The framework has no such ending, or the manual tells apps to call `save` there. */
 type Outcome = 'saved' | 'reported' | 'not possible' | 'needs save'
 
-/** The endings of test/frameworks/routes.mjs, with their usual outcomes. */
+/** The endings of test/support/apps/routes.mjs, with their usual outcomes. */
 const ENDINGS = {
   return: 'saved',
   'thrown-error': 'saved',

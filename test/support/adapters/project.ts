@@ -101,7 +101,7 @@ export const buildProject = async (
   const project = await emptyProject(basename(folder), dependencies)
   if (project === undefined) return undefined
   await cp(join(ROOT, folder), project, { recursive: true })
-  await cp(join(ROOT, 'test/frameworks/routes.mjs'), join(project, 'routes.mjs'))
+  await cp(join(ROOT, 'test/support/apps/routes.mjs'), join(project, 'routes.mjs'))
   await writeFiles(project, files)
   await output('npm', ['run', 'build', '--if-present'], { cwd: project, env: NPM })
   return project
@@ -144,7 +144,7 @@ interface ProjectOptions {
 }
 
 /**
- * Tests the contracts of frameworks with an app of `test/frameworks`, which reaches the test's region at SOJOURN_URL.
+ * Tests the contracts of frameworks with an app of `test/support/apps`, which reaches the test's region at SOJOURN_URL.
  * @param versions those of the framework
  * @returns a function that starts the app, or undefined if the registry cannot be reached
  */
@@ -154,7 +154,7 @@ export const describeProject = async (
   versions: Versions,
   { files, endings, hasLastingCookies }: ProjectOptions = {},
 ): Promise<StartApp | undefined> => {
-  const project = await buildProject(`test/frameworks/${folder}`, versions, files)
+  const project = await buildProject(`test/support/apps/${folder}`, versions, files)
   if (project === undefined) {
     describe.skip(name, () => it('the framework passes the contract tests of session middleware', () => {}))
     return undefined

@@ -25,7 +25,7 @@ const SECRET = 'the only secret of the app, at length'
  * that opens its region.
  */
 const SHOPS = {
-  'test/frameworks/hono-shop': { command: ['app.js'], file: 'app.js' },
+  'test/support/apps/hono-shop': { command: ['app.js'], file: 'app.js' },
   'examples/next': {
     command: ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1'],
     file: 'sessions.js',

@@ -43,7 +43,7 @@ const LAYERS: Record<Layer, Middleware> = {
     if (!request.headers.upgrade) request.trace.push(`logged ${tokens.url(request, response)}`)
   }),
   multer: require('multer')().single('file'),
-  static: express.static(fileURLToPath(new URL('../../frameworks/next', import.meta.url)), { maxAge: '1d' }),
+  static: express.static(fileURLToPath(new URL('../apps/next', import.meta.url)), { maxAge: '1d' }),
 }
 
 const chain =

@@ -36,7 +36,7 @@ export const PARTS: { readonly [name: string]: Part } = {
   },
   random: {
     about: 'the random tests, fifteen times as long as in CI',
-    commands: [`SOJOURN_RUNS=3 ${VITEST} test/property test/frameworks test/convergence`, `${VITEST} test/simulation`],
+    commands: [`SOJOURN_RUNS=3 ${VITEST} test/property test/middleware test/convergence`, `${VITEST} test/simulation`],
   },
   worlds: {
     about: 'new simulated worlds of each kind',

@@ -8,8 +8,8 @@ import { session as koaSession } from 'sojourn/koa'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
+import { answer } from '#support/apps/routes.mjs'
 import { openRegions } from '#support/regions/region.js'
-import { answer } from './routes.mjs'
 
 describeFramework('Express, with the session mounted twice', (sessions) => {
   const app = express().set('env', 'test')

@@ -6,8 +6,8 @@ import { SESSIONS, SessionModule } from 'sojourn/nest'
 import { describe, expect, it } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
-import { createApp } from './nest/app.mjs'
-import { answer } from './routes.mjs'
+import { createApp } from '#support/apps/nest/app.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 describeFramework('Nest 12 on Express', async (sessions) => {
   const app = await createApp(answer, { sessions, ...CONTRACT_OPTIONS })

@@ -11,7 +11,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { closeOpened, login, MINUTE_MS, regionsOf, serve } from '#support/adapters/express-app.js'
 import { FRAMEWORKS } from '#support/adapters/frameworks.js'
-import { answer } from './routes.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 afterEach(closeOpened)
 

@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { serveFetch } from '#support/adapters/fetch-server.js'
 import { overHttp2 } from '#support/adapters/http2.js'
+import { answer } from '#support/apps/routes.mjs'
 import { openRegions } from '#support/regions/region.js'
 import { type SteppedClock, steppedClock } from '#support/regions/regions.js'
-import { answer } from './routes.mjs'
 
 const underReactRouter: StartApp = (sessions) => {
   const sessionContext = createContext<AppSession>()

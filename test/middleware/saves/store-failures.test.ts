@@ -1,4 +1,4 @@
-/** Edge cases of logins, logouts and cookies. browsing.ci.test.ts combines them at random. */
+/** Edge cases of logins, logouts and cookies. simulated-browsers.ci.test.ts combines them at random. */
 import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'

@@ -6,7 +6,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { type Handler, sessionApp } from '#support/adapters/session-app.js'
 import { openRegions } from '#support/regions/region.js'
-import { parseSetCookie } from '../../packages/sojourn/src/parsed-cookie.js'
+import { parseSetCookie } from '../../../packages/sojourn/src/parsed-cookie.js'
 
 const LIFETIME = /Max-Age|Expires/
 const WITH_BROWSER = [expect.not.stringMatching(LIFETIME)]

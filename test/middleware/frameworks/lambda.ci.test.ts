@@ -20,7 +20,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
 import { type LambdaHandler, onLambda, serveLambda } from '#support/adapters/lambda.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { answer } from './routes.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 type Wrap = (app: AnyData) => LambdaHandler
 

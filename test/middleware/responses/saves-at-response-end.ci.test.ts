@@ -24,7 +24,7 @@ import { CONTRACT_OPTIONS, type StartApp } from '#support/adapters/contract.js'
 import { describeEndings } from '#support/adapters/endings.js'
 import { serveFetch } from '#support/adapters/fetch-server.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { onDropped, respondTo } from './routes.mjs'
+import { onDropped, respondTo } from '#support/apps/routes.mjs'
 
 // Failed requests are logged.
 beforeAll(() => void vi.spyOn(console, 'error').mockImplementation(() => {}))

@@ -10,7 +10,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
 import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
-import { answer } from './routes.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 const ANSWERS: Record<string, (ctx: Koa.Context) => void> = {
   '/redirect': (ctx) => ctx.redirect('/'),

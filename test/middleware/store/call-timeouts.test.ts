@@ -1,7 +1,7 @@
 /** The timeout of a `SojournStore` call. */
 import { systemClock } from '@sojourn/core'
 import { expect, it } from 'vitest'
-import { ResultDelivery } from '../../src/store/answers.js'
+import { ResultDelivery } from '../../../packages/middleware/src/store/answers.js'
 
 it('a caller that is answered at once gets the error of its callback, which does not end the process', () => {
   const callback = () => {

@@ -7,7 +7,7 @@ import { change, describeAnswers, serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/adapters/contract.js'
 import { overHttp2 } from '#support/adapters/http2.js'
 import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
-import { answer } from './routes.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 const ANSWERS: Record<string, (response: Response) => unknown> = {
   '/redirect': (response) => response.redirect('/'),

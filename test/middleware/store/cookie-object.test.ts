@@ -1,6 +1,6 @@
 /** The `cookie` object that `SojournStore` gives to its middleware. */
 import { describe, expect, it } from 'vitest'
-import { fromStoredCookie } from '../../src/store/cookie.js'
+import { fromStoredCookie } from '../../../packages/middleware/src/store/cookie.js'
 
 describe('a stored cookie', () => {
   it('a cookie expires with its session, but never shows more time than its maxAge', () => {

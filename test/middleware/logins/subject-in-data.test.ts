@@ -1,7 +1,7 @@
 /** Finding the user in a session's data. */
 import type { AnyData } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
-import { subjectIn } from '../../src/logins/logins.js'
+import { subjectIn } from '../../../packages/middleware/src/logins/logins.js'
 
 it('the user of an object is its id, and an object without one is refused', () => {
   const userOf = (user: AnyData) => subjectIn({ user }, (data) => data.user)

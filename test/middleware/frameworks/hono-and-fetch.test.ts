@@ -9,8 +9,8 @@ import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/ada
 import { serveFetch } from '#support/adapters/fetch-server.js'
 import { overHttp2 } from '#support/adapters/http2.js'
 import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
+import { answer } from '#support/apps/routes.mjs'
 import { openRegions } from '#support/regions/region.js'
-import { answer } from './routes.mjs'
 
 const underFetch: StartApp = (sessions) =>
   serveFetch(

@@ -34,8 +34,8 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { serveFetch } from '#support/adapters/fetch-server.js'
+import { answer, respondTo } from '#support/apps/routes.mjs'
 import { until } from '#support/until.js'
-import { answer, respondTo } from './routes.mjs'
 
 afterEach(() => void vi.unstubAllEnvs())
 

@@ -1,4 +1,4 @@
-/** Where a request's session differs from express-session's. stacks.ci.test.ts covers where they agree. */
+/** Where a request's session differs from express-session's. random-middleware-stacks.ci.test.ts covers where they agree. */
 import { createServer } from 'node:http'
 import type { AnyData } from '@sojourn/core'
 import { SessionMiddleware } from '@sojourn/middleware'

@@ -8,7 +8,7 @@ import { CONTRACT_OPTIONS, describeFramework, type StartApp } from '#support/ada
 import { overHttp2 } from '#support/adapters/http2.js'
 import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
-import { answer } from './routes.mjs'
+import { answer } from '#support/apps/routes.mjs'
 
 const ANSWERS: Record<string, (reply: FastifyReply) => unknown> = {
   '/redirect': (reply) => reply.redirect('/'),

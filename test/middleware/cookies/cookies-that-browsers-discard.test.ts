@@ -1,7 +1,7 @@
 /** The errors for a cookie that the browser will discard. */
 import { sessionCookie } from '@sojourn/identity'
 import { expect, it } from 'vitest'
-import { refuseDiscardedCookie } from '../../src/cookies/discarded-cookies.js'
+import { refuseDiscardedCookie } from '../../../packages/middleware/src/cookies/discarded-cookies.js'
 
 const SECURE = sessionCookie()
 const WITH_DOMAIN = sessionCookie({ name: 'sid', domain: 'shop.test' })
