@@ -1,7 +1,7 @@
 /** Adopted sessions, long after they have expired. */
 import { sleep } from '@sojourn/core/internal'
 import { SojournStore } from '@sojourn/middleware/express'
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { steppedClock } from '#support/regions/region.js'
 import { openRegions } from '#support/simulation/virtual-regions.js'
 
@@ -18,16 +18,4 @@ it.each([
   await sleep(clock, 12_000, true)
   await expect(regions.eu.create({}, { id: 'purged' })).resolves.toBeDefined()
   expect(await store.get('adopted')).toBeNull()
-})
-
-it('a query builder that the previous store returns is not run again', async () => {
-  await using regions = await openRegions(['eu'])
-  const then = vi.fn()
-  const get = (_id: string, done: (error: null, found: object) => void) => {
-    done(null, { cookie: {}, user: 'ada' })
-    return { then }
-  }
-  const store = new SojournStore({ sessions: regions.eu, adoptFrom: { get } })
-  expect(await store.get('adopted')).toMatchObject({ user: 'ada' })
-  expect(then).not.toHaveBeenCalled()
 })

@@ -1,4 +1,4 @@
-/** The writes that skip the check of their origin, such as the post of a SAML login with the option `checkOrigin`. */
+/** The check of the origin of writes, and the writes that `checkOrigin` exempts, such as the post of a SAML login. */
 import { createRequire } from 'node:module'
 import type { AnyData } from '@sojourn/core'
 import { type MiddlewareOptions, SessionMiddleware } from '@sojourn/middleware'
@@ -78,4 +78,12 @@ it.each([
   const headers = { host: 'shop.test', origin: 'null', cookie: `theme=dark; ${name}=${session.id}`, ...more }
   const outcome = await Promise.resolve(middleware.open({ method: 'POST', headers })).catch((error) => error.code)
   expect(outcome).toEqual(passes ? expect.objectContaining({ id: session.id }) : 'CSRF_REFUSED')
+})
+
+it('writes from the origin in cookie.url are allowed behind a proxy that changes Host', async () => {
+  const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
+  const browser = new Browser()
+  await browser.json('GET', `${url}/login`)
+  const post = async (origin: string) => (await browser.request('POST', url, undefined, { origin })).status
+  expect([await post('https://shop.example'), await post('https://evil.example')]).toEqual([200, 403])
 })

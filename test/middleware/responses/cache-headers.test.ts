@@ -4,15 +4,19 @@ import type { MiddlewareOptions } from '@sojourn/middleware'
 import express from 'express'
 import fastify from 'fastify'
 import { createApp, eventHandler, setHeaders, toNodeListener, toWebHandler } from 'h3'
+import { Hono } from 'hono'
 import Koa from 'koa'
 import { session as onExpress } from 'sojourn/express'
 import { session as onFastify } from 'sojourn/fastify'
 import { sessionHandler } from 'sojourn/fetch'
+import { session as onHono } from 'sojourn/hono'
 import { session as onKoa } from 'sojourn/koa'
 import { session as onH3 } from 'sojourn/nuxt'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { change, serving } from '#support/adapters/answers.js'
-import { regionOfTest } from '#support/adapters/session-app.js'
+import { cookieOf } from '#support/adapters/browser.js'
+import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
+import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
 type AppHeaders = Record<string, string>
 type Send = (request: Request) => Promise<{ readonly headers: Headers }>
@@ -154,4 +158,32 @@ it.each([
     reply.header('surrogate-control', ESI).send()
   })
   expect((await app.inject({ url: '/', headers })).headers['surrogate-control']).toBe(expected)
+})
+
+/** Logs in, and returns a cookie that needs no renewal. The first use may renew it. */
+const currentCookie = async (url: string) => {
+  const cookie = cookieOf(await fetch(`${url}/login`))
+  return cookieOf(await fetch(url, { headers: { cookie } })) || cookie
+}
+
+it.each([
+  [{}, 'private'],
+  [{ 'cache-control': 'max-age=60' }, 'private, max-age=60'],
+  [{ 'cache-control': 'no-store' }, 'no-store'],
+  [{ 'cache-control': 'public, max-age=60' }, 'public, max-age=60'],
+  [{ 'cache-control': 's-maxage=60' }, 's-maxage=60'],
+  [{ 'cdn-cache-control': 'max-age=60' }, null],
+])("a user's response with the headers %j has Cache-Control: %s", async (headers, expected) => {
+  const { url, sessions } = await sessionApp({ '/page': (_req, res) => res.writeHead(200, headers).end() })
+  const request = { headers: { cookie: await currentCookie(url) } }
+  const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => new Response('', { headers }))
+  for (const response of [await fetch(`${url}/page`, request), await hono.request('/', request)])
+    expect([response.headers.get('cache-control'), cookieOf(response)]).toEqual([expected, ''])
+})
+
+it("a user's response is private even if its headers are immutable", async () => {
+  const { url, sessions } = await sessionApp({})
+  const hono = new Hono().use(onHono({ sessions, ...CONTRACT_OPTIONS })).get('/', () => Response.redirect(url, 302))
+  const response = await hono.request('/', { headers: { cookie: await currentCookie(url) } })
+  expect([response.status, response.headers.get('cache-control')]).toEqual([302, 'private'])
 })

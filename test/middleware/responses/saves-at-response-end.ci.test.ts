@@ -17,7 +17,6 @@ import { sessionHandler } from 'sojourn/fetch'
 import { session as onHono } from 'sojourn/hono'
 import { session as onKoa } from 'sojourn/koa'
 import { session as onNuxt } from 'sojourn/nuxt'
-import { session as onSvelteKit } from 'sojourn/sveltekit'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { CONTRACT_OPTIONS, type StartApp } from '#support/adapters/contract.js'
@@ -109,16 +108,4 @@ it('[WEB-5] over HTTP/2, a failed save at the end of a stream resets it with an 
     server.close()
   })
   await expect(client.request({ ':path': '/' }).toArray()).rejects.toThrow('NGHTTP2_INTERNAL_ERROR')
-})
-
-it("a redirect that a hook returns for SvelteKit's __data.json keeps the cookie", async () => {
-  const handle = onSvelteKit(optionsOf((await regionOfTest()).sessions))
-  const event = { request: new Request('http://localhost/__data.json'), locals: {} as AnyData, isDataRequest: true }
-  const resolve = () => {
-    event.locals.session.user = 'ada'
-    return new Response(null, { status: 303, headers: { location: '/home' } })
-  }
-  const response = await handle({ event, resolve })
-  expect(await response.json()).toEqual({ type: 'redirect', status: 303, location: '/home' })
-  expect([response.headers.getSetCookie().length, response.headers.get('cache-control')]).toEqual([1, 'no-store'])
 })

@@ -1,4 +1,4 @@
-/** Edge cases of logins, logouts and cookies. simulated-browsers.ci.test.ts combines them at random. */
+/** Saves, logins and logouts whose call of the store fails, or loses its answer. */
 import { setImmediate } from 'node:timers/promises'
 import { type SessionApi, SojournError } from '@sojourn/core'
 import { sessionCookie } from '@sojourn/identity'
@@ -8,12 +8,7 @@ import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { type Handler, regionOfTest, sessionApp } from '#support/adapters/session-app.js'
 
-const MINUTE_MS = 60_000
-const OTHER_SITE = { 'sec-fetch-site': 'cross-site', origin: 'https://bank.example' }
-
 const cart: Handler = ({ session }) => Object.assign(session, { cart: { tea: 1 } })
-const note: Handler = ({ session }) => Object.assign(session, { note: 'Thank you' })
-const pairsOf = (response: Response) => response.headers.getSetCookie().map((line) => line.split(';')[0]!)
 
 /** The sessions, with other results of one call. */
 const replacing = (sessions: SessionApi, name: string, call: (original: () => Promise<never>) => unknown) =>
@@ -23,85 +18,6 @@ const replacing = (sessions: SessionApi, name: string, call: (original: () => Pr
       return key === name ? (...args: unknown[]) => call(() => member(...args)) : member
     },
   })
-
-describe("requests without the browser's current session", () => {
-  it.each<[string, Handler]>([
-    ['assigns the user', ({ session }) => Object.assign(session, { user: 'ada' })],
-    ['regenerates', (req) => req.session.regenerate().then(() => Object.assign(req.session, { user: 'ada' }))],
-  ])('a request that still has the cookie from before a login does not replace a login that %s', async (_, login) => {
-    const drops: string[] = []
-    const { url } = await sessionApp(
-      { '/cart': cart, '/note': note, '/login': login },
-      { onDropped: (why) => drops.push(why) },
-    )
-    const browser = new Browser()
-    const [cookie] = pairsOf(await browser.request('GET', `${url}/cart`))
-    const [usual] = pairsOf(await browser.request('GET', `${url}/login`))
-    const [spare] = pairsOf(await fetch(`${url}/note`, { headers: { cookie: cookie! } }))
-    const page = await fetch(url, { headers: { cookie: `${spare}; ${usual}` } })
-    expect(await page.json()).toMatchObject({ user: 'ada' })
-    expect([pairsOf(page)[1], drops]).toEqual(['sid-guest=', ['displaced']])
-  })
-
-  it('a request with the cookie of a session that has just ended starts a new session, and can log in with it', async () => {
-    const { url, sessions } = await sessionApp({ '/cart': cart })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    await sessions.endAll()
-    const [spare] = pairsOf(await browser.request('GET', `${url}/cart`))
-    const found = await sessionCookie(CONTRACT_OPTIONS.cookie).find({ cookie: spare }, sessions)
-    expect(found?.data).toEqual({ cart: { tea: 1 } })
-    const cookies = pairsOf(await browser.request('GET', `${url}/login`))
-    expect(cookies).toEqual([expect.stringMatching(/^sid=./), 'sid-guest='])
-    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 }, user: 'ada' })
-  })
-
-  it.each([
-    ['a post', 'lax', 'POST', '/note', OTHER_SITE, 'sid-guest'],
-    ['a post over plain HTTP', 'lax', 'POST', '/note', { origin: 'http://bank.example' }, 'sid-guest'],
-    ['a frame', 'lax', 'GET', '/note', { ...OTHER_SITE, 'sec-fetch-dest': 'iframe' }, 'sid-guest'],
-    ['a link', 'lax', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid'],
-    ['a link', 'strict', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid-guest'],
-    ['the post of a login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
-  ] as const)(
-    'a new session gets a cookie that the browser can store, after %s from another site (SameSite=%s)',
-    async (_, sameSite, method, path, headers, name) => {
-      const { url } = await sessionApp({ '/note': note }, { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite } })
-      const response = await fetch(url + path, { method, headers })
-      const [cookie] = pairsOf(response)
-      expect(cookie!.split('=')[0]).toBe(name)
-      expect(await (await fetch(url, { headers: { cookie: cookie! } })).json()).toEqual(await response.json())
-    },
-  )
-})
-
-describe('[WEB-3] logins', () => {
-  it.each([
-    ['the usual limit', {}, 530_000],
-    ['a small limit', { limits: { maxSessionBytes: 1_024 } }, 2_000],
-  ])('a login whose data exceeds %s fails, and leaves the anonymous session as it was', async (_, region, bytes) => {
-    const large: Handler = ({ session }) => void Object.assign(session, { user: 'ada', groups: 'x'.repeat(bytes) })
-    const { url, sessions } = await sessionApp({ '/cart': cart, '/large': large }, { region })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/cart`)
-    expect((await browser.request('GET', `${url}/large`)).status).toBe(413)
-    expect(await browser.json('GET', url)).toEqual({ cart: { tea: 1 } })
-    expect([await sessions.count(), (await sessions.endSubject('ada')).ended]).toEqual([1, 0])
-  })
-
-  it('a login as another user keeps the data, but resets "remember me"', async () => {
-    const { url, clock } = await sessionApp({
-      '/remember': ({ session }) => session.remember('20 days'),
-      '/bob': ({ session }) => Object.assign(session, { user: 'bob' }),
-      '/cart': cart,
-    })
-    const browser = new Browser()
-    for (const path of ['/cart', '/login', '/remember', '/bob']) await browser.json('GET', url + path)
-    expect(await browser.json('GET', url)).toEqual({ user: 'bob', cart: { tea: 1 } })
-    clock.advance(60 * MINUTE_MS)
-    expect(await browser.json('GET', url)).toEqual({})
-  })
-})
 
 describe('store failures during a request', () => {
   const opened = async (name: string, call: Parameters<typeof replacing>[2], options = {}) => {
@@ -260,84 +176,5 @@ describe('store failures during a request', () => {
     await expect(visit.session.save()).rejects.toThrow('QUORUM_UNMET')
     await visit.close()
     expect((await sessions.get(id))?.data.views).toBe(2)
-  })
-})
-
-describe('the session cookie', () => {
-  it.each([
-    ['signed', CONTRACT_OPTIONS.cookie],
-    ['unsigned', { url: 'http://localhost' }],
-  ])('the cookie is sent again once after a background job has renewed the session (%s cookie)', async (_, cookie) => {
-    const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    const id = await browser.json('GET', `${url}/id`)
-    clock.advance(20 * MINUTE_MS)
-    await sessions.touch(id)
-    const sent = async () => pairsOf(await browser.request('GET', url)).length
-    expect([await sent(), await sent()]).toEqual([1, 0])
-  })
-
-  it('a client that ignores a renewed cookie gets it again without another renewal, while its id is valid', async () => {
-    const { sessions, clock } = await regionOfTest()
-    const { id } = await sessions.create({ cart: 1 })
-    const middleware = new SessionMiddleware({ sessions, clock })
-    const open = () => middleware.open({ method: 'GET', headers: { cookie: `__Host-sid=${id}` } })
-    clock.advance(20 * MINUTE_MS)
-    const position = async () => (await sessions.get(id))!.written
-    const sentPairs = async () => (await (await open()).close()).map((line) => line.split(';')[0])
-    const renewed = await sentPairs()
-    const renewedAt = await position()
-    clock.advance(1)
-    expect([renewed.length, await sentPairs(), await position()]).toEqual([1, renewed, renewedAt])
-    const slow = await open()
-    await sessions.elevate(id, { subject: 'ada' })
-    expect(await slow.close()).toEqual([])
-  })
-
-  const cached =
-    (then: Handler): Handler =>
-    (req, res, next) => {
-      then(req, res, next)
-      res.writeHead(200, JSON.parse(req.query.headers)).end()
-    }
-
-  it.each([
-    [{}, 'private', true],
-    [{ 'cache-control': 'no-store' }, 'no-store', true],
-    [{ 'cache-control': 'no-cache' }, 'private, no-cache', true],
-    [{ 'cache-control': 'private="a, b", max-age=5' }, 'private, max-age=5', true],
-    [{ 'Cache-Control': 'Public, max-age=9, immutable' }, 'private, max-age=9, immutable', false],
-    [{ 'cache-control': 's-maxage=60' }, 'private', false],
-    [{ 'cdn-cache-control': 'max-age=60' }, 'private', false],
-    [{ 'akamai-cache-control': 'max-age=60' }, 'private', false],
-    [{ 'edge-control': 'cache-maxage=60s' }, 'private', false],
-    [{ 'x-litespeed-cache-control': 'public,max-age=60' }, 'private', false],
-    [{ 'cache-control': 'public, max-age=0' }, 'private, max-age=0', true],
-    [{ 'cache-control': 'public, no-cache' }, 'private, no-cache', true],
-    [{ 'cache-control': 'public, max-age=0, s-maxage=60' }, 'private, max-age=0', false],
-  ])(
-    'the cookie is never sent in a response that a shared cache may store: %j',
-    async (headers, control, isRenewed) => {
-      const { url, clock } = await sessionApp({ '/cart': cached(cart), '/file': cached(() => {}) })
-      const browser = new Browser()
-      const get = (path: string) => browser.request('GET', `${url + path}?headers=${JSON.stringify(headers)}`)
-      const first = await get('/cart')
-      const shown = [...first.headers].filter(([name]) => name.endsWith('-control'))
-      expect([pairsOf(first).length, shown]).toEqual([1, [['cache-control', control]]])
-      clock.advance(10 * MINUTE_MS)
-      const file = await get('/file')
-      expect(pairsOf(file)).toHaveLength(Number(isRenewed))
-      if (!isRenewed) for (const [name, value] of Object.entries(headers)) expect(file.headers.get(name)).toBe(value)
-      expect(pairsOf(await get('/'))).toHaveLength(Number(!isRenewed))
-    },
-  )
-
-  it('writes from the origin in cookie.url are allowed behind a proxy that changes Host', async () => {
-    const { url } = await sessionApp({}, { cookie: { url: 'https://shop.example/app' } })
-    const browser = new Browser()
-    await browser.json('GET', `${url}/login`)
-    const post = async (origin: string) => (await browser.request('POST', url, undefined, { origin })).status
-    expect([await post('https://shop.example'), await post('https://evil.example')]).toEqual([200, 403])
   })
 })

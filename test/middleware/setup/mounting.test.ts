@@ -2,12 +2,16 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import express, { type ErrorRequestHandler, type RequestHandler } from 'express'
 import expressSession from 'express-session'
+import { Hono } from 'hono'
 import Koa from 'koa'
 import { session } from 'sojourn/express'
+import { session as onHono } from 'sojourn/hono'
 import { session as koaSession } from 'sojourn/koa'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
+import { cookieOf } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
+import { regionOfTest } from '#support/adapters/session-app.js'
 import { answer } from '#support/apps/routes.mjs'
 import { openRegions } from '#support/regions/region.js'
 
@@ -71,4 +75,27 @@ it('a WebSocket handshake reads and saves its session without modifying the dumm
   found.room = `${found.user}'s`
   await found.save()
   expect((await regions.eu.get(id))?.data).toEqual({ user: 'ada', room: "ada's" })
+})
+
+const optionsOfTest = async () => ({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS })
+
+it('Hono with two cookies keeps two sessions apart', async () => {
+  const options = await optionsOfTest()
+  const other = onHono({ ...options, cookie: { ...options.cookie, name: '__Host-admin' } })
+  const app = new Hono()
+    .use(onHono(options), other)
+    .get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
+  expect((await app.request('/')).headers.getSetCookie()).toEqual([expect.stringMatching(/^admin=/)])
+})
+
+it('Hono has one session if the middleware is mounted twice', async () => {
+  const options = await optionsOfTest()
+  const inner = new Hono().use(onHono(options)).get('/', (c) => c.json(Object.assign(c.var.session, { user: 'ada' })))
+  const app = new Hono().use(onHono(options)).use((c, next) => {
+    c.var.session.language ??= 'en'
+    return next()
+  })
+  app.route('/login', inner).get('/', (c) => c.json(c.var.session))
+  const cookie = cookieOf(await app.request('/login'))
+  expect(await (await app.request('/', { headers: { cookie } })).json()).toEqual({ user: 'ada', language: 'en' })
 })

@@ -2,13 +2,15 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
-import { openOnce } from '@sojourn/middleware'
+import { SojournError } from '@sojourn/core/internal'
+import { type AppSession, openOnce } from '@sojourn/middleware'
 import { SojournStore } from '@sojourn/middleware/express'
 import { openRegion, type Region } from '@sojourn/region'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { closeOpened, regionsOf, serve, show, view } from '#support/adapters/express-app.js'
+import { all, browse, twoRegions } from '#support/adapters/visits.js'
 
 afterEach(closeOpened)
 afterEach(() => void vi.unstubAllEnvs())
@@ -128,4 +130,19 @@ it('a region with a relative location stays in its directory when the working di
   process.chdir(join(elsewhere, before))
   await first.close()
   expect(await second.get(id)).toMatchObject({ data: { user: 'ada' } })
+})
+
+it('the middleware opens the region once, at the first request, and retries after a failure', async () => {
+  const { eu } = await twoRegions()
+  let opened = 0
+  const sessions = async () => {
+    if (++opened === 1) throw new SojournError('STORE_FAILED', 'the disk is full')
+    return eu
+  }
+  const browser = browse({ sessions })
+  const add = (session: AppSession) => Object.assign(session, { cart: { tea: 1 } })
+  await expect(browser.visit(add)).rejects.toThrow('STORE_FAILED')
+  await browser.visit(add)
+  expect(await browser.visit(all)).toEqual({ cart: { tea: 1 } })
+  expect(opened).toBe(2)
 })

@@ -1,9 +1,8 @@
-/** `endSignal`, `recentEnds`, and the detection of a stolen refresh token. */
-import { MAX_RECENT_ENDS } from '@sojourn/core/internal'
+/** `endSignal` aborts when a request's session ends. */
 import { endSignal } from 'sojourn'
 import { afterEach, describe, expect, it } from 'vitest'
 import { aborted, settled, socketsOf } from '#support/adapters/signals.js'
-import { closeOpened, open, openStepped } from '#support/regions/replica.js'
+import { closeOpened, open } from '#support/regions/replica.js'
 
 afterEach(closeOpened)
 
@@ -64,41 +63,4 @@ describe('endSignal', () => {
     const { session } = await socketsOf(eu)(made.id)
     expect(() => endSignal(session, 'socket' as never)).toThrow(/socket: is not an object/)
   })
-})
-
-describe('recentEnds', () => {
-  it('recentEnds lists the sessions that ended since the given positions, and returns no list for an unknown one', async () => {
-    const eu = await open()
-    const first = await eu.recentEnds()
-    expect(first.handles).toBeUndefined()
-    const made = await Promise.all(Array.from({ length: 9 }, () => eu.create({})))
-    for (const { id } of made.slice(1)) await eu.end(id)
-    const second = await eu.recentEnds({ since: first.positions })
-    expect(new Set(second.handles)).toEqual(new Set(made.slice(1).map(({ handle }) => handle)))
-    expect(await eu.recentEnds({ since: second.positions })).toEqual({ positions: second.positions, handles: [] })
-    for (const count of ['-1', '0.5', 'x', String(MAX_RECENT_ENDS)]) {
-      const since = first.positions.map((position) => position.replace(/\d+$/, count))
-      expect((await eu.recentEnds({ since })).handles).toBeUndefined()
-    }
-    expect((await (await open()).recentEnds({ since: first.positions })).handles).toBeUndefined()
-  })
-})
-
-describe('stolen refresh tokens', () => {
-  it.each([0, 10_000])(
-    'a stolen refresh token is reported once both the user and the thief have rotated it again (grace: %i ms)',
-    async (grace) => {
-      const [eu, clock] = await openStepped()
-      const reported: string[] = []
-      eu.on('reused', ({ handle }) => reported.push(handle))
-      const { id, handle } = await eu.create({})
-      const [owner, thief] = [await eu.rotate(id, { grace: '10m' }), await eu.rotate(id, { grace: '10m' })]
-      clock.advance(11 * 60_000)
-      const next = await eu.rotate(thief.id, { grace })
-      expect(reported).toEqual([])
-      await eu.rotate(owner.id, { grace })
-      expect(reported).toEqual([handle])
-      expect(await eu.get(next.id)).toBeDefined()
-    },
-  )
 })

@@ -1,4 +1,4 @@
-/** An app that records the id at a login, without `regenerate`, to end that session later. */
+/** The id of a session at a login without `regenerate`. An app may record it, to end that session later. */
 import { promisify } from 'node:util'
 import { SojournStore } from '@sojourn/middleware/express'
 import type { Request, RequestHandler } from 'express'
@@ -108,4 +108,15 @@ it('the logout of a request that has overlapped a login does not fail', async ()
   await ask('/run')
   slow.go()
   expect(await answer).toBe('done')
+})
+
+it('with `subject` and `saveUninitialized`, an anonymous visitor keeps the same id until the login', async () => {
+  const { eu } = await regionsOf(['eu'])
+  const options = { subject: ({ user }: { user?: string }) => user, session: { saveUninitialized: true } }
+  const { url } = await serve(eu, { '/': show, '/login': login }, options)
+  const browser = new Browser()
+  const { id } = await browser.json('GET', url)
+  expect(await browser.json('GET', url)).toEqual({ id })
+  await browser.json('GET', `${url}/login`)
+  expect([await eu.get(id), await browser.json('GET', url)]).toMatchObject([undefined, { user: 'ada' }])
 })

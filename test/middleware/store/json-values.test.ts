@@ -1,4 +1,4 @@
-/** Values that a session cannot hold unchanged. */
+/** `SojournStore` stores values as JSON would, and refuses those that a session cannot hold. */
 import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
@@ -161,5 +161,63 @@ describe('the size limit', () => {
       /limits\.maxSessionBytes is 4000.*"\/avatar" \(3006 bytes\), "\/profile\/cv\/text" \(2004 bytes\)/,
     )
     expect(await browser.json('GET', url)).not.toHaveProperty('small')
+  })
+})
+
+describe('the data that SojournStore saves', () => {
+  class Money {
+    readonly amount: number
+    readonly unit: string
+    constructor(amount: number, unit: string) {
+      this.amount = amount
+      this.unit = unit
+    }
+  }
+
+  it('SojournStore saves data as JSON would convert it', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const store = new SojournStore({ sessions: eu })
+    const since = new Date(1_700_000_000_000)
+    const fields = {
+      nothing: undefined,
+      price: new Money(5, 'EUR'),
+      list: [new Money(1, 'USD'), undefined],
+      link: new URL('http://localhost/'),
+      since,
+      bytes: Uint8Array.of(1, 2),
+    }
+    await store.set('sid', { cookie: new session.Cookie(), user: undefined, fields } as unknown as SessionData)
+    const found = await store.get('sid')
+    expect(found).not.toHaveProperty('user')
+    expect(found?.fields).toEqual({
+      price: { amount: 5, unit: 'EUR' },
+      list: [{ amount: 1, unit: 'USD' }, null],
+      link: 'http://localhost/',
+      since: since.toJSON(),
+      bytes: { 0: 1, 1: 2 },
+    })
+  })
+
+  it('SojournStore refuses data with a cycle, and the error names the path', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const save: RequestHandler = (req, res, next) => {
+      const fields: Record<string, unknown> = { good: 1 }
+      fields.bad = fields
+      req.session.fields = fields
+      // express-session serializes a session to detect changes, so this would fail there already.
+      new SojournStore({ sessions: eu }).set(req.sessionID, req.session, (error) => {
+        req.session.fields = {}
+        if (error) next(error)
+        else res.json({})
+      })
+    }
+    const { url, errors } = await serve(eu, { '/login': login, '/save': save, '/': show })
+    const browser = new Browser()
+    await browser.json('GET', `${url}/login`)
+    expect((await browser.request('GET', `${url}/save`)).status).toBe(500)
+    expect(errors).toEqual([
+      expect.objectContaining({ code: 'INVALID_DATA', path: expect.stringMatching(/^\/fields\/bad/) }),
+    ])
+    expect(await browser.json('GET', url)).not.toHaveProperty('fields.good')
   })
 })

@@ -6,7 +6,7 @@ import type { RequestHandler } from 'express'
 import session, { type SessionData } from 'express-session'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { closeOpened, login, pause, regionsOf, serve, show } from '#support/adapters/express-app.js'
+import { closeOpened, pause, regionsOf, serve } from '#support/adapters/express-app.js'
 import { FRAMEWORKS, fastifyApp, listening, OLDER_FRAMEWORKS, type Route } from '#support/adapters/frameworks.js'
 import { until } from '#support/until.js'
 
@@ -352,17 +352,4 @@ describe('the option `subject` of SojournStore', () => {
     expect((await fetch(`${await listening(app)}/login`)).status).toBe(200)
     expect(await devicesOf(eu, 'ada')).toHaveLength(1)
   })
-})
-
-it('a stored session without a `cookie` object gets the cookie settings of express-session', async () => {
-  const { eu } = await regionsOf(['eu'])
-  const routes = { '/login': login, '/': show }
-  const cookie = { maxAge: 60_000, sameSite: 'strict' } as const
-  const { url, errors } = await serve(eu, routes, { session: { cookie, rolling: true } })
-  const response = await fetch(`${url}/login`)
-  const { id } = (await response.json()) as { id: string }
-  await eu.replace(id, { user: 'ada' })
-  const next = await fetch(url, { headers: { cookie: response.headers.get('set-cookie')!.split(';')[0]! } })
-  expect([await next.json(), errors]).toEqual([{ user: 'ada', id }, []])
-  expect(next.headers.get('set-cookie')).toMatch(/Expires=.*SameSite=Strict/)
 })

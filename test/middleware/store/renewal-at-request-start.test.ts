@@ -1,4 +1,4 @@
-/** The start of a request with `SojournStore`: renewing the session, and finding a visitor's empty session. */
+/** `SojournStore` renews a session at the start of its request, so that it cannot expire during the request. */
 import { SojournStore } from '@sojourn/middleware/express'
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -61,15 +61,4 @@ describe('renewal at the start of a request', () => {
     clock.advance(0.5 * maxAge)
     expect(await store.get(id)).toBeNull()
   })
-})
-
-it('with `subject` and `saveUninitialized`, an anonymous visitor keeps the same id until the login', async () => {
-  const { eu } = await regionsOf(['eu'])
-  const options = { subject: ({ user }: { user?: string }) => user, session: { saveUninitialized: true } }
-  const { url } = await serve(eu, { '/': show, '/login': login }, options)
-  const browser = new Browser()
-  const { id } = await browser.json('GET', url)
-  expect(await browser.json('GET', url)).toEqual({ id })
-  await browser.json('GET', `${url}/login`)
-  expect([await eu.get(id), await browser.json('GET', url)]).toMatchObject([undefined, { user: 'ada' }])
 })

@@ -50,3 +50,9 @@ export class Browser {
     return JSON.parse(text)
   }
 }
+
+/** The `name=value` of each cookie that a response sets. */
+export const pairsOf = (response: Response) => response.headers.getSetCookie().map((line) => line.split(';')[0]!)
+
+/** The first cookie that a response sets, or an empty string. */
+export const cookieOf = (response: Response) => pairsOf(response)[0] ?? ''

@@ -1,4 +1,4 @@
-/** The warnings for behaviour that an app from another library does not expect. */
+/** The default limit for the size of a session, and the warning before it. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 
 /** A process gives each warning once, so this file has its own copy of the modules, and each test its own warning. */
