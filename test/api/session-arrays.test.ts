@@ -122,6 +122,22 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
+    'a request that has saved other fields twice still finds a line that another one has rewritten, under %s',
+    async (app) => {
+      const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, { merge: ['/cart'] })
+      const { session, save } = await browser()
+      for (const step of [1, 2]) {
+        session.step = step + session.cart.length
+        await save()
+      }
+      await overlap(browser, ({ cart }) => Object.assign(cart[0], line('pot', 5)) && cart.unshift(line('tray')))
+      session.cart.shift()
+      await save()
+      expect((await browser()).session.cart).toEqual([line('tray'), line('cup')])
+    },
+  )
+
+  it.each(['middleware', 'SojournStore'] as const)(
     'a line that two requests create with different times keeps its counter under %s',
     async (app) => {
       const browser = await APPS[app](await WAYS[way]!(), { cart: {} }, { counters: ['/cart/*/quantity'] })

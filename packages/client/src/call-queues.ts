@@ -3,8 +3,7 @@
  * connection in order, so calls rarely wait here. They do if an earlier call is still open at another server, or is an
  * update with a function that has not committed, and so may still run again.
  */
-import type { SessionKey } from '@sojourn/core/internal'
-import { sessionKey } from '@sojourn/core/internal'
+import { type Linked, LinkedList, type SessionKey, sessionKey } from '@sojourn/core/internal'
 import { type ClientRequest, callOf, wireOptionsIn } from '@sojourn/wire'
 
 /** Takes the place of a session key in calls that end many sessions. */
@@ -48,7 +47,7 @@ export interface RoutedCall {
   session: SessionKey | typeof ALL_SESSIONS | undefined
 }
 
-export interface QueuedCall<C> extends RoutedCall {
+export interface QueuedCall<C> extends RoutedCall, Linked<C> {
   /** Set while the call is in a queue. */
   queue: CallQueue<C> | undefined
 }
@@ -71,7 +70,7 @@ export class CallQueues<C extends QueuedCall<C>> {
   readonly #queues = new Map<SessionKey, CallQueue<C>>()
   /** The queue of a call that ends many sessions: it waits for all other queues, and all later calls wait for it. */
   #barrier: CallQueue<C> | undefined
-  readonly #queuedCalls = new Set<C>()
+  readonly #queuedCalls = new LinkedList<C>()
 
   /** True if a call for this session would have to wait. */
   isBlocked(id: string): boolean {
@@ -104,19 +103,19 @@ export class CallQueues<C extends QueuedCall<C>> {
 
   #track(call: C, queue: CallQueue<C>): void {
     call.queue = queue
-    this.#queuedCalls.add(call)
+    this.#queuedCalls.push(call)
   }
 
   #untrack(call: C): void {
     call.queue = undefined
-    this.#queuedCalls.delete(call)
+    this.#queuedCalls.remove(call)
   }
 
   #blockingQueueOf(call: C): CallQueue<C> | undefined {
     // A call waits behind the barrier, unless the barrier waits for it. Then only its session's queue can block it.
     if (this.#barrier && !this.#barrier.blockers.includes(call)) return this.#barrier
     const key = cachedSessionKeyOf(call)
-    if (key === ALL_SESSIONS) this.#barrier = { blockers: [...this.#queuedCalls], waiting: [] }
+    if (key === ALL_SESSIONS) this.#barrier = { blockers: this.#queuedCalls.toArray(), waiting: [] }
     return key === ALL_SESSIONS || key === undefined ? this.#barrier : this.#queues.get(key)
   }
 
@@ -162,7 +161,7 @@ export class CallQueues<C extends QueuedCall<C>> {
 
   /** Empties all queues, without starting their calls. */
   clear(): void {
-    for (const call of this.#queuedCalls) this.#untrack(call)
+    for (const call of this.#queuedCalls.toArray()) this.#untrack(call)
     this.#queues.clear()
     this.#barrier = undefined
   }

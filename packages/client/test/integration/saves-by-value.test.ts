@@ -21,7 +21,7 @@ const openSession = async (data: Data, options?: ServeOptions) => {
     const [bytes, replyBytes] = [bytesIn - before.bytesIn, bytesOut - before.bytesOut]
     return { saved, requests: requests - before.requests, bytes, replyBytes }
   }
-  return { replica, session, save }
+  return { replica, client, session, save }
 }
 
 describe("a request's save", () => {
@@ -51,6 +51,17 @@ describe("a request's save", () => {
     const { saved, requests } = await save(session, { draft: DRAFT, theme: 'light', views: 2 }, ['/views'])
     expect(saved.data).toEqual({ draft: DRAFT, theme: 'light', views: 3 })
     expect(requests).toBe(2)
+  })
+
+  it('keeps its place before later calls if it has to be sent again', async () => {
+    const { replica, client, session, save } = await openSession({ theme: 'dark' })
+    await replica.update(session.id, { other: 1 })
+    const [, read] = await Promise.all([
+      save(session, { theme: 'saved' }),
+      client.get(session.id),
+      client.update(session.id, { theme: 'updated' }),
+    ])
+    expect([read!.data.theme, (await replica.get(session.id))!.data.theme]).toEqual(['saved', 'updated'])
   })
 
   it('sends edits from the second time on if only the server declares a field', async () => {

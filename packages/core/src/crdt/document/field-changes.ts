@@ -78,6 +78,12 @@ const pick = (keys: Iterable<string>, dataOf: (key: string) => object): Data => 
   return dataOfSlots(part)
 }
 
+/** Returns the data of a session that only this save has changed. The other fields keep the identities that were read. */
+export const dataAfterSave = ({ base, next }: WholeSave, { edit }: FieldChanges): Data => {
+  const changed = new Set(editedFields(edit))
+  return pick(Object.keys(next), (key) => (changed.has(key) ? next : base))
+}
+
 /**
  * Returns the changed fields before and after a save, with the stored values where it has come without earlier ones.
  * @throws FRAME_INVALID
